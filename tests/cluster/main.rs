@@ -9,6 +9,7 @@
 mod elastic;
 mod journal;
 mod migration;
+mod monitoring;
 mod released;
 mod rest;
 mod ring;

@@ -86,6 +86,19 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             tables.push(format!("through_{upgraded}"));
             define(&nodes[upgraded], tables.last().unwrap()).await;
             if upgraded > 0 {
+                if std::env::var_os("MESSINA_UPGRADE_FROM").is_some() {
+                    let is_explained = |overview: &serde_json::Value| {
+                        overview["nodes"][0]["error"]
+                            .to_string()
+                            .contains("older release")
+                    };
+                    crate::monitoring::until(
+                        &nodes[upgraded],
+                        "/messina/cluster/overview",
+                        is_explained,
+                    )
+                    .await;
+                }
                 let refused = request(
                     &nodes[upgraded],
                     Consistency::One,

@@ -15,7 +15,8 @@ use node_env::{Published, Sampling};
 use serde::Serialize;
 
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
-use crate::status::{Mode, NodeStatus};
+use crate::reports::{MonitorRequest, Selection};
+use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
 
 /// The administration interface of a node.
@@ -88,6 +89,16 @@ pub trait AdminApi: Send + Sync + 'static {
 
     /// Asks every subsystem how it is doing.
     fn status(&self) -> BoxFuture<'static, NodeStatus>;
+
+    /// The metrics by kind of request and by table, which a status leaves out.
+    fn series(&self) -> BoxFuture<'static, Vec<Series>>;
+
+    /// Monitoring data, as JSON.
+    fn monitor(
+        &self,
+        request: MonitorRequest,
+        selection: Selection,
+    ) -> BoxFuture<'static, Result<String, AdminError>>;
 
     /// Brings everything that the memtables hold of the target at this moment into the engine.
     ///
@@ -417,6 +428,9 @@ pub enum AdminError {
     /// It boots and does not know yet.
     #[error("the node is starting; try again in a moment")]
     Starting,
+    /// Too many such requests are in flight.
+    #[error("{0}; try again in a moment")]
+    Busy(&'static str),
     /// It is shutting down.
     #[error("the node is shutting down")]
     Stopping,

@@ -93,7 +93,9 @@ impl ApiError {
 impl From<AdminError> for ApiError {
     fn from(error: AdminError) -> Self {
         let status = match &error {
-            AdminError::Starting | AdminError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            AdminError::Starting | AdminError::Busy(_) | AdminError::Stopping => {
+                StatusCode::SERVICE_UNAVAILABLE
+            }
             AdminError::UnknownKeyspace(_)
             | AdminError::UnknownTable { .. }
             | AdminError::Rejected { .. } => StatusCode::BAD_REQUEST,

@@ -1,9 +1,10 @@
-//! The parsers of HTTP headers, for `tests/fuzz`.
+//! The parsers of HTTP headers and of requests for reports, for `tests/fuzz`.
 
 use crate::guard::Credentials;
 use crate::metrics::MetricsFormat;
+use crate::reports::{Report, Selection};
 
-/// Reads any bytes as `Authorization` and as `Accept`.
+/// Reads any bytes as `Authorization`, as `Accept`, and as a peer's request for a report.
 ///
 /// # Panics
 /// A parser has a fault.
@@ -11,6 +12,12 @@ pub fn headers(bytes: &[u8]) {
     if let Some(credentials) = Credentials::parse(bytes) {
         let again = Credentials::parse(credentials.header().as_bytes());
         assert_eq!(again, Some(credentials));
+    }
+    if let Ok(request) = serde_json::from_slice::<(Report, Selection)>(bytes) {
+        assert_eq!(
+            serde_json::from_value(serde_json::json!(request)).ok(),
+            Some(request)
+        );
     }
     let accept = String::from_utf8_lossy(bytes);
     if MetricsFormat::negotiate([&*accept]) == MetricsFormat::OpenMetrics {

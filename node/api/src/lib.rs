@@ -1,4 +1,4 @@
-//! REST, metrics and the status page.
+//! REST, metrics and the web console.
 //!
 //! ```text
 //!  operators ── HTTP ──► serve ──► router ────────► table of endpoints ──► AdminApi, LogLevels, Injections
@@ -25,6 +25,7 @@ mod metrics;
 pub mod nodetool;
 mod operations;
 mod probes;
+pub mod reports;
 mod rest;
 mod serve;
 mod status;
@@ -42,5 +43,5 @@ pub use operations::{
 };
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
-pub use status::{Health, LevelStatus, Mode, NodeStatus, ShardStatus};
+pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

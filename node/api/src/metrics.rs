@@ -17,6 +17,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, VARY};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures_util::future::join;
 use node_env::metrics::{Reading, Value};
 use node_env::{Deadline, Metric};
 use prometheus_client::collector::Collector;
@@ -30,7 +31,7 @@ use crate::aliases::with_aliases;
 use crate::error::ApiError;
 use crate::probes::Probe;
 use crate::rest::{HTML_HEADERS, Limits};
-use crate::status::NodeStatus;
+use crate::status::{NodeStatus, Series};
 
 pub use format::MetricsFormat;
 pub use markdown::metrics_markdown;
@@ -78,29 +79,54 @@ async fn scrape(
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
     let _permit = state.permit()?;
-    let status = match state.admin.get() {
-        None => NodeStatus::starting(),
+    let (status, series) = match state.admin.get() {
+        None => (NodeStatus::starting(), Vec::new()),
         Some(admin) => Deadline::after(state.limits.request_timeout)
-            .run(admin.status())
+            .run(join(admin.status(), admin.series()))
             .await
             .map_err(|_| ApiError::timeout(state.limits.request_timeout))?,
     };
     let accept = headers.get_all(ACCEPT).into_iter();
     let format = MetricsFormat::negotiate(accept.filter_map(|header| header.to_str().ok()));
     let headers = [(CONTENT_TYPE, format.content_type()), (VARY, "Accept")];
-    Ok((headers, metrics_text(status, format)).into_response())
+    Ok((headers, metrics_text(status, series, format)).into_response())
 }
 
 /// The metrics of a status as text; renamed ones under both names.
 #[must_use]
-pub fn metrics_text(mut status: NodeStatus, format: MetricsFormat) -> String {
+pub fn metrics_text(
+    mut status: NodeStatus,
+    mut series: Vec<Series>,
+    format: MetricsFormat,
+) -> String {
     let of_shards = status.shards.iter_mut().map(|shard| &mut shard.metrics);
     let of_levels = status.levels.iter_mut().map(|level| &mut level.metrics);
     for metrics in of_shards.chain(of_levels).chain([&mut status.metrics]) {
         *metrics = with_aliases(metrics);
     }
+    let of_shards = status
+        .shards
+        .into_iter()
+        .map(|shard| ("shard", shard.shard.to_string(), shard.metrics));
+    let of_levels = status
+        .levels
+        .into_iter()
+        .map(|level| ("service_level", level.name, level.metrics));
+    series.splice(
+        ..0,
+        of_shards
+            .chain(of_levels)
+            .map(|(label, value, metrics)| Series {
+                labels: vec![(label, value)],
+                metrics,
+            }),
+    );
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(StatusCollector { status, format }));
+    registry.register_collector(Box::new(StatusCollector {
+        series,
+        unlabelled: status.metrics,
+        format,
+    }));
     let mut page = String::new();
     // Writing to a string cannot fail.
     let _ = match format {
@@ -113,39 +139,30 @@ pub fn metrics_text(mut status: NodeStatus, format: MetricsFormat) -> String {
 
 #[derive(Debug)]
 struct StatusCollector {
-    status: NodeStatus,
+    series: Vec<Series>,
+    unlabelled: Vec<Metric>,
     format: MetricsFormat,
 }
 
 impl Collector for StatusCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for metrics in self.status.of_shards() {
-            let Some((_, metric)) = metrics.first() else {
-                continue;
-            };
-            let mut lines = describe(&mut encoder, metric, self.format)?;
-            for (shard, metric) in metrics {
-                let labels = [("shard", shard)];
-                write(&mut lines.encode_family(&labels)?, metric, self.format)?;
-            }
-        }
-        let levels = &self.status.levels;
-        for (index, metric) in levels
-            .iter()
-            .take(1)
-            .flat_map(|level| &level.metrics)
-            .enumerate()
-        {
-            let mut lines = describe(&mut encoder, metric, self.format)?;
-            for (name, metric) in levels
+        for family in Series::families(&self.series) {
+            for (index, metric) in family
                 .iter()
-                .filter_map(|level| Some((&level.name, level.metrics.get(index)?)))
+                .take(1)
+                .flat_map(|series| &series.metrics)
+                .enumerate()
             {
-                let labels = [("service_level", name.as_str())];
-                write(&mut lines.encode_family(&labels)?, metric, self.format)?;
+                let mut lines = describe(&mut encoder, metric, self.format)?;
+                for (labels, metric) in family
+                    .iter()
+                    .filter_map(|series| Some((&series.labels, series.metrics.get(index)?)))
+                {
+                    write(&mut lines.encode_family(labels)?, metric, self.format)?;
+                }
             }
         }
-        for metric in &self.status.metrics {
+        for metric in &self.unlabelled {
             if !matches!(
                 metric.reading,
                 Reading::Counter(Value::Unknown) | Reading::Gauge(Value::Unknown)

@@ -51,7 +51,8 @@ pub enum TaskModule {
 }
 
 impl TaskModule {
-    pub(crate) const ALL: [Self; 4] = [
+    /// All of them.
+    pub const ALL: [Self; 4] = [
         Self::NodeOps,
         Self::Tablets,
         Self::Streaming,

@@ -31,6 +31,26 @@ pub struct NodeStatus {
     pub levels: Vec<LevelStatus>,
 }
 
+/// Metrics that share their labels. Series with the same label names have the same metrics, in the same order.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Series {
+    /// Names and values.
+    pub labels: Vec<(&'static str, String)>,
+    /// Their readings.
+    pub metrics: Vec<Metric>,
+}
+
+impl Series {
+    /// Splits a list where the label names change.
+    pub(crate) fn families(all: &[Self]) -> impl Iterator<Item = &[Self]> {
+        all.chunk_by(|one, next| one.label_names().eq(next.label_names()))
+    }
+
+    pub(crate) fn label_names(&self) -> impl Iterator<Item = &'static str> {
+        self.labels.iter().map(|(name, _)| *name)
+    }
+}
+
 /// One service level, on this node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct LevelStatus {

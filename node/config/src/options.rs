@@ -276,6 +276,8 @@ options! {
         prometheus_address: Option<Host> = None, AtStart, default "`listen_address`";
         /// Port that serves `/metrics`, `/health` and `/ready`; 0 disables it.
         prometheus_port: u16 = 9180, AtStart;
+        /// Maximum number of tables with metrics of their own; those with the most requests come first, then the largest.
+        max_table_metrics: u32 = 100, Yes, in 0..=1_000;
     }
     "Durability" {
         /// When a write is acknowledged: after the commit log is synced (`batch`), or immediately (`periodic`).

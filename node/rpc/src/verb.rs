@@ -60,7 +60,7 @@ pub struct Verb {
     fencing: Fencing,
     /// Whether doing it twice is the same as doing it once.
     pub idempotent: bool,
-    /// The feature that a peer must have to understand it; `None` for those that every version knows.
+    /// The feature that a peer must have to understand it; `None` for those that every version may be sent.
     pub feature: Option<&'static str>,
     /// Before it is sent.
     pub send_point: InjectionPoint,
@@ -141,6 +141,8 @@ verbs! {
     COUNTER_UPDATE = 17 "counter_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("counters") }
     /// Reads the next chunk of a tablet that is streamed under a session.
     STREAM = 18 "stream" { class: Background, mutates: false, fencing: Token, idempotent: true, feature: Some("tablet_migration") }
+    /// Asks for a monitoring report. A release without it says so, and the console shows that.
+    REPORT = 19 "report" { class: Background, mutates: false, fencing: None, idempotent: true, feature: None }
 }
 
 /// The verb with that number.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
+use node_api::reports::{MonitorRequest, Selection};
 use node_api::{
     AdminApi, AdminError, IndexRebuild, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus,
-    Operation, OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove,
-    Target, Task, TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
+    Operation, OptionKind, OptionRow, Placement, RaftAdminOp, Series, Stream, StreamTotals,
+    TabletMove, Target, Task, TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
 };
 use node_cluster::{ClusterState, Ring};
 use node_config::Source;
@@ -22,6 +23,7 @@ use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::health::HealthMonitor;
 use crate::lifecycle::{Drainer, membership, own_membership};
 use crate::metrics::{LocalStatus, node_status};
+use crate::monitor::{MoveProgress, requests, tables};
 use crate::operations;
 use crate::tablets::{from_group0_error, move_tablet_with};
 use crate::tasks::{TaskLog, names, table_name};
@@ -44,6 +46,7 @@ pub(crate) struct NodeAdmin {
     pub(crate) health: HealthMonitor,
     pub(crate) task_log: TaskLog,
     pub(crate) drainer: Drainer,
+    pub(crate) moves: MoveProgress,
     pub(crate) plan_waits: Arc<PlanWaits>,
 }
 
@@ -258,8 +261,27 @@ impl AdminApi for NodeAdmin {
         let (node, local) = (self.node.clone(), self.local_status.load());
         let (mode, uptime) = (self.mode(), self.uptime());
         let directory = self.node.config.load().data_directory();
-        let cluster = self.health.now();
-        Box::pin(async move { node_status(&node, &local, &cluster, mode, uptime, directory).await })
+        let (cluster, stalled) = (self.health.now(), self.moves.stalled().len());
+        Box::pin(async move {
+            node_status(&node, &local, &cluster, stalled, mode, uptime, directory).await
+        })
+    }
+
+    fn series(&self) -> BoxedFuture<Vec<Series>> {
+        let node = self.node.clone();
+        Box::pin(async move {
+            let mut series = requests::series(&node);
+            series.extend(tables::series(&node).await);
+            series
+        })
+    }
+
+    fn monitor(
+        &self,
+        request: MonitorRequest,
+        selection: Selection,
+    ) -> BoxedFuture<Result<String, AdminError>> {
+        Box::pin(self.node.monitor.clone().request(request, selection))
     }
 
     fn flush(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {

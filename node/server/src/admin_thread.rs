@@ -1,4 +1,4 @@
-//! REST and metrics on a thread of their own: however large a page is that an operator asks for, control and clients do not
+//! REST, metrics and the monitor on a thread of their own: however large a page is that an operator asks for, control and clients do not
 //! wait for it.
 
 use std::net::TcpListener;
@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use node_api::{Limits, Services, metrics_router, router, serve};
 use node_env::{Env, LoopHandle};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{BootContext as _, BootError};
+use crate::monitor::MonitorInit;
 
 /// Serves where there are listeners, until `closing` is cancelled.
 pub(crate) fn start_admin_thread(
@@ -17,6 +19,7 @@ pub(crate) fn start_admin_thread(
     services: Services,
     api: Option<TcpListener>,
     metrics: Option<TcpListener>,
+    monitor: oneshot::Receiver<MonitorInit>,
     closing: CancellationToken,
 ) -> Result<LoopHandle, BootError> {
     if let Some(listener) = &api {
@@ -41,6 +44,11 @@ pub(crate) fn start_admin_thread(
         let admin = Arc::clone(&services.admin);
         let rest = router(services, Limits::default());
         let work = async move {
+            let monitoring = closing.clone().run_until_cancelled_owned(async {
+                if let Ok(monitor) = monitor.await {
+                    monitor.run().await;
+                }
+            });
             let (metrics_listener, stop) = (registered("metrics", metrics), closing.clone());
             let scraped = async {
                 if let Some(listener) = metrics_listener {
@@ -54,7 +62,7 @@ pub(crate) fn start_admin_thread(
                     serve("REST", listener, rest, closing).await;
                 }
             };
-            tokio::join!(scraped, rest);
+            tokio::join!(scraped, rest, monitoring);
         };
         Box::pin(work) as Pin<Box<_>>
     };

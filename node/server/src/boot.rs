@@ -155,6 +155,8 @@ pub(crate) async fn boot_with(
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
         view_checks: Arc::new(ViewChecks::new(&env)),
+        monitor: Default::default(),
+        table_storage: Arc::default(),
         closes_clients: CancellationToken::new(),
         balancing: Published::new(options.balancing),
         env,

@@ -65,6 +65,7 @@ pub(crate) async fn node_status(
     node: &NodeShared,
     local: &LocalStatus,
     cluster: &ClusterHealth,
+    stalled_moves: usize,
     mode: Mode,
     uptime: Duration,
     directory: PathBuf,
@@ -138,7 +139,7 @@ pub(crate) async fn node_status(
         mode.metrics(ready),
         cluster.metrics(),
         state_metrics(&state),
-        topology_metrics(&state),
+        topology_metrics(&state, stalled_moves),
         node.streams.metrics(),
         node.view_checks.metrics(),
         local.metrics.clone(),
@@ -247,7 +248,7 @@ fn state_metrics(state: &ClusterState) -> Vec<Metric> {
     }
 }
 
-fn topology_metrics(state: &ClusterState) -> Vec<Metric> {
+fn topology_metrics(state: &ClusterState, stalled_moves: usize) -> Vec<Metric> {
     let tablets = state.user_tablets().flat_map(|(_, map)| map.tablets());
     let stored = tablets.filter(|tablet| tablet.storage_on(state.local.host_id).is_some());
     metrics! {
@@ -255,6 +256,8 @@ fn topology_metrics(state: &ClusterState) -> Vec<Metric> {
         Gauge "messina_tablets" = stored.count(),
         /// Tablets of the cluster that are changing their replicas.
         Gauge "messina_tablets_in_transition" = state.tablets.transitions().count(),
+        /// Tablet transitions that have made no progress for 20 s; a stalled stream is counted by its receiver.
+        Gauge "messina_tablet_moves_stalled" = stalled_moves,
         /// Topology requests of the cluster that are not done, such as a decommission or a change of replication.
         Gauge "messina_topology_requests_pending" = pending_requests(state),
     }
@@ -303,7 +306,7 @@ mod tests {
 
     use backend_memory::MemoryFactory;
     use goldenfile::Mint;
-    use node_api::{MetricsFormat, endpoints_markdown, metrics_markdown, metrics_text};
+    use node_api::{MetricsFormat, Series, endpoints_markdown, metrics_markdown, metrics_text};
     use node_config::{Config, MIN_MEMORY, Machine};
     use node_env::SimMachine;
     use node_env::injection::{ALIASES, Action, Messages, Times};
@@ -314,6 +317,8 @@ mod tests {
     use super::*;
     use crate::boot::{Shard, Transport, boot};
     use crate::health::HealthMonitor;
+    use crate::monitor::requests;
+    use crate::monitor::tables::TableStats;
     use crate::options::node_options;
 
     /// The status of a node that has just started.
@@ -322,6 +327,10 @@ mod tests {
     }
 
     async fn status_after(fault: impl FnOnce(&SimMachine, &Env)) -> NodeStatus {
+        metrics_after(fault).await.0
+    }
+
+    async fn metrics_after(fault: impl FnOnce(&SimMachine, &Env)) -> (NodeStatus, Vec<Series>) {
         let mut sim = SimMachine::new(1, SimSpawnOptions::default());
         let env = sim.boot();
         let machine = Machine {
@@ -344,26 +353,30 @@ mod tests {
         let local = LocalStatus::from(control.running.store().store());
         let (uptime, directory) = (Duration::from_secs(1), config.data_directory());
         let cluster = HealthMonitor::new(control.shared.clone()).now();
-        node_status(
+        let status = node_status(
             &control.shared,
             &local,
             &cluster,
+            0,
             Mode::Normal,
             uptime,
             directory,
         )
-        .await
+        .await;
+        let mut series = requests::series(&control.shared);
+        series.push(TableStats::default().series("", ""));
+        (status, series)
     }
 
     #[test]
     fn the_reference_pages_list_all_endpoints_and_metrics() {
-        let status = run(first_status());
+        let (status, series) = run(metrics_after(|_, _| {}));
         assert_eq!(status.problems, [""; 0]);
         let mut golden =
             Mint::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference"));
         for (name, page) in [
             ("rest-api.md", endpoints_markdown()),
-            ("metrics.md", metrics_markdown(&status)),
+            ("metrics.md", metrics_markdown(&status, &series)),
         ] {
             let mut file = golden.new_goldenfile(name).unwrap();
             file.write_all(page.as_bytes()).unwrap();
@@ -373,14 +386,14 @@ mod tests {
     #[test]
     fn renamed_metrics_are_exported_under_both_names() {
         let status = run(first_status());
-        let page = metrics_markdown(&status);
+        let page = metrics_markdown(&status, &[]);
         let (_, renamed) = page
             .split_once("| former name | current name |\n|---|---|\n")
             .unwrap();
         // An alias is listed only if a metric is declared under its former name.
         assert_eq!(renamed.lines().count(), 23);
         let json = serde_json::json!(status);
-        let text = metrics_text(status, MetricsFormat::Prometheus);
+        let text = metrics_text(status, Vec::new(), MetricsFormat::Prometheus);
         for row in renamed.lines() {
             let names = Vec::from_iter(row.split('`').skip(1).step_by(2));
             let [former, current] = [names[0], names[1]].map(|name| {

@@ -17,6 +17,7 @@ use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
 use node_tls::ClientTls;
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin::NodeAdmin;
@@ -33,6 +34,7 @@ use crate::lifecycle::{self, Drainer, announce_ready, announce_stop};
 use crate::listener::ClientListener;
 use crate::log::NodeLogLevels;
 use crate::metrics::LocalStatus;
+use crate::monitor::{MonitorInit, MoveProgress};
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
@@ -167,7 +169,8 @@ async fn start(
         guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
         metrics: config.prometheus().map(SocketAddr::from),
     };
-    let admin_thread = start_admin_thread(&env, services, api, metrics, closing.clone())?;
+    let (monitor, init) = oneshot::channel();
+    let admin_thread = start_admin_thread(&env, services, api, metrics, init, closing.clone())?;
     let on_locked = || guard.iter().for_each(|guard| guard.token.ensure());
     let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
     let clients = Arc::new(ClientListener::new(&control.shared, tls));
@@ -193,7 +196,7 @@ async fn start(
         spawn_until_stopped(&tasks, "client certificate reload", renewal)?;
     }
     accept_clients(listener, shard_aware, &clients, &shards, &tasks, &stops_cql)?;
-    let admin_api = admin_api(&node, &local, &shards, &stops_cql, &tasks)?;
+    let admin_api = admin_api(&node, &local, &shards, &stops_cql, monitor, &tasks)?;
     let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
@@ -248,6 +251,7 @@ fn admin_api(
     local: &ShardStore,
     shards: &[ShardThread],
     stops_cql: &CancellationToken,
+    monitor: oneshot::Sender<MonitorInit>,
     tasks: &TaskGroup,
 ) -> Result<Arc<dyn AdminApi>, BootError> {
     let local_status = Published::new(LocalStatus::from(local));
@@ -260,14 +264,23 @@ fn admin_api(
     let closed = shards.iter().map(|shard| shard.clients_closed.clone());
     let (drainer, draining) = Drainer::new(node.clone(), stops_cql.clone(), closed.collect());
     spawn_until_stopped(tasks, "drain", draining)?;
-    Ok(Arc::new(NodeAdmin {
+    let moves = MoveProgress::default();
+    let admin: Arc<dyn AdminApi> = Arc::new(NodeAdmin {
+        moves: moves.clone(),
         node: node.clone(),
         local_status,
         health,
         task_log,
         drainer,
         plan_waits: Arc::default(),
-    }))
+    });
+    let _stopping = monitor.send(MonitorInit {
+        node: node.clone(),
+        admin: Arc::clone(&admin),
+        moves,
+        queues: node.monitor.open(),
+    });
+    Ok(admin)
 }
 
 /// TLS for clients, and the task that renews it.

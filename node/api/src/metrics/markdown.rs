@@ -6,7 +6,7 @@ use node_env::Metric;
 use node_env::metrics::Reading;
 
 use crate::aliases::current_name;
-use crate::status::{NodeStatus, has_scylla_name};
+use crate::status::{NodeStatus, Series, has_scylla_name};
 
 const INTRODUCTION: &str = "\
 # Metrics
@@ -15,7 +15,7 @@ Generated from the metric declarations in the code; do not edit.
 
 A node serves its metrics at `http://127.0.0.1:9180/metrics` (options `prometheus_address` and `prometheus_port`).
 The format is Prometheus text 0.0.4, or OpenMetrics 1.0.0 if the `Accept` header prefers it.
-`GET /messina/status` of the [REST API](rest-api.md) returns the same values as JSON.
+`GET /messina/status` of the [REST API](rest-api.md) returns those of shards, node and service levels as JSON.
 For a scrape configuration and alert rules, see [monitoring](../operations/monitoring.md).
 
 - Counters restart at 0 with the process.
@@ -42,7 +42,7 @@ These metrics were renamed. Both names are exported, with the same labels and va
 
 /// The reference page for the metrics of a status.
 #[must_use]
-pub fn metrics_markdown(status: &NodeStatus) -> String {
+pub fn metrics_markdown(status: &NodeStatus, series: &[Series]) -> String {
     let shard = status
         .shards
         .first()
@@ -65,6 +65,16 @@ pub fn metrics_markdown(status: &NodeStatus) -> String {
             &mut page,
             metrics.iter().filter(|metric| !has_scylla_name(metric)),
         );
+    }
+    for first in Series::families(series).filter_map(<[Series]>::first) {
+        let labels = Vec::from_iter(first.label_names());
+        _ = writeln!(
+            page,
+            "\n## Per {}\n\nLabels: `{}`.",
+            labels.join(" and "),
+            labels.join("`, `")
+        );
+        table(&mut page, first.metrics.iter());
     }
     page.push_str(SCYLLA);
     table(&mut page, all().filter(|metric| has_scylla_name(metric)));

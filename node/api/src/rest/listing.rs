@@ -4,8 +4,8 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, config, docs, gossip, health, hints, injection, raft, ring, status_page,
-    storage_service, system, tasks, topology, traces, views,
+    access, config, console, docs, gossip, health, hints, injection, monitoring, raft, ring,
+    status_page, storage_service, system, tasks, topology, traces, views,
 };
 
 /// The listing itself.
@@ -19,7 +19,9 @@ const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
 /// Every endpoint, area by area.
 pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
     [
+        console::ENDPOINTS,
         status_page::ENDPOINTS,
+        monitoring::ENDPOINTS,
         health::ENDPOINTS,
         docs::ENDPOINTS,
         ENDPOINTS,

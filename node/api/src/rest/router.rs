@@ -6,6 +6,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
+use axum::http::HeaderValue;
+use axum::http::header::WWW_AUTHENTICATE;
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
@@ -93,7 +95,19 @@ fn route(endpoint: &'static Endpoint) -> MethodRouter<Arc<RouterState>> {
     on(
         filter,
         async move |State(state): State<Arc<RouterState>>, request: Request| {
-            state.handle(endpoint, request).await.into_response()
+            let is_console = request
+                .headers()
+                .get("x-requested-with")
+                .is_some_and(|sender| sender == "console");
+            let mut response = state.handle(endpoint, request).await.into_response();
+            if is_console && response.headers().contains_key(WWW_AUTHENTICATE) {
+                // The console has a login form; a Basic challenge would open the browser's over it.
+                response.headers_mut().insert(
+                    WWW_AUTHENTICATE,
+                    HeaderValue::from_static("Bearer realm=\"Messina\""),
+                );
+            }
+            response
         },
     )
 }

@@ -20,7 +20,12 @@ use crate::aliases::current_name;
 use crate::status::{NodeStatus, has_scylla_name};
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
-    Endpoint::get("/", "the status page", Handler::Async(status_page)).unprotected(),
+    Endpoint::get(
+        "/status",
+        "the status page: all counters of this node, without scripts",
+        Handler::Async(status_page),
+    )
+    .unprotected(),
     Endpoint::get(
         "/messina/status",
         "mode, problems and all metrics, as JSON",
@@ -79,7 +84,7 @@ impl Page {
 
     fn finish(mut self) -> String {
         self.html.push_str(
-            "<p><a href=\"/messina/status\">Status as JSON</a>, \
+            "<p><a href=\"/\">Console</a>, <a href=\"/messina/status\">Status as JSON</a>, \
              <a href=\"/api-doc/\">REST API</a>, <a href=\"/v2/config\">Options</a>, \
              <a href=\"/limits\">Limits</a>.</p>\n</body></html>\n",
         );

@@ -31,7 +31,7 @@ fn metrics(behavior: Behavior) -> Router {
 
 #[rstest]
 #[case::asking(rest(Behavior::Hangs), "GET", "/messina/status", LIMITS.request_timeout)]
-#[case::page(rest(Behavior::Hangs), "GET", "/", LIMITS.request_timeout)]
+#[case::page(rest(Behavior::Hangs), "GET", "/status", LIMITS.request_timeout)]
 #[case::work(rest(Behavior::Hangs), "POST", "/storage_service/flush", LIMITS.operation_timeout)]
 #[case::scrape(metrics(Behavior::Hangs), "GET", "/metrics", LIMITS.request_timeout)]
 fn a_request_ends_in_time(
@@ -137,7 +137,7 @@ fn points_can_be_set_before_the_node_has_started() {
         for (method, path, status) in [
             ("POST", "/v2/error_injection/injection/not_known_yet", "200"),
             ("GET", "/system/logger", "200"),
-            ("GET", "/", "503"),
+            ("GET", "/status", "503"),
         ] {
             let answer = send(&router, request(method, path, Body::empty())).await;
             assert!(answer.starts_with(status), "{path}: {answer}");

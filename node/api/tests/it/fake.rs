@@ -8,10 +8,11 @@ use std::time::Duration;
 use cql_types::{HostId, Token, Uuid, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
+use node_api::reports::{MonitorRequest, Selection};
 use node_api::{
     AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
     LogLevel, LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow,
-    Placement, Progress, RaftAdminOp, Services, ShardStatus, Stream, StreamTotals, Tablet,
+    Placement, Progress, RaftAdminOp, Series, Services, ShardStatus, Stream, StreamTotals, Tablet,
     TabletMove, Target, Task, TaskModule, TaskState, TopologyStatus, UnknownLogger,
     ViewBuildStatus, ViewCheckResult,
 };
@@ -260,6 +261,28 @@ impl AdminApi for FakeNode {
                 .boxed()
             }
         }
+    }
+
+    fn series(&self) -> BoxFuture<'static, Vec<Series>> {
+        let of_table = |table: &str| Series {
+            labels: vec![("keyspace", "shop".to_owned()), ("table", table.to_owned())],
+            metrics: metrics! {
+                /// Partitions.
+                Gauge "messina_table_partitions" = table.len(),
+            },
+        };
+        ready(vec![of_table("orders"), of_table("a\"b")]).boxed()
+    }
+
+    fn monitor(
+        &self,
+        request: MonitorRequest,
+        selection: Selection,
+    ) -> BoxFuture<'static, Result<String, AdminError>> {
+        ready(Ok(
+            serde_json::json!([format!("{request:?}"), selection]).to_string()
+        ))
+        .boxed()
     }
 
     fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -51,7 +51,7 @@ fn parse(text: &str) -> BTreeMap<String, f64> {
 
 #[test]
 fn every_kind_of_metric_has_its_lines() {
-    let text = metrics_text(status(), MetricsFormat::OpenMetrics);
+    let text = metrics_text(status(), Vec::new(), MetricsFormat::OpenMetrics);
     parse(&text);
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts/metrics.prom");
     check(&path, &text);
@@ -59,7 +59,7 @@ fn every_kind_of_metric_has_its_lines() {
 
 #[test]
 fn each_shard_has_its_own_line() {
-    let samples = parse(&metrics_text(status(), MetricsFormat::OpenMetrics));
+    let samples = parse(&metrics_text(status(), Vec::new(), MetricsFormat::OpenMetrics));
     for (shard, writes) in [(0, 101.0), (1, 201.0)] {
         let sample = format!("messina_writes_total{{shard=\"{shard}\"}}");
         assert_eq!(samples[&sample], writes);
@@ -72,7 +72,7 @@ fn what_is_unknown_is_absent() {
         shards: Vec::new(),
         ..status()
     };
-    let samples = parse(&metrics_text(stopped, MetricsFormat::OpenMetrics));
+    let samples = parse(&metrics_text(stopped, Vec::new(), MetricsFormat::OpenMetrics));
     assert!(samples.keys().all(|name| !name.contains("shard=")));
     assert!(samples.contains_key("process_cpu_seconds_total"));
     assert!(!samples.contains_key("process_threads"));
@@ -118,7 +118,7 @@ fn metrics_are_served_with_their_type() {
 #[test]
 fn the_prometheus_format_has_the_same_samples_under_its_own_types() {
     let [plain, open] = [MetricsFormat::Prometheus, MetricsFormat::OpenMetrics]
-        .map(|format| metrics_text(status(), format));
+        .map(|format| metrics_text(status(), Vec::new(), format));
     let samples = |text: &str| {
         Vec::from_iter(
             text.lines()

@@ -36,7 +36,17 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 1] = ["/v2/error_injection/injection/{name}"];
+const PROTECTED_READS: [&str; 9] = [
+    "/messina/cluster/hot_keys",
+    "/messina/cluster/large_data",
+    "/messina/cluster/statements",
+    "/messina/cluster/slow_queries",
+    "/messina/cluster/clients",
+    "/messina/cluster/warnings",
+    "/messina/schema/{keyspace}/{table}",
+    "/messina/top_partitions",
+    "/v2/error_injection/injection/{name}",
+];
 
 /// Takes the token and one superuser; its records go among the work of the node, in order.
 struct FakeGuard {

@@ -22,6 +22,8 @@ use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::options::BalancerOptions;
 use super::unsynced_file::UnsyncedFile;
+use crate::monitor_queue::MonitorQueue;
+use crate::table_storage::TableStorage;
 use crate::view_checks::tasks::ViewChecks;
 
 /// State shared by all threads of a node; clones refer to the same state.
@@ -71,6 +73,8 @@ pub struct NodeShared {
     pub streams: Streams,
     /// The view checks that it runs.
     pub view_checks: Arc<ViewChecks>,
+    pub(crate) monitor: MonitorQueue,
+    pub(crate) table_storage: Arc<TableStorage>,
     /// Cancelled when it must stop serving clients, because it leaves.
     pub closes_clients: CancellationToken,
     /// Whether its commit logs may have lacked writes that it had acknowledged.

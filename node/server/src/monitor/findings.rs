@@ -1,0 +1,113 @@
+//! Likely causes of slowness, for the console's overview. Anybody may read them, so they name tables but no keys or statements.
+
+use std::collections::BTreeSet;
+
+use node_api::reports::{ROWS_MAX, Selection};
+use serde::Serialize;
+
+use super::hot_keys::HotKeys;
+use super::moves::{MoveProgress, STALLED_SECONDS};
+use super::statements::slow_queries;
+use crate::boot::NodeShared;
+use crate::tasks::{names, table_name};
+
+/// A hot key has at least this share of a node's requests, and so many a second.
+const HOT_SHARE: f64 = 0.1;
+const HOT_RATE: f64 = 50.0;
+
+/// How long a read of many tombstones is shown.
+const TOMBSTONES_SHOWN_MS: i64 = 600_000;
+
+const TABLES_PER_KIND_MAX: usize = 5;
+
+#[derive(Serialize)]
+pub(super) struct Finding {
+    kind: &'static str,
+    keyspace: String,
+    table: String,
+    text: String,
+}
+
+/// The first case of each table. Its text continues a sentence that begins with `subject` and the table's name.
+fn first_of_each(
+    kind: &'static str,
+    subject: &str,
+    cases: impl Iterator<Item = ((String, String), String)>,
+) -> Vec<Finding> {
+    let mut seen = BTreeSet::new();
+    let cases = cases
+        .filter(|(table, _)| seen.insert(table.clone()))
+        .take(TABLES_PER_KIND_MAX);
+    cases
+        .map(|((keyspace, table), text)| Finding {
+            kind,
+            text: format!("{subject} {keyspace}.{table} {text}"),
+            keyspace,
+            table,
+        })
+        .collect()
+}
+
+pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -> Vec<Finding> {
+    let (state, stalled) = (node.published.load(), moves.stalled());
+    let stalled = state
+        .tablets
+        .transitions()
+        .filter(|(.., transition)| stalled.contains(&transition.id))
+        .map(|(table, _, tablet, transition)| {
+            let to = tablet
+                .pending_replica()
+                .map(|replica| format!("to {} ", names(&state, [replica.host])))
+                .unwrap_or_default();
+            (
+                table_name(&state, table),
+                format!(
+                    "{to}has stalled: no progress in stage {} for over {STALLED_SECONDS} s",
+                    transition.stage.stored()
+                ),
+            )
+        });
+    let hot = hot_keys
+        .hottest(
+            &state,
+            &Selection {
+                limit: ROWS_MAX,
+                ..Selection::default()
+            },
+        )
+        .into_iter();
+    let hot = hot
+        .filter(|key| key.share >= HOT_SHARE && key.rate >= HOT_RATE)
+        .map(|key| {
+            let text = format!(
+                "had {:.0} {}s a second, {:.0} % of this node's requests",
+                key.rate,
+                key.kind,
+                key.share * 100.0
+            );
+            ((key.keyspace, key.table), text)
+        });
+    let (since, threshold) = (
+        node.env.clock.request_time().millis() - TOMBSTONES_SHOWN_MS,
+        node.clients.limits.load().tombstone_warn,
+    );
+    let mut reads = slow_queries(node);
+    reads.retain(|query| {
+        query.time.millis() > since
+            && u64::from(query.tombstones) > threshold
+            && state.schema.table_by_id(query.table).is_some()
+    });
+    reads.sort_by_key(|query| query.tombstones);
+    let reads = reads.iter().rev().map(|query| {
+        (
+            table_name(&state, query.table),
+            format!("read {} tombstones", query.tombstones),
+        )
+    });
+    let findings = [
+        first_of_each("stalled_move", "A tablet move of", stalled),
+        first_of_each("hot_key", "One partition of", hot),
+        first_of_each("tombstones", "A query on", reads),
+    ];
+    findings.into_iter().flatten().collect()
+}

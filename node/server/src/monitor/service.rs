@@ -1,0 +1,204 @@
+//! The monitor's task: takes samples, and responds to requests.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::{Internals, describe_table};
+use cql_types::ShardId;
+use futures_util::future::{join, join_all};
+use futures_util::stream::{StreamExt as _, poll_fn};
+use node_api::reports::{MonitorRequest, Report, Selection};
+use node_api::{AdminApi, AdminError};
+use node_cluster::ClusterState;
+use node_env::metrics::{Reading, Value as Number};
+use node_rpc::Peers;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+use super::history::{History, INTERVAL_MS};
+use super::hot_keys::HotKeys;
+use super::moves::MoveProgress;
+use super::{clients, cluster, findings, requests, statements, tables, tablets, tasks};
+use crate::boot::{NodeShared, PROGRAM};
+use crate::monitor_queue::MonitorJob;
+
+/// Requests of each queue that run at a time.
+const CONCURRENT_MAX: usize = 8;
+
+/// Dropped tables are forgotten after so many samples.
+const SAMPLES_PER_CLEANUP: usize = 12;
+
+/// What the monitor starts from, on the operator's thread.
+pub(crate) struct MonitorInit {
+    pub(crate) node: NodeShared,
+    pub(crate) admin: Arc<dyn AdminApi>,
+    pub(crate) moves: MoveProgress,
+    pub(crate) queues: [mpsc::Receiver<MonitorJob>; 2],
+}
+
+impl MonitorInit {
+    /// Never ends.
+    pub(crate) async fn run(self) {
+        let monitor = &Monitor {
+            peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
+            node: self.node,
+            admin: self.admin,
+            moves: self.moves,
+            history: RefCell::default(),
+            hot_keys: HotKeys::default(),
+        };
+        let serving = self.queues.map(|mut queue| {
+            poll_fn(move |context| queue.poll_recv(context))
+                .for_each_concurrent(CONCURRENT_MAX, |job| monitor.serve(job))
+        });
+        join(monitor.take_samples(), join_all(serving)).await;
+    }
+}
+
+struct Monitor {
+    node: NodeShared,
+    admin: Arc<dyn AdminApi>,
+    peers: Peers,
+    moves: MoveProgress,
+    history: RefCell<History>,
+    hot_keys: HotKeys,
+}
+
+impl Monitor {
+    async fn take_samples(&self) {
+        let (node, clock) = (&self.node, &self.node.env.clock);
+        let mut last = clock.monotonic();
+        loop {
+            for _ in 0..SAMPLES_PER_CLEANUP {
+                // All nodes sample at the same times, so that their rates add up.
+                let now = clock.request_time().millis();
+                let next = (now + INTERVAL_MS * 3 / 2) / INTERVAL_MS * INTERVAL_MS;
+                tokio::time::sleep(Duration::from_millis(next.abs_diff(now))).await;
+                let now = clock.monotonic();
+                let elapsed = now.saturating_sub(std::mem::replace(&mut last, now));
+                self.history
+                    .borrow_mut()
+                    .add(next, elapsed, requests::by_class(node));
+                self.hot_keys.sample(node, elapsed);
+                self.moves.observe(node);
+            }
+            tables::forget_dropped(node);
+        }
+    }
+
+    async fn serve(&self, job: MonitorJob) {
+        let MonitorJob {
+            request,
+            selection,
+            mut response,
+        } = job;
+        tokio::select! {
+            biased;
+            () = response.closed() => {}
+            json = self.respond(request, selection) => drop(response.send(json)),
+        }
+    }
+
+    async fn respond(
+        &self,
+        request: MonitorRequest,
+        selection: Selection,
+    ) -> Result<String, AdminError> {
+        let node = &self.node;
+        check_names(&node.published.load(), &selection)?;
+        let gather = async |report| {
+            let local = self.report(report, &selection);
+            Ok::<_, AdminError>(
+                cluster::gather(
+                    node,
+                    &self.peers,
+                    self.admin.endpoints()?,
+                    (report, &selection),
+                    local,
+                )
+                .await,
+            )
+        };
+        Ok(match request {
+            MonitorRequest::Local(report) => self.report(report, &selection).await.to_string(),
+            MonitorRequest::Cluster(report) => cluster::to_json(node, &gather(report).await?),
+            MonitorRequest::Tablets => {
+                let nodes = gather(Report::Moves).await?;
+                cluster::encode(&tablets::map(&node.published.load(), &selection, &nodes))
+            }
+            MonitorRequest::TopPartitions(top) => self
+                .hot_keys
+                .top_partitions(node, &top, &selection)
+                .await?
+                .to_string(),
+        })
+    }
+
+    async fn report(&self, report: Report, selection: &Selection) -> Value {
+        let (node, state) = (&self.node, self.node.published.load());
+        match report {
+            Report::Overview => self.overview().await,
+            Report::History => self.history.borrow().report(selection.since),
+            Report::Requests => requests::report(node),
+            Report::Tables => json!(tables::report(node, selection).await),
+            Report::Schema => {
+                let names = selection.keyspace.as_ref().zip(selection.table.as_ref());
+                let table = names.and_then(|(keyspace, table)| state.schema.table(keyspace, table));
+                json!({ "cql": table.map(|table| describe_table(table, Internals::Hide)) })
+            }
+            Report::HotKeys => json!({ "keys": self.hot_keys.hottest(&state, selection) }),
+            Report::LargeData => json!({ "records": [] }),
+            Report::Statements => statements::costliest(node),
+            Report::SlowQueries => statements::slow(node),
+            Report::Clients => clients::report(node),
+            Report::Tasks => tasks::report(&*self.admin).await,
+            Report::Warnings => json!({ "warnings": [] }),
+            Report::Moves => self.moves.report(),
+        }
+    }
+
+    async fn overview(&self) -> Value {
+        let status = self.admin.status().await;
+        let gauge = |name: &str| {
+            let all = status
+                .metrics
+                .iter()
+                .chain(status.shards.iter().flat_map(|shard| &shard.metrics));
+            let values =
+                all.filter(|metric| metric.name == name)
+                    .map(|metric| match metric.reading {
+                        Reading::Gauge(Number::Integer(value)) => Some(value),
+                        _ => None,
+                    });
+            values.sum::<Option<u64>>()
+        };
+        json!({
+            "health": status.health().as_str(),
+            "mode": status.mode,
+            "version": PROGRAM.version,
+            "uptime_seconds": self.admin.uptime().as_secs(),
+            "shards": self.node.requests.len(),
+            "problems": status.problems,
+            "findings": findings::all(&self.node, &self.hot_keys, &self.moves),
+            "disk_bytes": self.admin.disk_bytes(),
+            "disk_free_bytes": gauge("messina_disk_free_bytes"),
+            "resident_bytes": gauge("process_resident_memory_bytes"),
+            "connections": gauge("messina_connections"),
+            "tablets": gauge("messina_tablets"),
+            "hint_queues": gauge("messina_hint_queues"),
+        })
+    }
+}
+
+fn check_names(state: &ClusterState, selection: &Selection) -> Result<(), AdminError> {
+    match (selection.keyspace.clone(), selection.table.clone()) {
+        (Some(keyspace), _) if state.schema.keyspace(&keyspace).is_none() => {
+            Err(AdminError::UnknownKeyspace(keyspace))
+        }
+        (Some(keyspace), Some(table)) if state.schema.table(&keyspace, &table).is_none() => {
+            Err(AdminError::UnknownTable { keyspace, table })
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,216 @@
+//! Statistics of user tables on this node, as reports and as metrics.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use backend::CacheLookups;
+use cql_schema::{KeyspaceKind, Table};
+use cql_types::TableId;
+use node_api::Series;
+use node_api::reports::{LatencySummary, ROWS_MAX, Selection, TableList, TableOrder, TableReport};
+use node_cluster::ClusterState;
+use node_env::metrics;
+use node_query::stats::TableRequests;
+
+use crate::boot::NodeShared;
+use crate::table_storage::TableSize;
+
+/// How long a scrape, and a report, waits for current sizes.
+const SCRAPE_TIMEOUT: Duration = Duration::from_millis(50);
+const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// By keyspace and name.
+pub(crate) fn user_tables<'s>(
+    state: &'s ClusterState,
+    selection: &Selection,
+) -> impl Iterator<Item = &'s Table> {
+    let keyspaces = state
+        .schema
+        .keyspaces()
+        .filter(|keyspace| keyspace.kind == KeyspaceKind::User);
+    let tables = keyspaces.flat_map(|keyspace| keyspace.tables.values().map(|table| &**table));
+    tables.filter(|table| selection.includes(&table.keyspace, &table.name))
+}
+
+/// The requests that all shards have coordinated for a table.
+pub(crate) fn requests(node: &NodeShared, table: TableId) -> TableRequests {
+    let mut sum = TableRequests::default();
+    for shard in node.clients.stats.iter() {
+        shard.add_table(table, &mut sum);
+    }
+    sum
+}
+
+#[derive(Default)]
+pub(crate) struct TableStats {
+    size: Option<TableSize>,
+    cache: Option<CacheLookups>,
+    /// With the scans among the reads.
+    requests: TableRequests,
+}
+
+/// Maps the tables within offset and limit; also returns how many are selected.
+async fn select<T>(
+    node: &NodeShared,
+    selection: &Selection,
+    timeout: Duration,
+    map: impl Fn(&ClusterState, &Table, TableStats) -> T,
+) -> (usize, Vec<T>) {
+    let state = node.published.load();
+    let sizes = node
+        .table_storage
+        .sizes(&node.env, &node.storage, &state, timeout)
+        .await;
+    let cache = node.table_storage.cache_lookups(&node.storage, &state);
+    let mut counts = BTreeMap::<TableId, u64>::new();
+    if selection.sort == TableOrder::Requests {
+        for (table, count) in node
+            .clients
+            .stats
+            .iter()
+            .flat_map(|shard| shard.requests_by_table())
+        {
+            *counts.entry(table).or_default() += count;
+        }
+    }
+    let mut tables = Vec::from_iter(user_tables(&state, selection));
+    if selection.sort != TableOrder::Name {
+        tables.sort_by_cached_key(|table| {
+            Reverse((
+                counts.get(&table.id),
+                sizes.get(&table.id).map(|size| size.disk_bytes),
+            ))
+        });
+    }
+    let listed = tables
+        .iter()
+        .skip(selection.offset)
+        .take(selection.limit.min(ROWS_MAX))
+        .map(|table| {
+            let mut requests = requests(node, table.id);
+            requests.reads.merge(&requests.scans);
+            let cache = cache
+                .as_ref()
+                .map(|all| all.get(&table.id).copied().unwrap_or_default());
+            map(
+                &state,
+                table,
+                TableStats {
+                    size: sizes.get(&table.id).copied(),
+                    cache,
+                    requests,
+                },
+            )
+        });
+    (tables.len(), listed.collect())
+}
+
+pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableList {
+    let row = |state: &ClusterState,
+               table: &Table,
+               TableStats {
+                   size,
+                   cache,
+                   requests,
+               }| {
+        let tablets = state
+            .tablets
+            .get(table.id)
+            .into_iter()
+            .flat_map(|map| map.tablets());
+        let [local_reads, _, local_writes] =
+            node.storage
+                .table_activity()
+                .of(table.id)
+                .map(|local| LatencySummary {
+                    count: local.count,
+                    ..(&local.latency).into()
+                });
+        TableReport {
+            keyspace: table.keyspace.to_string(),
+            table: table.name.to_string(),
+            disk_bytes: size.map(|size| size.disk_bytes),
+            partitions: size.map(|size| size.partitions),
+            tablets: tablets
+                .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
+                .count(),
+            cache_hits: cache.map(|cache| cache.hits),
+            cache_misses: cache.map(|cache| cache.misses),
+            reads: (&requests.reads).into(),
+            writes: (&requests.writes).into(),
+            errors: requests.errors,
+            rows_read: requests.rows,
+            tombstones_read: requests.tombstones,
+            max_tombstones: requests.max_tombstones,
+            local_reads,
+            local_writes,
+        }
+    };
+    let (total, tables) = select(node, selection, REPORT_TIMEOUT, row).await;
+    TableList { total, tables }
+}
+
+pub(crate) async fn series(node: &NodeShared) -> Vec<Series> {
+    let limit = node.config.load().options.max_table_metrics as usize;
+    if limit == 0 {
+        return Vec::new();
+    }
+    let selection = Selection {
+        sort: TableOrder::Requests,
+        limit,
+        ..Selection::default()
+    };
+    select(node, &selection, SCRAPE_TIMEOUT, |_, table, stats| {
+        stats.series(&table.keyspace, &table.name)
+    })
+    .await
+    .1
+}
+
+impl TableStats {
+    pub(crate) fn series(&self, keyspace: &str, table: &str) -> Series {
+        let Self {
+            size,
+            cache,
+            requests,
+        } = self;
+        Series {
+            labels: vec![
+                ("keyspace", keyspace.to_owned()),
+                ("table", table.to_owned()),
+            ],
+            metrics: metrics! {
+                /// Latency of the reads and scans that this node coordinated.
+                Histogram "messina_table_read_seconds" = &requests.reads,
+                /// Latency of the writes that this node coordinated; a batch counts for its first table.
+                Histogram "messina_table_write_seconds" = &requests.writes,
+                /// Error responses to those requests.
+                Counter "messina_table_errors_total" = requests.errors,
+                /// Tombstones scanned by those reads.
+                Counter "messina_table_tombstones_read_total" = requests.tombstones,
+                /// Data blocks found in the block cache; only with the `lsm` engine.
+                Counter "messina_table_cache_hits_total" = cache.map(|cache| cache.hits),
+                /// Data blocks read from files; only with the `lsm` engine.
+                Counter "messina_table_cache_misses_total" = cache.map(|cache| cache.misses),
+                /// Estimated size of the flushed data and attached indexes on this node, in bytes.
+                Gauge "messina_table_disk_bytes" = size.map(|size| size.disk_bytes),
+                /// Estimated number of flushed partitions on this node.
+                Gauge "messina_table_partitions" = size.map(|size| size.partitions),
+            },
+        }
+    }
+}
+
+/// Frees what is recorded of tables that were dropped.
+pub(super) fn forget_dropped(node: &NodeShared) {
+    // The newest state each time, since a table may be created meanwhile.
+    let exists = |table| node.published.load().schema.table_by_id(table).is_some();
+    node.clients
+        .stats
+        .iter()
+        .for_each(|shard| shard.retain(exists));
+    node.storage.table_activity().retain(exists);
+    node.table_storage
+        .cache_lookups(&node.storage, &node.published.load());
+}

@@ -1,0 +1,138 @@
+//! What the engine holds and has cached of each table, measured when an operator asks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use backend::CacheLookups;
+use cql_types::{Space, TableId};
+use node_cluster::ClusterState;
+use node_env::{Deadline, Env, offload};
+use node_storage::Storage;
+use parking_lot::Mutex;
+
+use crate::estimates::{estimate_all, read_budget};
+
+/// A measurement that takes longer is followed by a pause of so many times the excess.
+const QUICK: Duration = Duration::from_millis(100);
+const PAUSE_FACTOR: u32 = 20;
+
+/// The most that is read of one table to count its partitions.
+const TABLE_READ_MAX: u64 = 1 << 20;
+
+/// The flushed data of one table on this node, estimated.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TableSize {
+    pub(crate) disk_bytes: u64,
+    pub(crate) partitions: u64,
+}
+
+pub(crate) type TableSizes = Arc<BTreeMap<TableId, TableSize>>;
+
+#[derive(Default)]
+struct Measured {
+    /// The counts of ingests and compactions, and the version of the cluster state.
+    version: Option<[u64; 3]>,
+    pause_until: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct TableStorage {
+    /// Held during a measurement.
+    measured: Arc<tokio::sync::Mutex<Measured>>,
+    sizes: Mutex<TableSizes>,
+    cache_lookups: Mutex<BTreeMap<TableId, CacheLookups>>,
+}
+
+impl TableStorage {
+    /// The sizes of user tables. If measuring them takes longer than `timeout`, it goes on, and the last ones are returned.
+    pub(crate) async fn sizes(
+        self: &Arc<Self>,
+        env: &Env,
+        storage: &Storage,
+        state: &Arc<ClusterState>,
+        timeout: Duration,
+    ) -> TableSizes {
+        let measuring = async {
+            let mut measured = Arc::clone(&self.measured).lock_owned().await;
+            let (stats, began) = (storage.engine().stats(), env.clock.monotonic());
+            let version = Some([stats.ingests, stats.compactions, state.version]);
+            if measured.version == version || began < measured.pause_until {
+                return Ok(());
+            }
+            let (this, storage, state, clock) = (
+                Arc::clone(self),
+                storage.clone(),
+                Arc::clone(state),
+                Arc::clone(&env.clock),
+            );
+            let measure = move || {
+                let sizes = Arc::new(measure(&state, &storage));
+                *this.sizes.lock() = sizes;
+                let now = clock.monotonic();
+                *measured = Measured {
+                    version,
+                    pause_until: now + now.saturating_sub(began + QUICK) * PAUSE_FACTOR,
+                };
+            };
+            offload(&env.spawn, "measure tables", measure).await
+        };
+        let _not_in_time = Deadline::after(timeout).run(measuring).await;
+        Arc::clone(&self.sizes.lock())
+    }
+
+    /// Block cache lookups since the start; `None` if the engine does not count them.
+    pub(crate) fn cache_lookups(
+        &self,
+        storage: &Storage,
+        state: &ClusterState,
+    ) -> Option<BTreeMap<TableId, CacheLookups>> {
+        let mut totals = self.cache_lookups.lock();
+        let mut new = BTreeMap::from_iter(storage.engine().take_cache_lookups()?);
+        for (table, _) in state.user_tablets() {
+            for lookups in
+                spaces(state, table).filter_map(|space| new.remove(&space.0.to_be_bytes()))
+            {
+                let total = totals.entry(table).or_default();
+                total.hits += lookups.hits;
+                total.misses += lookups.misses;
+            }
+        }
+        totals.retain(|table, _| state.schema.table_by_id(*table).is_some());
+        Some(totals.clone())
+    }
+}
+
+/// A space may come several times.
+fn spaces(state: &ClusterState, table: TableId) -> impl Iterator<Item = Space> {
+    let assignments = state.space_assignments(table).into_iter();
+    assignments.flat_map(|all| all.iter().map(|one| one.space))
+}
+
+/// Blocks for the disk. A table that cannot be read is left out; its reads report the damage.
+pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, TableSize> {
+    let bytes_max = read_budget(state.user_tablets().count()).min(TABLE_READ_MAX);
+    let size = |table| {
+        let estimate = estimate_all(state, storage, table, bytes_max).ok()?;
+        let stored: Option<u64> = BTreeSet::from_iter(spaces(state, table))
+            .into_iter()
+            .map(|space| storage.disk_bytes(space))
+            .sum();
+        let disk_bytes = match stored {
+            // Files are measured in blocks, which small tables share.
+            Some(bytes) if bytes > 0 && estimate.partitions > 0 => bytes,
+            Some(_) | None => estimate.partitions.saturating_mul(estimate.partition_bytes),
+        };
+        Some((
+            table,
+            TableSize {
+                disk_bytes,
+                partitions: estimate.partitions,
+            },
+        ))
+    };
+    state
+        .user_tablets()
+        .filter_map(|(table, _)| size(table))
+        .collect()
+}
