@@ -112,7 +112,8 @@ fn metrics_are_served_with_their_type() {
         let text = send(&router, scrape("application/openmetrics-text")).await;
         let text = format!("{}\n", text.strip_prefix("200 ").unwrap());
         assert_eq!(parse(&text)["messina_uptime_seconds"], 90_061.007);
-    });
+assert!(text.contains(r#"messina_table_partitions{keyspace="shop",table="a\"b"} 3"#), "{text}");
+});
 }
 
 #[test]
