@@ -1,0 +1,87 @@
+// Requests to the node that serves the console.
+
+import { compareText } from "./merge.js";
+
+/** @import {Cluster, Reports, Scope, TableName, TabletMap} from "./types.js" */
+/** @typedef {Record<string, string | number | null | undefined>} Query */
+
+/** Well above the time for which the node waits for its peers. */
+const TIMEOUT_MS = 10_000;
+
+/** The Authorization header. It is kept nowhere else. @type {string | null} */
+let credentials = null;
+
+export class ApiError extends Error {
+  /** @param {number | null} status Null without a response. @param {string} message */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/** @param {Query} query */
+export function queryString(query) {
+  const pairs = Object.entries(query).flatMap(([name, value]) => (value ? `${name}=${encodeURIComponent(value)}` : []));
+  return pairs.length > 0 ? `?${pairs.join("&")}` : "";
+}
+
+/** @param {string} path @param {Query} query @param {string | null} authorization */
+async function get(path, query, authorization) {
+  // Keeps a 401 from opening the browser's own login dialog.
+  const headers = new Headers({ "X-Requested-With": "console" });
+  if (authorization) headers.set("Authorization", authorization);
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(`messina/${path}${queryString(query)}`, { headers, signal, cache: "no-store" }).catch(
+    () => {
+      throw new ApiError(null, "The node does not respond.");
+    },
+  );
+  const body = await response.json().catch(() => null);
+  if (response.ok && body) return body;
+  throw new ApiError(response.status, body?.message ?? `Unreadable response with HTTP status ${response.status}.`);
+}
+
+const OPEN_REPORTS = ["overview", "history", "tables", "tasks"];
+
+/**
+ * One report from every node. The nodes are sorted by data center and address.
+ * @template {keyof Reports} N
+ * @param {N} name @param {Query} query
+ */
+export async function report(name, query = {}) {
+  /** @type {Cluster<Reports[N]>} */
+  const cluster = await get(`cluster/${name}`, query, OPEN_REPORTS.includes(name) ? null : credentials);
+  cluster.nodes.sort((a, b) => compareText(a.data_center, b.data_center) || compareText(a.address, b.address));
+  return cluster;
+}
+
+/** @param {Scope} scope */
+export async function tablets(scope) {
+  /** @type {TabletMap} */
+  const map = await get("tablets", scope, null);
+  map.nodes.sort((a, b) => compareText(a.address, b.address));
+  return map;
+}
+
+/** @param {TableName} name @returns {Promise<{cql: string}>} */
+export function schema({ keyspace, table }) {
+  return get(`schema/${encodeURIComponent(keyspace)}/${encodeURIComponent(table)}`, {}, credentials);
+}
+
+/**
+ * Keeps the credentials if the node accepts them.
+ * @param {string} role Empty if `secret` is a token.
+ * @param {string} secret
+ */
+export async function logIn(role, secret) {
+  const utf8 = String.fromCharCode(...new TextEncoder().encode(role ? `${role}:${secret}` : secret));
+  const header = role ? `Basic ${btoa(utf8)}` : `Bearer ${utf8}`;
+  await get("cluster/hot_keys", {}, header);
+  credentials = header;
+}
+
+export function logOut() {
+  credentials = null;
+}
+
+export const isLoggedIn = () => credentials !== null;

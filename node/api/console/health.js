@@ -1,0 +1,147 @@
+// Turns the nodes' reports into a verdict and a list of problems, each with a remedy and the page that names its cause.
+
+import { words } from "./format.js";
+import { gather, groups } from "./merge.js";
+import { nodeUrl, pageUrl } from "./widgets.js";
+
+/** @import {Cluster, Host, Member, Overview} from "./types.js" */
+/** @import {Tone} from "./widgets.js" */
+/** @typedef {{tone: Tone, label: string, text: string, remedy: string, href: string, action: string, nodes: Host[]}} Problem */
+
+/** By kind. @type {Partial<Record<string, {page: string, action: string, remedy: string}>>} */
+const FINDINGS = {
+  hot_key: {
+    page: "table",
+    action: "Show the key",
+    remedy: "More nodes do not help one partition. Cache it in the application, or spread it over several keys.",
+  },
+  large_partition: {
+    page: "table",
+    action: "Show the partition",
+    remedy: "A partition cannot be split between tablets. Add a bucket, such as the day, to the partition key.",
+  },
+  tombstones: {
+    page: "statements",
+    action: "Show the query",
+    remedy: "Restrict the query to the range that holds live rows, or delete ranges instead of single rows.",
+  },
+  stalled_move: {
+    page: "tablets",
+    action: "Show the move",
+    remedy: "Check that its nodes are up, that the receiver has disk space, and that streaming is not throttled.",
+  },
+};
+
+/** For the sentences of /health. The first match counts. */
+const CAUSES = [
+  {
+    pattern: /restarted/,
+    label: "Storage failure",
+    remedy: "Check the disk and restart the node. Acknowledged writes are replayed.",
+  },
+  {
+    pattern: /disk.* full|no space/i,
+    label: "Disk full",
+    remedy: "Free space or enlarge the volume. Writes resume without a restart.",
+  },
+  {
+    pattern: /no quorum/,
+    label: "No quorum",
+    remedy: "Bring the voters back. Reads and writes continue where enough replicas are up.",
+  },
+  { pattern: /no leader/, label: "No leader", remedy: "Check the network between the voters." },
+  { pattern: /clock/, label: "Clock", remedy: "Check NTP. TTLs and timestamps depend on the clock." },
+];
+const OTHER_CAUSE = { label: "Problem", remedy: "See the node's warnings for the cause." };
+
+/** @param {Member<Overview>} node @returns {{tone: Tone, label: string}} */
+export function nodeStatus({ up, state, report }) {
+  if (!report) return up ? { tone: "warn", label: "No report" } : { tone: "bad", label: "Down" };
+  if (report.health === "unhealthy") return { tone: "bad", label: "Unhealthy" };
+  if (["starting", "stopping"].includes(report.health)) return { tone: "warn", label: words(report.health) };
+  return state === "normal" ? { tone: "good", label: "Up" } : { tone: "busy", label: words(state) };
+}
+
+/** @param {Host[]} nodes */
+const about = (nodes) => ({ nodes, href: nodeUrl(nodes[0]), action: "Show the node" });
+
+/** @param {Member<Overview>} node @returns {Problem} */
+function silentNode(node) {
+  if (node.up) {
+    return {
+      ...about([node]),
+      tone: "warn",
+      label: "No report",
+      text: `Node ${node.address} sent no report: ${node.error}`,
+      remedy: "Check its load, its version and the network.",
+    };
+  }
+  const first = node.state === "excluded" ? "It is excluded and cannot return:" : "Restart it. If it is lost,";
+  return {
+    ...about([node]),
+    tone: "bad",
+    label: "Node down",
+    text: `Node ${node.address} is down`,
+    remedy: `${first} replace it, or run \`messina nodetool removenode ${node.host_id}\`.`,
+  };
+}
+
+/** @param {Cluster<Overview>} cluster @returns {Problem[]} */
+function reportedProblems(cluster) {
+  // Every peer repeats that a node is down.
+  const down = cluster.nodes.filter((node) => !node.up && !node.report);
+  const reported = gather(cluster, ({ problems, health }) => problems.map((text) => ({ text, health }))).filter(
+    ({ text }) => !down.some((node) => text.includes(`is down (host id ${node.host_id})`)),
+  );
+  // So does every shard that rejects writes for a full disk.
+  const classified = reported.map((problem) => ({
+    ...problem,
+    ...(CAUSES.find(({ pattern }) => pattern.test(problem.text)) ?? OTHER_CAUSE),
+  }));
+  return groups(classified, ({ label, node, text }) => (label === "Disk full" ? node.host_id : text)).map((same) => {
+    const { text, label, remedy } = same[same.length - 1];
+    const nodes = [...new Set(same.map(({ node }) => node))];
+    const reporters = nodes.length > 3 ? `${nodes.length} nodes` : nodes.map((node) => node.address).join(", ");
+    const tone = same.some(({ health }) => health === "unhealthy") ? "bad" : "warn";
+    return { ...about(nodes), tone, label, remedy, text: `${reporters}: ${text}` };
+  });
+}
+
+/** @param {Cluster<Overview>} cluster @returns {Problem[]} */
+function findings(cluster) {
+  const all = gather(cluster, (report) => report.findings);
+  return groups(all, ({ kind, keyspace, table }) => [kind, keyspace, table]).map((same) => {
+    const { kind, text } = same[0];
+    // A newer node may know more kinds.
+    const { page, action, remedy } = FINDINGS[kind] ?? { page: "table", action: "Show the table", remedy: "" };
+    return {
+      tone: "warn",
+      label: words(kind),
+      text,
+      remedy,
+      action,
+      href: pageUrl(page, same[0]),
+      nodes: same.map(({ node }) => node),
+    };
+  });
+}
+
+/** Faults of nodes first, then findings about the workload. @param {Cluster<Overview>} cluster */
+export function problems(cluster) {
+  const silent = cluster.nodes.filter((node) => !node.report);
+  return [...silent.map(silentNode), ...reportedProblems(cluster), ...findings(cluster)];
+}
+
+/** @param {Cluster<Overview>} cluster @returns {{tone: Tone, label: string, text: string}} */
+export function verdict({ nodes }) {
+  if (nodes.some(({ report }) => report?.health === "unhealthy")) {
+    return { tone: "bad", label: "Unhealthy", text: "The cluster is unhealthy" };
+  }
+  if (nodes.some(({ report }) => report?.health !== "ok")) {
+    return { tone: "warn", label: "Degraded", text: "The cluster is degraded" };
+  }
+  if (nodes.some(({ report }) => report?.findings.length)) {
+    return { tone: "warn", label: "Needs attention", text: "All nodes are healthy, but the cluster needs attention" };
+  }
+  return { tone: "good", label: "Healthy", text: "The cluster is healthy" };
+}

@@ -1,0 +1,104 @@
+// Routing, and the frame around every page.
+
+import { ApiError, report } from "./api.js";
+import { byId, h, patch } from "./dom.js";
+import * as format from "./format.js";
+import { verdict } from "./health.js";
+import { setUpLogin } from "./login.js";
+import { clientsPage } from "./page-clients.js";
+import { nodePage, overviewPage } from "./page-overview.js";
+import { statementsPage } from "./page-statements.js";
+import { tablePage, tablesPage } from "./page-tables.js";
+import { tabletsPage } from "./page-tablets.js";
+import { tasksPage } from "./page-tasks.js";
+import { warningsPage } from "./page-warnings.js";
+import { poll } from "./poll.js";
+import { setUpTheme } from "./theme.js";
+import { View } from "./view.js";
+import { badge, muted } from "./widgets.js";
+
+/** @import {Cluster, Overview} from "./types.js" */
+
+const ROUTES = [
+  { path: "#/", page: overviewPage },
+  { path: "#/node", page: nodePage, parent: "#/" },
+  { path: "#/tables", page: tablesPage },
+  { path: "#/table", page: tablePage, parent: "#/tables" },
+  { path: "#/tablets", page: tabletsPage },
+  { path: "#/statements", page: statementsPage },
+  { path: "#/clients", page: clientsPage },
+  { path: "#/tasks", page: tasksPage },
+  { path: "#/warnings", page: warningsPage },
+];
+
+const main = byId("main");
+
+/** Null until the node's first response. @type {View | null} */
+let view = null;
+
+/** @param {Cluster<Overview>} cluster */
+function showPage(cluster) {
+  const [path, query] = location.hash.split("?");
+  const route = ROUTES.find((route) => route.path === path) ?? ROUTES[0];
+  for (const link of byId("pages").querySelectorAll("a")) {
+    link.ariaCurrent = link.hash === (route.parent ?? route.path) ? "page" : null;
+  }
+  view?.close();
+  view = new View(main, new URLSearchParams(query), cluster);
+  route.page(view);
+}
+
+function navigate() {
+  if (view) showPage(view.cluster);
+  main.focus({ preventScroll: true });
+  scrollTo(0, 0);
+}
+
+/** @param {Cluster<Overview>} cluster @param {HTMLElement} health */
+function showHeader(cluster, health) {
+  const local = cluster.nodes.find((node) => node.host_id === cluster.local);
+  patch(
+    byId("cluster"),
+    h("strong", {}, cluster.cluster_name),
+    health,
+    local && muted(`as seen from ${local.address}`),
+  );
+  byId("session").hidden = !cluster.requires_login;
+}
+
+/** @param {ApiError} error */
+function showOutage(error) {
+  const cause = error.status === null ? "does not respond." : `is not ready: ${error.message.replace(/\.$/, "")}.`;
+  const last = view?.cluster;
+  const peers = last?.nodes.filter((node) => node.up && node.host_id !== last.local).slice(0, 3) ?? [];
+  patch(
+    byId("connection"),
+    h("strong", {}, `The node that serves this console, ${location.host}, ${cause}`),
+    last && ` The data below is from ${format.time(last.now)}.`,
+    peers.length > 0 && ` Other nodes serve the console too: ${peers.map((node) => node.address).join(", ")}.`,
+    " Retrying…",
+  );
+  if (last) showHeader(last, badge("neutral", "Unknown"));
+  main.classList.add("stale");
+}
+
+async function refresh() {
+  try {
+    const cluster = await report("overview");
+    const { tone, label } = verdict(cluster);
+    showHeader(cluster, badge(tone, label));
+    patch(byId("connection"));
+    main.classList.remove("stale");
+    if (view?.cluster.requires_login === cluster.requires_login) view.update(cluster);
+    else showPage(cluster);
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    showOutage(error);
+  }
+}
+
+setUpTheme();
+setUpLogin();
+addEventListener("hashchange", navigate);
+addEventListener("sessionchange", navigate);
+poll(refresh);

@@ -1,0 +1,118 @@
+// The overview of the cluster, and of one node.
+
+import { chartsPanel } from "./charts.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { numeric } from "./grid.js";
+import { nodeStatus, problems, verdict } from "./health.js";
+import { sum } from "./merge.js";
+import { warningsPanel } from "./page-warnings.js";
+import { badge, figures, link, muted, nodeLink, prose } from "./widgets.js";
+
+/** @import {Grid} from "./grid.js" */
+/** @import {Problem} from "./health.js" */
+/** @import {Cluster, Member, Overview} from "./types.js" */
+/** @import {View} from "./view.js" */
+/** @import {Tone} from "./widgets.js" */
+
+/** @param {Tone} tone @param {string} text @param {string} detail */
+function headline(tone, text, detail) {
+  return h("div", { class: `verdict ${tone}`, role: "status" }, h("h2", {}, text), muted(detail));
+}
+
+/** @param {Problem[]} list */
+function problemList(list) {
+  const items = list.map(({ tone, label, text, remedy, href, action }) =>
+    h(
+      "li",
+      { "data-key": label + href },
+      badge(tone, label),
+      h("div", {}, h("strong", {}, prose(text)), h("p", { class: "muted" }, prose(remedy))),
+      href !== location.hash && link(href, action),
+    ),
+  );
+  return h("ul", { class: "problems" }, items);
+}
+
+/** @param {Member<Overview>[]} nodes */
+function totals(nodes) {
+  return {
+    Shards: format.count(sum(nodes, ({ report }) => report?.shards)),
+    "Tablet replicas": format.count(sum(nodes, ({ report }) => report?.tablets)),
+    "Data on disk": format.bytes(sum(nodes, ({ report }) => report?.disk_bytes)),
+    "Disk free": format.bytes(sum(nodes, ({ report }) => report?.disk_free_bytes)),
+    Memory: format.bytes(sum(nodes, ({ report }) => report?.resident_bytes)),
+    Connections: format.count(sum(nodes, ({ report }) => report?.connections)),
+    "Hint queues": format.count(sum(nodes, ({ report }) => report?.hint_queues)),
+  };
+}
+
+/** @param {Cluster<Overview>} cluster */
+function health(cluster) {
+  const { tone, text } = verdict(cluster);
+  const up = cluster.nodes.filter((node) => node.up).length;
+  return [
+    headline(tone, text, `${up} of ${format.plural(cluster.nodes.length, "node")} up`),
+    figures(totals(cluster.nodes)),
+    problemList(problems(cluster)),
+  ];
+}
+
+/** @param {Cluster<Overview>} cluster @param {Grid} grid */
+function nodes(cluster, grid) {
+  return grid.render(
+    cluster.nodes.map((node) => ({ ...node, ...nodeStatus(node) })),
+    {
+      ifEmpty: "The node has not joined a cluster yet.",
+      key: (node) => node.host_id,
+      columns: [
+        {
+          title: "Node",
+          value: (node) => node.address,
+          cell: (node) => [nodeLink(node), " ", node.host_id === cluster.leader && badge("neutral", "Raft leader")],
+        },
+        { title: "Status", value: (node) => node.label, cell: (node) => badge(node.tone, node.label) },
+        { title: "Data center / rack", value: (node) => `${node.data_center} / ${node.rack}` },
+        numeric("Uptime", ({ report }) => report?.uptime_seconds, format.seconds),
+        numeric("Tablets", ({ report }) => report?.tablets),
+        numeric("Data", ({ report }) => report?.disk_bytes, format.bytes),
+        numeric("Disk free", ({ report }) => report?.disk_free_bytes, format.bytes),
+        numeric("Memory", ({ report }) => report?.resident_bytes, format.bytes),
+        numeric("Connections", ({ report }) => report?.connections),
+        { title: "Version", value: ({ report }) => report?.version },
+      ],
+    },
+  );
+}
+
+/** @param {View} view */
+export function overviewPage(view) {
+  view.title("Overview");
+  view.overviewPanel({ title: "Health", headless: true }, health);
+  chartsPanel(view);
+  view.overviewPanel({ title: "Nodes" }, nodes);
+}
+
+/** @param {View} view */
+export function nodePage(view) {
+  const id = view.query.get("id") || view.cluster.local;
+  const isShown = (/** @type {{host_id: string}} */ node) => node.host_id === id;
+  view.title(`Node ${view.cluster.nodes.find(isShown)?.address ?? id}`);
+  view.overviewPanel({ title: "Health", headless: true }, (cluster) => {
+    const node = cluster.nodes.find(isShown);
+    if (!node) return headline("neutral", "Not a member", "The cluster has no node with this host id.");
+    const { tone, label } = nodeStatus(node);
+    return [
+      headline(tone, label, `${node.data_center} / ${node.rack} · host id ${id}`),
+      node.report &&
+        figures({
+          Mode: format.words(node.report.mode),
+          Uptime: format.seconds(node.report.uptime_seconds),
+          ...totals([node]),
+        }),
+      problemList(problems(cluster).filter((problem) => problem.nodes.some(isShown))),
+    ];
+  });
+  chartsPanel(view, id);
+  warningsPanel(view, id);
+}

@@ -1,0 +1,152 @@
+// All tables, and one table.
+
+import { report, schema } from "./api.js";
+import { h } from "./dom.js";
+import * as format from "./format.js";
+import { numeric } from "./grid.js";
+import { gather, groups, max, ratio, sum } from "./merge.js";
+import { hotKeysPanel, largeDataPanel } from "./partitions.js";
+import { empty, figures, link, missingNodes, muted, nodeLink, pageUrl, select, tableLink } from "./widgets.js";
+
+/** @import {Column, Grid} from "./grid.js" */
+/** @import {Cluster, Reports, TableStats} from "./types.js" */
+/** @import {View} from "./view.js" */
+
+const LISTED_TABLES = 100;
+const TYPING_PAUSE_MS = 150;
+
+/** @param {TableStats[]} nodes One table's figures from each node. */
+function merged(nodes) {
+  return {
+    keyspace: nodes[0].keyspace,
+    table: nodes[0].table,
+    size: sum(nodes, (node) => node.disk_bytes),
+    partitions: sum(nodes, (node) => node.partitions),
+    tablets: sum(nodes, (node) => node.tablets),
+    reads: sum(nodes, (node) => node.reads.count),
+    writes: sum(nodes, (node) => node.writes.count),
+    readP99: max(nodes, ({ reads }) => (reads.count ? reads.p99 : null)),
+    writeP99: max(nodes, ({ writes }) => (writes.count ? writes.p99 : null)),
+    errors: sum(nodes, (node) => node.errors),
+    tombstones: sum(nodes, (node) => node.tombstones_read),
+    hitRate: ratio(
+      sum(nodes, (node) => node.cache_hits),
+      sum(nodes, (node) => (node.cache_hits ?? 0) + (node.cache_misses ?? 0)),
+    ),
+  };
+}
+
+/** @typedef {ReturnType<typeof merged>} Totals */
+
+/** @type {Column<Totals>[]} */
+const FIGURES = [
+  numeric("Size", (row) => row.size, format.bytes),
+  numeric("Partitions", (row) => row.partitions),
+  numeric("Reads", (row) => row.reads),
+  numeric("Read p99", (row) => row.readP99, format.micros),
+  numeric("Writes", (row) => row.writes),
+  numeric("Write p99", (row) => row.writeP99, format.micros),
+  numeric("Errors", (row) => row.errors),
+  numeric("Tombstones read", (row) => row.tombstones),
+  numeric("Cache hits", (row) => row.hitRate, format.percent),
+];
+
+/** By the API's `sort`; ties are ordered by name. @type {Record<string, (row: Totals) => number>} */
+const WEIGHTS = {
+  size: (row) => row.size ?? 0,
+  requests: (row) => (row.reads ?? 0) + (row.writes ?? 0),
+  name: () => 0,
+};
+
+const NOTE = "Sizes and partitions count every replica. Requests are since each node started.";
+
+/** @param {View} view */
+export function tablesPage(view) {
+  view.title("Tables");
+  const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name" });
+  const sort = select("Order", [
+    ["size", "Largest"],
+    ["requests", "Busiest"],
+    ["name", "By name"],
+  ]);
+  // Nodes rank tables differently, so the sums of the first ones need more than that many from each.
+  const load = () => report("tables", { filter: filter.value.trim(), sort: sort.value, limit: 2 * LISTED_TABLES });
+  const reload = view.livePanel(
+    { title: "User tables", note: NOTE, controls: [filter, sort] },
+    load,
+    (cluster, grid) => {
+      const weight = WEIGHTS[sort.value];
+      const rows = groups(
+        gather(cluster, ({ tables }) => tables),
+        format.tableName,
+      )
+        .map(merged)
+        .sort((a, b) => weight(b) - weight(a) || (format.tableName(a) < format.tableName(b) ? -1 : 1))
+        .slice(0, LISTED_TABLES);
+      const total = max(cluster.nodes, (node) => node.report?.total) ?? 0;
+      return [
+        missingNodes(cluster),
+        total > rows.length &&
+          empty(`The first ${rows.length} of ${format.count(total)} tables. Filter to find the others.`),
+        grid.render(rows, {
+          ifEmpty: filter.value ? "No table matches." : "There are no user tables yet.",
+          key: format.tableName,
+          columns: [{ title: "Table", value: format.tableName, cell: tableLink }, ...FIGURES],
+        }),
+      ];
+    },
+  );
+  let typing = 0;
+  filter.oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(reload, TYPING_PAUSE_MS);
+  };
+  sort.onchange = reload;
+  hotKeysPanel(view);
+  largeDataPanel(view);
+}
+
+/** @param {Cluster<Reports["tables"]>} cluster @param {Grid} grid */
+function summary(cluster, grid) {
+  const nodes = gather(cluster, ({ tables }) => tables);
+  const total = nodes.length > 0 && merged(nodes);
+  return [
+    missingNodes(cluster),
+    total &&
+      figures({
+        Size: format.bytes(total.size),
+        Partitions: format.count(total.partitions),
+        "Tablet replicas": format.count(total.tablets),
+        Reads: format.count(total.reads),
+        Writes: format.count(total.writes),
+        Errors: format.count(total.errors),
+      }),
+    grid.render(
+      nodes.map((stats) => ({ ...merged([stats]), node: stats.node })),
+      {
+        ifEmpty: "There is no user table of this name.",
+        columns: [{ title: "Node", value: ({ node }) => node.address, cell: ({ node }) => nodeLink(node) }, ...FIGURES],
+      },
+    ),
+  ];
+}
+
+/** @param {View} view */
+export function tablePage(view) {
+  const { scope } = view;
+  if (!scope.keyspace || !scope.table) return tablesPage(view);
+  view.title(format.tableName(scope));
+  const controls = [
+    link(pageUrl("statements", scope), "Its statements"),
+    muted("·"),
+    link(pageUrl("tablets", scope), "Its tablets"),
+  ];
+  view.livePanel({ title: "Size and requests", note: NOTE, controls }, () => report("tables", scope), summary);
+  hotKeysPanel(view);
+  largeDataPanel(view);
+  view.protectedPanel(
+    { title: "Schema" },
+    () => schema(scope),
+    ({ cql }) => h("pre", {}, cql),
+  );
+}

@@ -1,0 +1,65 @@
+// The JSON of the REST API, for the type checker. Times are milliseconds since the epoch, latencies microseconds.
+
+/**
+ * @typedef {number | null} Figure Null if unknown.
+ * @typedef {{keyspace: string, table: string}} TableName
+ * @typedef {{keyspace?: string | null, table?: string | null}} Scope
+ * @typedef {{host_id: string, address: string, up: boolean}} Host
+ */
+
+/**
+ * @template R
+ * @typedef {Host & {data_center: string, rack: string, state: string, report: R | null, error: string | null}} Member
+ */
+
+/**
+ * @template R
+ * @typedef {{cluster_name: string, local: string, leader: string | null, now: number, requires_login: boolean,
+ *   nodes: Member<R>[]}} Cluster
+ */
+
+/**
+ * @typedef {TableName & {kind: string, text: string}} Finding
+ * @typedef {{health: string, mode: string, version: string, uptime_seconds: Figure, shards: Figure,
+ *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
+ *   connections: Figure, tablets: Figure, hint_queues: Figure}} Overview
+ * @typedef {"reads" | "writes" | "others" | "errors" | "read_p50" | "read_p99" | "write_p50" | "write_p99"} Metric
+ * @typedef {{time: number} & Record<Metric, Figure>} Sample
+ * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency
+ * @typedef {TableName & {disk_bytes: Figure, partitions: Figure, tablets: Figure, tombstones_read: Figure,
+ *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency}} TableStats
+ * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey
+ * @typedef {TableName & {kind: string, partition_key: string, clustering_key: string | null, column: string | null,
+ *   bytes: Figure, rows: Figure, elements: Figure}} LargeData
+ * @typedef {Scope & {text: string, kind: string, count: Figure, errors: Figure, total_micros: Figure,
+ *   max_micros: Figure, rows: Figure, tombstones: Figure, max_tombstones: Figure}} Statement
+ * @typedef {{elapsed_micros: Figure, source: string, activity: string}} TraceEvent
+ * @typedef {Scope & {time: number, text: string, client: string, micros: Figure, tombstones: Figure,
+ *   error: string | null, trace_id: string | null, events: TraceEvent[]}} SlowQuery
+ * @typedef {{address: string, port: number, shard: Figure, role: string | null, driver_name: string | null,
+ *   driver_version: string | null, protocol_version: Figure, tls: boolean}} Client
+ * @typedef {Scope & {id: string, module: string, kind: string, state: string, error: string | null, started: Figure,
+ *   ended: Figure, description: string, progress: {units: string, completed: Figure, total: Figure} | null}} Task
+ * @typedef {{time: number, level: string, logger: string, message: string}} Warning
+ * @typedef {{host_id: string, shard: number}} Replica
+ * @typedef {TableName & {last_token: string, kind: string, stage: string, from: Replica[], to: Replica[],
+ *   idle_seconds: Figure, stalled: boolean}} Move
+ * @typedef {{last_token: string, replicas: Replica[]}} Tablet
+ * @typedef {{nodes: (Host & {shards: number[]})[], moves: Move[], tablets?: Tablet[] | null}} TabletMap
+ */
+
+/**
+ * @typedef {object} Reports
+ * @property {Overview} overview
+ * @property {{interval_ms: number, samples: Sample[]}} history
+ * @property {{total: number, tables: TableStats[]}} tables
+ * @property {{keys: HotKey[]}} hot_keys
+ * @property {{records: LargeData[]}} large_data
+ * @property {{statements: Statement[]}} statements
+ * @property {{threshold_micros: Figure, queries: SlowQuery[]}} slow_queries
+ * @property {{total: number, clients: Client[]}} clients
+ * @property {{tasks: Task[], waiting: string[]}} tasks
+ * @property {{warnings: Warning[]}} warnings
+ */
+
+export {};

@@ -1,0 +1,145 @@
+// The page on screen: its panels, and when they load.
+
+import { ApiError, isLoggedIn } from "./api.js";
+import { h, patch } from "./dom.js";
+import { Grid } from "./grid.js";
+import { endSession, openLogin } from "./login.js";
+import { poll } from "./poll.js";
+import { button, empty, notice, prose } from "./widgets.js";
+
+/** @import {Content} from "./dom.js" */
+/** @import {Cluster, Overview} from "./types.js" */
+/** @typedef {{title: string, note?: string, controls?: HTMLElement[], headless?: boolean}} Heading */
+
+/**
+ * @template D
+ * @typedef {(data: D, grid: Grid) => Content} Render
+ */
+
+export class View {
+  #closed = new AbortController();
+  /** @type {((cluster: Cluster<Overview>) => void)[]} */
+  #observers = [];
+  #root;
+
+  /** @param {HTMLElement} root @param {URLSearchParams} query @param {Cluster<Overview>} cluster */
+  constructor(root, query, cluster) {
+    this.#root = root;
+    this.query = query;
+    this.cluster = cluster;
+    this.scope = { keyspace: query.get("keyspace") ?? "", table: query.get("table") ?? "" };
+    this.signal = this.#closed.signal;
+    root.replaceChildren();
+  }
+
+  close() {
+    this.#closed.abort();
+  }
+
+  /** @param {Cluster<Overview>} cluster */
+  update(cluster) {
+    this.cluster = cluster;
+    for (const observer of this.#observers) observer(cluster);
+  }
+
+  /** @param {string} text */
+  title(text) {
+    document.title = `${text} · ${this.cluster.cluster_name} · Messina`;
+    this.#root.prepend(h("h1", {}, text));
+  }
+
+  /**
+   * Adds a panel, and returns the function that gives it data.
+   * @template D
+   * @param {Heading} heading @param {Render<D>} render @param {HTMLElement} [status]
+   * @returns {(data: D) => void}
+   */
+  panel({ title, note = "", controls, headless }, render, status) {
+    const heading = h(
+      "div",
+      { class: "heading" },
+      h("h2", {}, title),
+      h("p", { class: "muted" }, prose(note)),
+      h("div", { class: "controls" }, controls),
+    );
+    const body = h("div");
+    this.#root.append(h("section", { "aria-label": title }, !headless && heading, status, body));
+    /** @type {D} */
+    let shown;
+    const redraw = () => patch(body, render(shown, grid));
+    const grid = new Grid(redraw);
+    return (data) => {
+      shown = data;
+      redraw();
+    };
+  }
+
+  /** A panel of the overview report, which is polled on every page. @param {Heading} heading @param {Render<Cluster<Overview>>} render */
+  overviewPanel(heading, render) {
+    const show = this.panel(heading, render);
+    this.#observers.push(show);
+    show(this.cluster);
+  }
+
+  /**
+   * A panel that polls its data, and returns the function that reloads it at once.
+   * @template D
+   * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
+   */
+  livePanel(heading, load, render) {
+    const reload = this.#loadingPanel(heading, load, render);
+    poll(reload, this.signal);
+    return reload;
+  }
+
+  /**
+   * A panel of data for superusers. With an authenticator it is not polled: each request hashes a password and is audited.
+   * @template D
+   * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
+   */
+  protectedPanel(heading, load, render) {
+    if (!this.cluster.requires_login) {
+      this.livePanel(heading, load, render);
+    } else if (isLoggedIn()) {
+      const reload = this.#loadingPanel({ ...heading, controls: [button("Refresh", () => reload())] }, load, render);
+      reload();
+    } else {
+      this.panel(heading, () =>
+        empty(
+          "Only superusers can see this.",
+          button("Log in", () => openLogin()),
+        ),
+      )(null);
+    }
+  }
+
+  /**
+   * @template D
+   * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
+   * @returns {() => Promise<void>}
+   */
+  #loadingPanel(heading, load, render) {
+    const status = h("div", {}, empty("Loading…"));
+    const show = this.panel(heading, render, status);
+    let latest = 0;
+    return async () => {
+      const request = ++latest;
+      const superseded = () => request !== latest || this.signal.aborted;
+      try {
+        const data = await load();
+        if (superseded()) return;
+        show(data);
+        patch(status);
+      } catch (error) {
+        if (!(error instanceof ApiError)) throw error;
+        if (superseded()) return;
+        if (error.status === 401 && isLoggedIn()) {
+          endSession();
+          openLogin(error.message);
+        } else {
+          patch(status, notice("bad", `Cannot load this: ${error.message}`));
+        }
+      }
+    };
+  }
+}
