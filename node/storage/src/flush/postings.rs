@@ -15,12 +15,16 @@ use cql_schema::{Index, Table};
 use cql_types::{Space, length_u32};
 use node_env::{InjectedBugs, injected_bug};
 
+use crate::backpressure::CpuPriority;
 use crate::error::StorageError;
 use crate::index::catalog::{IndexCatalog, Indexes, attached};
 use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey};
 use crate::index::mark::Mark;
 use crate::layout::key::parse_space_token;
 use crate::stats::NodeCounters;
+
+/// About a quarter of a millisecond of sorting.
+const COMPARISONS_PER_YIELD: u64 = 1 << 14;
 
 /// A put or delete that waits.
 struct Change {
@@ -55,13 +59,23 @@ impl Changes {
         self.keys.len() - start + size_of::<Change>()
     }
 
-    fn write(mut self, id: IndexId, write: &mut WriteEntry<'_>) -> Result<(), StorageError> {
+    fn write(
+        mut self,
+        id: IndexId,
+        priority: &CpuPriority,
+        write: &mut WriteEntry<'_>,
+    ) -> Result<(), StorageError> {
         let key_of = |change: &Change| {
             self.keys
                 .get(change.start as usize..change.end as usize)
                 .unwrap_or_default()
         };
+        let mut comparisons = 0_u64;
         self.changes.sort_unstable_by(|a, b| {
+            comparisons += 1;
+            if comparisons.is_multiple_of(COMPARISONS_PER_YIELD) {
+                priority.yield_unless_behind();
+            }
             let by_key = a.front.cmp(&b.front).then_with(|| key_of(a).cmp(key_of(b)));
             by_key.then_with(|| a.value.is_none().cmp(&b.value.is_none()))
         });
@@ -264,12 +278,16 @@ impl PostingsBuffer {
     }
 
     /// Writes everything, in key order.
-    pub(super) fn write(&mut self, write: &mut WriteEntry<'_>) -> Result<(), StorageError> {
+    pub(super) fn write(
+        &mut self,
+        priority: &CpuPriority,
+        write: &mut WriteEntry<'_>,
+    ) -> Result<(), StorageError> {
         for (id, mark) in &self.marks {
             write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
         }
         for (id, changes) in std::mem::take(&mut self.changes) {
-            changes.write(id, &mut |key, value| {
+            changes.write(id, priority, &mut |key, value| {
                 *if value.is_some() {
                     &mut self.counts.0
                 } else {

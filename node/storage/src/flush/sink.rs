@@ -281,7 +281,7 @@ impl Sink {
             self.install(context)?;
         }
         let mut written = 0;
-        postings.write(&mut |key, value| {
+        postings.write(&context.cpu_priority, &mut |key, value| {
             context.cpu_priority.count_entry(&mut written);
             self.write(key, value)
         })?;
