@@ -17,6 +17,7 @@ mod clients;
 mod cluster_status;
 mod config;
 mod index_info;
+mod latency;
 mod load;
 mod page_cache;
 mod protocol_servers;
@@ -71,6 +72,30 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (
         &system::views_builds_in_progress::TABLE,
         view_builds::add_in_progress,
+    ),
+    (
+        &system_views::coordinator_read_latency::TABLE,
+        latency::coordinator_read_latency,
+    ),
+    (
+        &system_views::coordinator_scan_latency::TABLE,
+        latency::coordinator_scan_latency,
+    ),
+    (
+        &system_views::coordinator_write_latency::TABLE,
+        latency::coordinator_write_latency,
+    ),
+    (
+        &system_views::local_read_latency::TABLE,
+        latency::local_read_latency,
+    ),
+    (
+        &system_views::local_scan_latency::TABLE,
+        latency::local_scan_latency,
+    ),
+    (
+        &system_views::local_write_latency::TABLE,
+        latency::local_write_latency,
     ),
     (&system_auth::roles::TABLE, roles::add_roles),
     (

@@ -34,7 +34,35 @@ macro_rules! files {
     };
 }
 
-const FILES: &[(&str, &str)] = files![];
+const FILES: &[(&str, &str)] = files![
+    "api.js",
+    "charts.js",
+    "console.css",
+    "dom.js",
+    "format.js",
+    "grid.js",
+    "health.js",
+    "history.js",
+    "index.html",
+    "login.js",
+    "main.js",
+    "merge.js",
+    "page-clients.js",
+    "page-overview.js",
+    "page-statements.js",
+    "page-tables.js",
+    "page-tablets.js",
+    "page-tasks.js",
+    "page-warnings.js",
+    "partitions.js",
+    "poll.js",
+    "theme.js",
+    "uPlot.LICENSE.txt",
+    "uPlot.iife.min.js",
+    "uPlot.min.css",
+    "view.js",
+    "widgets.js",
+];
 
 fn file(name: &str) -> HandlerResult {
     let found = FILES.iter().find(|(known, _)| *known == name);

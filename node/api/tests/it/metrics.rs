@@ -59,7 +59,11 @@ fn every_kind_of_metric_has_its_lines() {
 
 #[test]
 fn each_shard_has_its_own_line() {
-    let samples = parse(&metrics_text(status(), Vec::new(), MetricsFormat::OpenMetrics));
+    let samples = parse(&metrics_text(
+        status(),
+        Vec::new(),
+        MetricsFormat::OpenMetrics,
+    ));
     for (shard, writes) in [(0, 101.0), (1, 201.0)] {
         let sample = format!("messina_writes_total{{shard=\"{shard}\"}}");
         assert_eq!(samples[&sample], writes);
@@ -72,7 +76,11 @@ fn what_is_unknown_is_absent() {
         shards: Vec::new(),
         ..status()
     };
-    let samples = parse(&metrics_text(stopped, Vec::new(), MetricsFormat::OpenMetrics));
+    let samples = parse(&metrics_text(
+        stopped,
+        Vec::new(),
+        MetricsFormat::OpenMetrics,
+    ));
     assert!(samples.keys().all(|name| !name.contains("shard=")));
     assert!(samples.contains_key("process_cpu_seconds_total"));
     assert!(!samples.contains_key("process_threads"));
@@ -112,8 +120,11 @@ fn metrics_are_served_with_their_type() {
         let text = send(&router, scrape("application/openmetrics-text")).await;
         let text = format!("{}\n", text.strip_prefix("200 ").unwrap());
         assert_eq!(parse(&text)["messina_uptime_seconds"], 90_061.007);
-assert!(text.contains(r#"messina_table_partitions{keyspace="shop",table="a\"b"} 3"#), "{text}");
-});
+        assert!(
+            text.contains(r#"messina_table_partitions{keyspace="shop",table="a\"b"} 3"#),
+            "{text}"
+        );
+    });
 }
 
 #[test]
