@@ -12,8 +12,8 @@ use crate::compile::resolve::column;
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{
     Aggregate, Compiler, ELEMENT, FIELD, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE,
-    Term, Typed, Variables, call, cast, default_type, is_constant, is_open, label, named_call,
-    token_by,
+    Term, Typed, Variables, aggregate_signature, call, cast, default_type, is_constant, is_open,
+    label, named_call, token_by, token_signature,
 };
 use crate::plan::{Item, Projection, Restrictions, Source};
 
@@ -217,6 +217,7 @@ impl Names for Selection<'_> {
                 "Invalid number of arguments in call to function {text}: 1 required but {} provided",
                 arguments.len()
             ))
+.help(aggregate_signature(text, aggregate))
             .at(span));
         };
         if aggregate == Aggregate::Count && is_constant(argument) {
@@ -349,6 +350,7 @@ fn token(
             keys.len(),
             arguments.len()
         ))
+        .help(token_signature(keys))
         .at(span));
     }
     let is_key = arguments.iter().zip(keys).all(|(argument, key)| {

@@ -5,7 +5,7 @@ use cql_syntax::{ComparisonOperator, Expr, ExprKind, Name, Relation, Test};
 use cql_types::CqlType;
 
 use crate::error::{PlanError, PlanErrorKind};
-use crate::expr::{Receiver, Term, Variables};
+use crate::expr::{Receiver, Term, Variables, token_signature};
 use crate::plan::{RangeOp, TOKEN_NAME, TokenBound, TokenTerm};
 
 impl TokenBound {
@@ -71,6 +71,7 @@ impl TokenTerm {
                 keys.len(),
                 arguments.len()
             ))
+.help(token_signature(keys))
             .at(call.span));
         }
         let terms = arguments.iter().zip(keys).enumerate();

@@ -11,6 +11,7 @@ use crate::expr::constant::{default_type, is_coercible, without_parentheses};
 use crate::expr::functions::{Function, ParameterType, ReturnType, all};
 use crate::expr::label::label;
 use crate::expr::number::is_number;
+use crate::expr::signature::signatures;
 use crate::expr::term::{Call, Term};
 use crate::expr::typed::{Typed, assignable};
 
@@ -54,7 +55,8 @@ pub(super) fn overloads(
             wanted.join(" or "),
             arity
         ))
-        .at(span));
+        .at(span)
+        .help(signatures(text, &named)));
     }
     named.retain(fitting);
     Ok(named)
@@ -84,7 +86,10 @@ pub(super) fn resolve<C>(
             .at(span)
             .help("add a type hint to an argument, such as (int) ?"));
         }
-        (None, _) => return Err(no_matching_overload(text, arguments, given, span)),
+        (None, _) => {
+            return Err(no_matching_overload(text, arguments, given, span)
+                .help(signatures(text, overloads)));
+        }
     };
     if let ([ParameterType::Vector, ParameterType::Vector], [a, b]) =
         (function.arguments, &types[..])
