@@ -49,6 +49,7 @@ mod terms;
 
 mod conditional;
 mod counter;
+mod fragments;
 mod view;
 
 mod codec;
@@ -66,6 +67,7 @@ pub use conditional::{
 };
 pub use counter::{CounterUpdate, CounterWriter};
 pub use digest::digest_128;
+pub use fragments::{FragmentPage, fragments_table};
 pub use global_index::{IndexEntry, index_partition};
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{

@@ -50,6 +50,7 @@ pub use page::PageLimit;
 pub use position::Position;
 pub use reconcile::{PartitionAction, PartitionHead, Progress, Reconciler};
 pub use replicas::{Reconciled, ShortRead, reconcile};
+pub(crate) use result::{ITEM_PARTITION, ITEM_ROW};
 pub use result::{ReadResult, ReadStats, ResultPartition, ResultRow, ResultRows};
 pub use rows::{PartitionRows, ReplicaRows};
 pub use selection::RowSelection;

@@ -40,9 +40,9 @@ pub use encode::{encode_clustering, encode_clustering_prefix, encode_partition_k
 use std::borrow::Cow;
 
 use crate::collections::{ListIter, MapIter, TupleIter, VectorIter};
-use crate::ty::CqlType;
+use crate::ty::{ComponentOrder, CqlType};
 use crate::{decimal, varint, vint};
-use marks::{ABOVE, BELOW};
+use marks::{ABOVE, BELOW, TERMINATOR};
 
 /// Which side of all keys with a prefix a bound lies on.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -68,6 +68,18 @@ pub fn bound_bytes(prefix: &[u8], kind: BoundKind) -> Vec<u8> {
         BoundKind::StartExclusive | BoundKind::EndInclusive => ABOVE,
     });
     out
+}
+
+/// The values of a position's clustering prefix, and whether it lies after the keys with that prefix rather than before.
+#[must_use]
+pub fn decode_bound(types: &[(CqlType, ComponentOrder)], position: &[u8]) -> (Vec<Vec<u8>>, bool) {
+    let mut decoder = ClusteringDecoder::new(types, position);
+    let (mut values, mut value, mut rest) = (Vec::new(), Vec::new(), position);
+    while let Ok(true) = decoder.next_into(&mut value) {
+        values.push(std::mem::take(&mut value));
+        rest = decoder.rest();
+    }
+    (values, rest > [TERMINATOR].as_slice())
 }
 
 /// Whether decoding gives back every valid value of `ty` byte by byte. Where it does not, a row must keep its

@@ -15,6 +15,7 @@
 
 mod digest;
 mod executor;
+mod fragments;
 mod global_index;
 mod indexed;
 mod outcome;
@@ -202,6 +203,24 @@ impl Coordinator {
             Some(page) => page,
             None => self.reader.read_async(state, table, command, options),
         }
+    }
+
+    /// Reads a page of `table`, the mutation fragments of `base`, from this node alone.
+    #[cold]
+    pub fn read_fragments(
+        &self,
+        base: &Arc<Table>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> PendingRead {
+        Box::pin(fragments::read(
+            Rc::clone(&self.reader),
+            Arc::clone(base),
+            Arc::clone(table),
+            command.clone(),
+            options,
+        ))
     }
 
     /// `None` unless the read takes Paxos. A scan at SERIAL is one of a majority.

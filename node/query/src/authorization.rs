@@ -93,7 +93,9 @@ impl Caller {
         let is_cached = match &statement.kind {
             _ if self.trail.is_some() => false,
             StatementKind::Read(select) => {
-                was_allowed(Permission::Select, select.plan.table()) && select.masked.is_none()
+                was_allowed(Permission::Select, select.plan.table())
+                    && select.masked.is_none()
+                    && select.plan.fragments_of().is_none()
             }
             StatementKind::Write(WriteStatement::One(plan)) => {
                 was_allowed(Permission::Modify, plan.table())
@@ -173,6 +175,14 @@ impl Caller {
     fn authorize(&self, kind: &StatementKind, state: &ClusterState) -> Result<(), AccessError> {
         let access = &state.access;
         match kind {
+            StatementKind::Read(select) if let Some(base) = select.plan.fragments_of() => {
+                self.check_table(Permission::Select, base)?;
+                // Fragments show values as they are stored.
+                if base.has_masks() {
+                    self.check_table(Permission::Unmask, base)?;
+                }
+                Ok(())
+            }
             StatementKind::Read(select) => {
                 let table = select.plan.table();
                 self.check_table(Permission::Select, table)?;

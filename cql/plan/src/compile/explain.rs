@@ -28,6 +28,12 @@ pub(crate) fn explain(
     columns: Option<Arc<[ResultColumn]>>,
     analyzes: bool,
 ) -> Result<PreparedKind, PlanError> {
+    if matches!(&explained, PreparedKind::Read(plan) if plan.fragments_of.is_some()) {
+        return Err(
+            PlanError::invalid("MUTATION_FRAGMENTS has no plan to explain")
+                .help("it always scans its partitions on the node that is asked"),
+        );
+    }
     if analyzes
         && !matches!(
             explained,

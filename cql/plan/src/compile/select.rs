@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
-use cql_schema::{Column, ColumnKind, Table};
+use cql_schema::{Column, ColumnKind, Keyspace, Table};
 use cql_syntax::{OrderBy, OrderByColumn, Select};
 use cql_types::{ComponentOrder, CqlType};
 
-use crate::compile::access;
 use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
 use crate::compile::selector::Masks;
+use crate::compile::{access, fragments};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
@@ -22,10 +22,17 @@ pub(crate) fn select(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
+    let source @ (keyspace, base) = scope.table(&select.from)?;
+    if select.fragments {
+        let (select, table) = fragments::rewrite(select, base)?;
+        let (mut plan, result) = plan(&select, (keyspace, &table), variables, Masks::Ignore)?;
+        plan.fragments_of = Some(Arc::clone(base));
+        return Ok((plan, result));
+    }
     let mut unused = variables.clone();
-    let (mut clear, result) = plan(select, scope, variables, Masks::Ignore)?;
+    let (mut clear, result) = plan(select, source, variables, Masks::Ignore)?;
     if clear.table.has_masks() {
-        clear.masked = Some(Box::new(plan(select, scope, &mut unused, Masks::Apply)?.0));
+        clear.masked = Some(Box::new(plan(select, source, &mut unused, Masks::Apply)?.0));
     }
     Ok((clear, result))
 }
@@ -36,7 +43,7 @@ pub(crate) fn pruned_rows(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<ReadPlan, PlanError> {
-    let (_, table) = scope.table(&rows.from)?;
+    let source @ (_, table) = scope.table(&rows.from)?;
     if table.view.is_none() {
         let message = format!(
             "{}.{} is not a materialized view",
@@ -60,16 +67,15 @@ pub(crate) fn pruned_rows(
                 .help("restrict the whole partition key with = or IN, or its token"),
         );
     }
-    Ok(plan(rows, scope, variables, Masks::Ignore)?.0)
+    Ok(plan(rows, source, variables, Masks::Ignore)?.0)
 }
 
 fn plan(
     select: &Select,
-    scope: &Scope<'_>,
+    (keyspace, table): (&Arc<Keyspace>, &Arc<Table>),
     variables: &mut Variables,
     masks: Masks,
 ) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
-    let (keyspace, table) = scope.table(&select.from)?;
     variables.enter(table);
     let filtering = match select.allow_filtering {
         None if table.indexes().is_empty() => Filtering::Forbidden,
@@ -129,6 +135,7 @@ fn plan(
         .filter(|by| by.function.is_some());
     let plan = ReadPlan {
         masked: None,
+        fragments_of: None,
         restricted_masks: restrictions
             .columns(table)
             .chain(by_function.and_then(|by| table.clustering().get(by.columns)))

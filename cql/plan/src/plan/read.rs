@@ -13,6 +13,7 @@ use crate::plan::restrictions::Restrictions;
 #[derive(Debug)]
 pub struct ReadPlan {
     pub(crate) table: Arc<Table>,
+    pub(crate) fragments_of: Option<Arc<Table>>,
     pub(crate) restrictions: Restrictions,
     pub(crate) projection: Projection,
     pub(crate) columns: ColumnSet,
@@ -35,6 +36,13 @@ impl ReadPlan {
     #[must_use]
     pub fn table(&self) -> &Arc<Table> {
         &self.table
+    }
+
+    /// The table in `MUTATION_FRAGMENTS()`; [`ReadPlan::table`] is then that of its fragments.
+    #[must_use]
+    #[inline]
+    pub fn fragments_of(&self) -> Option<&Arc<Table>> {
+        self.fragments_of.as_ref()
     }
 
     /// Takes the plan for roles without UNMASK; `None` if the table has no masks.

@@ -16,6 +16,8 @@ pub struct Select {
     pub selectors: Selectors,
     /// The table read.
     pub from: QualifiedName,
+    /// `FROM MUTATION_FRAGMENTS(table)`: what the node stores, instead of the live rows.
+    pub fragments: bool,
     /// The relations, all of which must hold. Empty without `WHERE`.
     pub relations: Vec<Relation>,
     /// `GROUP BY`: columns or calls. Empty without it.

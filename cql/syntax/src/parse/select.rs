@@ -9,7 +9,7 @@ use super::expr::{integer_or_marker, selector, term};
 use super::tokens::{
     Parsed, Tokens, after, after_one, comma_list, keyword, name, phrase, qualified, symbol,
 };
-use crate::ast::{OrderBy, OrderByColumn, Select, Selector, Selectors, UsingKind};
+use crate::ast::{OrderBy, OrderByColumn, QualifiedName, Select, Selector, Selectors, UsingKind};
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
 
@@ -19,7 +19,7 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
     let (input, distinct) = modifier(input, Keyword::Distinct);
     let (input, selectors) = selectors(input)?;
     let (input, _) = keyword(Keyword::From)(input)?;
-    let (input, from) = qualified("a table")(input)?;
+    let (input, (from, fragments)) = source(input)?;
     let (input, relations) = where_clause(input)?;
     let (input, group_by) = after([Keyword::Group, Keyword::By], comma_list(selector))(input)?;
     let (input, order_by) = after([Keyword::Order, Keyword::By], comma_list(ordering))(input)?;
@@ -37,6 +37,7 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
         distinct,
         selectors,
         from,
+        fragments,
         relations,
         group_by,
         order_by,
@@ -47,6 +48,20 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
         using,
     };
     Ok((input, select))
+}
+
+/// The table, and whether it stands in `MUTATION_FRAGMENTS()`, which is also a fine name for one.
+fn source(input: Tokens<'_>) -> Parsed<'_, (QualifiedName, bool)> {
+    let (input, first) = qualified("a table")(input)?;
+    let is_call = first.keyspace.is_none()
+        && first.name.as_str() == "mutation_fragments"
+        && input.is_symbol(0, Symbol::LeftParen);
+    if !is_call {
+        return Ok((input, (first, false)));
+    }
+    let (input, table) = qualified("a table")(input.advance())?;
+    let (input, _) = symbol(Symbol::RightParen)(input)?;
+    Ok((input, (table, true)))
 }
 
 /// Reads on behind `PRUNE`.
@@ -60,6 +75,7 @@ pub(super) fn pruned_rows(input: Tokens<'_>) -> Parsed<'_, Select> {
         distinct: false,
         selectors: Selectors::All(span),
         from,
+        fragments: false,
         relations,
         group_by: Vec::new(),
         order_by: Vec::new(),

@@ -14,11 +14,12 @@ impl Display for Select {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let json = flag(self.json, "JSON ");
         let distinct = flag(self.distinct, "DISTINCT ");
-        write!(
-            f,
-            "SELECT {json}{distinct}{} FROM {}",
-            self.selectors, self.from
-        )?;
+        write!(f, "SELECT {json}{distinct}{} FROM ", self.selectors)?;
+        if self.fragments {
+            write!(f, "MUTATION_FRAGMENTS({})", self.from)?;
+        } else {
+            write!(f, "{}", self.from)?;
+        }
         clause(f, " WHERE ", &self.relations)?;
         if !self.group_by.is_empty() {
             f.write_str(" GROUP BY ")?;

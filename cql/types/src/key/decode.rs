@@ -135,6 +135,10 @@ impl<'a> ClusteringDecoder<'a> {
         Ok(true)
     }
 
+    pub(super) fn rest(&self) -> &'a [u8] {
+        self.reader.rest()
+    }
+
     /// Passes the remaining columns and the end of the key, and returns what follows. The key of a table without clustering
     /// columns may be empty.
     ///

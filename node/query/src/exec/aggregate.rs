@@ -79,9 +79,15 @@ impl Aggregation {
 
         loop {
             let (table, command) = (Arc::clone(&table), self.command.clone());
-            let page = self
-                .coordinator
-                .read_async(state, table, command, self.reply.terms);
+            let page = match self.reply.select.plan.fragments_of() {
+                None => self
+                    .coordinator
+                    .read_async(state, table, command, self.reply.terms),
+                Some(base) => {
+                    self.coordinator
+                        .read_fragments(base, &table, &command, self.reply.terms)
+                }
+            };
             let page = page.await;
             self.recorder.read_page(page.as_ref());
             let mut page = page.map_err(|error| failure::read(&error, level))?;

@@ -90,7 +90,15 @@ pub(super) fn fetch(
         return Ok(Outcome::later(responder, pages.respond(state, groups)));
     }
     let table = reply.select.plan.table();
-    let read = coordinator.read(&state, table, command, reply.terms);
+    let read = match reply.select.plan.fragments_of() {
+        None => coordinator.read(&state, table, command, reply.terms),
+        Some(base) => Ok(ReadOutcome::Pending(coordinator.read_fragments(
+            base,
+            table,
+            command,
+            reply.terms,
+        ))),
+    };
     reply_with(read, reply, offload, recorder, out)
 }
 

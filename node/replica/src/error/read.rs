@@ -60,6 +60,16 @@ pub enum ReadCause {
     /// The table with this name was dropped.
     #[error("unconfigured table {0}")]
     NoTable(Box<str>),
+    /// `MUTATION_FRAGMENTS` of a table that no shard stores.
+    #[error(
+        "this table is virtual or served from memory, so it has no mutation fragments; select from the table itself"
+    )]
+    NoFragments,
+    /// A read of `MUTATION_FRAGMENTS` cannot continue.
+    #[error(
+        "the paging state belongs to another statement, or to a partition that this node does not store; fetch all pages from one node"
+    )]
+    FragmentPagingState,
     /// The level is for writes.
     #[error("{0} ConsistencyLevel is only supported for writes")]
     WriteOnlyConsistency(Consistency),
