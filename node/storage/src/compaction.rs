@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::backpressure::CompactionBacklog;
+use crate::compaction_log::CompactionLog;
 use crate::error::StorageError;
 use crate::last_error::LastError;
 use crate::stats::NodeCounters;
@@ -23,6 +24,7 @@ type Requests = Arc<Mutex<Option<Vec<oneshot::Sender<Result<(), StorageError>>>>
 
 /// The thread of compactions, as those who ask for one see it.
 pub(crate) struct Compactor {
+    pub(crate) log: Arc<CompactionLog>,
     requests: Requests,
     thread: LoopHandle,
 }
@@ -30,12 +32,14 @@ pub(crate) struct Compactor {
 impl Compactor {
     pub(crate) fn start(
         env: &Env,
+        log: Arc<CompactionLog>,
         engine: Arc<dyn Engine>,
         backlog: Arc<CompactionBacklog>,
         counters: Arc<NodeCounters>,
     ) -> Self {
         let requests: Requests = Arc::new(Mutex::new(Some(Vec::new())));
         let body = CompactorLoop {
+            log: Arc::clone(&log),
             engine,
             backlog,
             counters,
@@ -46,6 +50,7 @@ impl Compactor {
             paused_until: Duration::ZERO,
         };
         Self {
+            log,
             requests,
             thread: env
                 .spawn
@@ -70,6 +75,7 @@ impl Compactor {
 }
 
 struct CompactorLoop {
+    log: Arc<CompactionLog>,
     engine: Arc<dyn Engine>,
     backlog: Arc<CompactionBacklog>,
     counters: Arc<NodeCounters>,
@@ -84,7 +90,7 @@ struct CompactorLoop {
 
 impl CompactorLoop {
     fn compact(&mut self, goal: CompactionGoal) -> Result<Progress, backend::Error> {
-        let progress = self.engine.compact(goal);
+        let progress = self.log.run_step(&*self.engine, goal, &self.clock);
         if progress.is_ok() {
             (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO);
         }
@@ -122,6 +128,9 @@ impl Loop for CompactorLoop {
                 });
             }
             return LoopPoll::Again;
+        }
+        if self.log.is_paused() && !self.backlog.delays_writes() {
+            return LoopPoll::Idle;
         }
         let pause = self.paused_until.saturating_sub(self.clock.monotonic());
         if !pause.is_zero() {

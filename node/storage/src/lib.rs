@@ -44,6 +44,7 @@ mod backpressure;
 mod batch;
 mod commitlog;
 mod compaction;
+mod compaction_log;
 mod directories;
 mod directory_id;
 mod error;
@@ -76,6 +77,7 @@ pub use commitlog::{
     LogError, LogOptions, LogPosition, SYNC_LOG_DIRECTORY, SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS,
     SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
+pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use error::{StorageError, WriteError};

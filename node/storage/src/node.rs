@@ -129,6 +129,7 @@ impl Node {
         let backlog = Arc::new(CompactionBacklog::default());
         let compactor = Compactor::start(
             env,
+            Arc::clone(&hooks.log),
             Arc::clone(&engine),
             Arc::clone(&backlog),
             Arc::clone(&counters),

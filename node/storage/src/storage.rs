@@ -11,6 +11,7 @@ use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric, metrics};
 
 use crate::commitlog::LogId;
+use crate::compaction_log::CompactionLog;
 use crate::error::StorageError;
 use crate::estimate::{Sample, disk_bytes, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
@@ -335,6 +336,18 @@ impl Storage {
     /// Safe; it goes on.
     pub async fn compact(&self) -> Result<(), StorageError> {
         self.node.compactor.compact_everything().await
+    }
+
+    /// The running and the latest compactions.
+    #[must_use]
+    pub fn compaction_log(&self) -> &CompactionLog {
+        &self.node.compactor.log
+    }
+
+    /// Pauses or resumes automatic compactions; see [`CompactionLog::is_paused`]. A running one completes.
+    pub fn pause_compactions(&self, is_paused: bool) {
+        self.node.compactor.log.set_paused(is_paused);
+        self.node.compactor.thread().waker().wake();
     }
 
     /// Stops flush worker and compactor after the work they have begun, closes the engine and lets go of the directories. Close the

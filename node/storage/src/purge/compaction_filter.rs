@@ -22,6 +22,7 @@ use cql_types::{Seconds, Space};
 use node_env::NodeClock;
 
 use crate::backpressure::CpuPriority;
+use crate::compaction_log::CompactionLog;
 use crate::index::catalog::{IndexCatalog, Indexes};
 use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
@@ -34,6 +35,7 @@ use crate::stats::NodeCounters;
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
 #[derive(Default)]
 pub(crate) struct CompactionFilter {
+    pub(crate) log: Arc<CompactionLog>,
     parts: OnceLock<FilterContext>,
 }
 
@@ -59,6 +61,7 @@ impl GcHooks for CompactionFilter {
         match self.parts.get() {
             None => Box::new(backend::KeepAll),
             Some(parts) => Box::new(Run {
+                log: Arc::clone(&self.log),
                 rules: parts.spaces.rules(),
                 indexes: parts.indexes.load(),
                 now: parts.clock.purge_seconds(),
@@ -72,6 +75,7 @@ impl GcHooks for CompactionFilter {
 }
 
 struct Run {
+    log: Arc<CompactionLog>,
     parts: FilterContext,
     rules: Arc<SpaceRules>,
     indexes: Arc<Indexes>,
@@ -204,6 +208,7 @@ impl GcRun for Run {
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
         };
+        self.log.count_visit(space);
         if space == Space::POSTINGS {
             return self.posting(key, value);
         }
