@@ -7,14 +7,17 @@
 )]
 
 mod elastic;
+mod fragments;
 mod journal;
 mod migration;
 mod monitoring;
+mod nodetool;
 mod released;
 mod rest;
 mod ring;
 mod updates;
 mod upgrade;
+mod virtual_tables;
 
 use std::collections::BTreeSet;
 use std::pin::pin;

@@ -149,7 +149,7 @@ impl PlanError {
         Self::invalid(format!("{what} is not supported yet"))
             .with_code(DiagnosticCode::Unsupported)
             .at(span)
-            .help("see /limits on the node's REST address for unsupported features")
+            .help("SELECT * FROM system.unsupported_features lists what is missing")
     }
 
     /// With another code.

@@ -14,6 +14,7 @@ use futures_util::future::BoxFuture;
 use node_env::{Published, Sampling};
 use serde::Serialize;
 
+use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::reports::{MonitorRequest, Selection};
 use crate::status::{Mode, NodeStatus, Series};
@@ -115,6 +116,18 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// An unknown table, a node that starts, or a compaction that failed.
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The running compactions, and totals.
+    fn compaction_status(&self) -> CompactionStatus;
+
+    /// The latest compactions, newest first.
+    fn compaction_history(&self) -> Vec<CompactionRecord>;
+
+    /// Carries out a request, and waits until it is done. Only a verification ends if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
+    fn maintain(&self, request: Maintenance) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// Builds attached indexes again from this node's rows, and waits until they are built.
     ///

@@ -21,6 +21,7 @@ mod aliases;
 mod error;
 pub mod fuzz;
 mod guard;
+mod maintenance;
 mod metrics;
 pub mod nodetool;
 mod operations;
@@ -37,11 +38,12 @@ pub use admin::{
     Tablet, TabletMove, Target, UnknownLogger,
 };
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
+pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
-pub use rest::{Limits, Services, endpoints_markdown, router};
+pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

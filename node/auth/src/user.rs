@@ -254,6 +254,8 @@ pub fn is_public(table: &Table) -> bool {
         system::peers::TABLE.id(),
         system::peers_v2::TABLE.id(),
         system::size_estimates::TABLE.id(),
+        system::table_estimates::TABLE.id(),
+        system::unsupported_features::TABLE.id(),
         system::versions::TABLE.id(),
         system_traces::sessions::TABLE.id(),
         system_traces::events::TABLE.id(),

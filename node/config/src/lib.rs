@@ -62,7 +62,7 @@ pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Sec
 pub use problem::{ConfigError, Problem, Source};
 pub use value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
-    InternodeCompression, InternodeEncryption, LogLevel, Partitioner, Restriction, RoleManager,
-    Snitch,
+    InternodeCompression, InternodeEncryption, LogFormat, LogLevel, Partitioner, Restriction,
+    RoleManager, Snitch,
 };
 pub use yaml::FILE_BYTES_MAX;

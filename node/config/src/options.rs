@@ -14,7 +14,8 @@ use crate::policy::{
 };
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
-    InternodeCompression, LogLevel, OptionValue, Partitioner, Restriction, RoleManager, Snitch,
+    InternodeCompression, LogFormat, LogLevel, OptionValue, Partitioner, Restriction, RoleManager,
+    Snitch,
 };
 use crate::yaml::Node;
 
@@ -210,6 +211,8 @@ options! {
         seeds: Seeds = Seeds::default(), AtStart;
         /// Log level of all loggers.
         log_level: LogLevel = LogLevel::Info, Yes;
+        /// Format of the log. `json` writes one object per line, with `timestamp`, `level`, `target` and `fields`, which has the `message`.
+        log_format: LogFormat = LogFormat::Text, AtStart;
         /// Allows changing this node's live options with `UPDATE system.config SET value = '...' WHERE name = '...'`.
         /// Requires a superuser; without authentication, any client can do it.
         enable_cql_config_updates: bool = true, Yes;

@@ -393,6 +393,14 @@ choices! {
         Racks = "rack",
     }
 
+    /// The form of log lines.
+    LogFormat {
+        /// For people.
+        Text = "text",
+        /// One object a line.
+        Json = "json",
+    }
+
     /// How much is logged.
     LogLevel {
         /// Errors only.

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use cql_protocol::Version;
+use node_env::Counter;
 use node_tls::TlsSession;
 use parking_lot::Mutex;
 
@@ -19,7 +20,7 @@ const OPTIONS_MAX: usize = 32;
 const OPTION_BYTES_MAX: usize = 4 << 10;
 
 /// A client, as it introduced itself.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ConnectedClient {
     /// Where it comes from.
     pub address: SocketAddr,
@@ -33,6 +34,10 @@ pub struct ConnectedClient {
     pub role: Option<Arc<str>>,
     /// Whether it is a connection on which a driver only follows the cluster.
     pub is_control: bool,
+    /// The keyspace of its last USE.
+    pub keyspace: Option<Arc<str>>,
+    /// The requests that it has sent.
+    pub requests: Arc<Counter>,
 }
 
 /// The clients of a shard, in the order in which they came.
@@ -52,11 +57,15 @@ struct Registry {
 pub(crate) struct ClientRegistration {
     clients: Arc<ConnectedClients>,
     number: u64,
+    /// As listed, so that a request takes no lock.
+    keyspace: Option<Arc<str>>,
+    pub(crate) requests: Arc<Counter>,
 }
 
 impl ConnectedClients {
     /// Registers a client before its STARTUP.
     pub(crate) fn register(self: &Arc<Self>, address: SocketAddr) -> ClientRegistration {
+        let requests = Arc::default();
         let client = ConnectedClient {
             address,
             version: None,
@@ -64,6 +73,8 @@ impl ConnectedClients {
             encrypted: None,
             role: None,
             is_control: false,
+            keyspace: None,
+            requests: Arc::clone(&requests),
         };
         let mut registry = self.registry.lock();
         let number = registry.next;
@@ -72,6 +83,8 @@ impl ConnectedClients {
         ClientRegistration {
             clients: Arc::clone(self),
             number,
+            keyspace: None,
+            requests,
         }
     }
 
@@ -110,6 +123,20 @@ impl ClientRegistration {
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let options = options.collect();
         self.update(|client| (client.version, client.options) = (Some(version), options));
+    }
+
+    /// Lists the keyspace of the session, if it has changed.
+    #[inline]
+    pub(crate) fn follow_keyspace(&mut self, keyspace: Option<&Arc<str>>) {
+        if let Some(new) = keyspace
+            && !self
+                .keyspace
+                .as_ref()
+                .is_some_and(|old| Arc::ptr_eq(old, new))
+        {
+            self.keyspace = keyspace.cloned();
+            self.update(|client| client.keyspace = keyspace.cloned());
+        }
     }
 
     /// Changes what is listed.
@@ -151,7 +178,7 @@ mod tests {
         assert_eq!(listed, (0..count - 1).collect::<Vec<_>>());
         assert_eq!(clients.iter().count(), count - 2);
         connected.clear();
-        assert_eq!(clients.iter().next(), None);
+        assert!(clients.iter().next().is_none());
     }
 
     #[test]

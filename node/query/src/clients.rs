@@ -26,6 +26,8 @@ use crate::stats::ShardStats;
 pub struct Clients {
     /// Limits of requests; new ones count for the next request.
     pub limits: Published<QueryLimits>,
+    /// Whether an operator has closed the CQL ports.
+    pub is_transport_disabled: Published<bool>,
     /// Which requests are traced unasked.
     pub sampling: Published<Sampling>,
     /// The rules for clients; new ones count for the next request.
@@ -63,6 +65,7 @@ impl Clients {
         let client_memory_bytes = options.request_bytes / u64::from(shards);
         Self {
             limits: Published::new(options.limits),
+            is_transport_disabled: Published::new(false),
             sampling: Published::new(Sampling::default()),
             policy: Published::new(options.policy.clone()),
             counters: Arc::default(),

@@ -133,6 +133,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 return CloseReason::ByNode;
             }
             self.session.last_statement.forget();
+            self.client.follow_keyspace(self.session.keyspace.as_ref());
             let coordinator = self.service.executor.coordinator();
             self.unsynced.release(
                 |position| coordinator.is_durable(position),
@@ -258,6 +259,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     }
 
     fn handle(&mut self, frame: &Frame, mut permit: Option<MemoryPermit>, needs_slow_path: bool) {
+        self.client.requests.add(1);
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
         let at = self.slice.start();

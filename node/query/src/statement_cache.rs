@@ -158,6 +158,16 @@ impl StatementCache {
         Ok((id, Arc::new(statement)))
     }
 
+    /// The bytes that it holds, and its capacity. Does the pending evictions first.
+    #[must_use]
+    pub fn usage(&self) -> (u64, Option<u64>) {
+        self.statements.run_pending_tasks();
+        (
+            self.statements.weighted_size(),
+            self.statements.policy().max_capacity(),
+        )
+    }
+
     /// How many statements it holds, about.
     #[must_use]
     pub fn len(&self) -> u64 {

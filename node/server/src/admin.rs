@@ -22,6 +22,7 @@ use tokio::sync::Mutex;
 use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::health::HealthMonitor;
 use crate::lifecycle::{Drainer, membership, own_membership};
+use crate::maintenance::Maintainer;
 use crate::metrics::{LocalStatus, node_status};
 use crate::monitor::{MoveProgress, requests, tables};
 use crate::operations;
@@ -45,6 +46,7 @@ pub(crate) struct NodeAdmin {
     pub(crate) local_status: Published<LocalStatus>,
     pub(crate) health: HealthMonitor,
     pub(crate) task_log: TaskLog,
+    pub(crate) maintainer: Maintainer,
     pub(crate) drainer: Drainer,
     pub(crate) moves: MoveProgress,
     pub(crate) plan_waits: Arc<PlanWaits>,
@@ -78,6 +80,7 @@ impl AdminApi for NodeAdmin {
     fn native_transport(&self) -> bool {
         matches!(self.mode(), Mode::Joining | Mode::Normal | Mode::Leaving)
             && !self.node.closes_clients.is_cancelled()
+            && !*self.node.clients.is_transport_disabled.load()
     }
 
     fn disk_bytes(&self) -> u64 {
@@ -302,6 +305,22 @@ impl AdminApi for NodeAdmin {
                 why: error.to_string(),
             })
         })
+    }
+
+    fn compaction_status(&self) -> node_api::CompactionStatus {
+        crate::compactions::status(&self.node.storage, &self.node.published.load())
+    }
+
+    fn compaction_history(&self) -> Vec<node_api::CompactionRecord> {
+        crate::compactions::history(&self.node.storage, &self.node.published.load())
+    }
+
+    fn maintain(&self, request: node_api::Maintenance) -> BoxedFuture<Result<(), AdminError>> {
+        Box::pin(
+            self.maintainer
+                .clone()
+                .carry_out(self.node.clone(), request),
+        )
     }
 
     fn rebuild_indexes(&self, request: IndexRebuild) -> BoxedFuture<Result<(), AdminError>> {

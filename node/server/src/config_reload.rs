@@ -18,11 +18,11 @@ use crate::log::{NodeLogLevels, log_level};
 use crate::options::node_options;
 
 /// Reads the options from all of their sources, as at the start.
-pub(crate) type ReadConfig = Box<dyn Fn() -> Result<Config, ConfigError> + Send + Sync>;
+pub(crate) type ReadConfig = Arc<dyn Fn() -> Result<Config, ConfigError> + Send + Sync>;
 
 impl NodeShared {
     /// Reads the options again and takes over those that may change. Mistakes are logged, and then nothing changes.
-    pub(crate) fn reload_options(&self, read: &ReadConfig) {
+    pub(crate) fn reload_options(&self, read: &ReadConfig) -> Result<(), ConfigError> {
         let reloaded = read().and_then(|new| {
             self.change_options(|old| {
                 let merged = old.with_live_changes(&new)?;
@@ -39,12 +39,13 @@ impl NodeShared {
                 Ok(merged)
             })
         });
-        match reloaded {
+        match &reloaded {
             Ok(()) => tracing::info!("reloaded the configuration"),
             Err(error) => tracing::error!(
                 "failed to reload the configuration; keeping the current one: {error}"
             ),
         }
+        reloaded
     }
 
     /// Changes options until they are read again: all of them, or none.

@@ -43,6 +43,8 @@ pub(crate) struct Accepted {
     pub(crate) socket: std::net::TcpStream,
     /// To be kept for as long as the socket.
     pub(crate) descriptor: OwnedSemaphorePermit,
+    /// Cancelled when its port is closed.
+    pub(crate) closing: CancellationToken,
 }
 
 #[derive(Default)]
@@ -81,12 +83,21 @@ impl ClientListener {
     }
 
     /// Counts a new socket, or closes it without a response if there is no file descriptor to spare even for that.
-    pub(crate) fn admit(&self, socket: std::net::TcpStream) -> Option<Accepted> {
+    pub(crate) fn admit(
+        &self,
+        socket: std::net::TcpStream,
+        closing: &CancellationToken,
+    ) -> Option<Accepted> {
         let Ok(descriptor) = Arc::clone(&self.descriptors).try_acquire_owned() else {
             self.counters.connections_shed.add(1);
             return None;
         };
-        Some(Accepted { socket, descriptor })
+        Some(Accepted {
+            socket,
+            descriptor,
+            // One of its own: every wait of the connection takes its lock.
+            closing: closing.child_token(),
+        })
     }
 
     /// The error is the option or limit that allows no more.

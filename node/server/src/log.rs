@@ -2,6 +2,7 @@
 
 mod levels;
 mod queue;
+pub(crate) mod recent;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal as _};
@@ -9,9 +10,10 @@ use std::panic::PanicHookInfo;
 use std::sync::Arc;
 use std::time::Duration;
 
+use node_config::LogFormat;
 use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt as _;
+use tracing_subscriber::{Layer as _, reload};
 
 pub(crate) use levels::{NodeLogLevels, log_level};
 use queue::{LogQueue, Sink};
@@ -32,17 +34,22 @@ impl Log {
     ///
     /// # Errors
     /// The operating system gives no thread.
-    pub(crate) fn start(level: node_api::LogLevel) -> io::Result<Self> {
+    pub(crate) fn start(level: node_api::LogLevel, format: LogFormat) -> io::Result<Self> {
         let queue = Arc::new(LogQueue::default());
         let (filter, handle) = reload::Layer::new(NodeLogLevels::everything_at(level));
         let lines = tracing_subscriber::fmt::layer()
             .with_writer(Arc::clone(&queue))
-            .with_ansi(io::stderr().is_terminal())
+            .with_ansi(format == LogFormat::Text && io::stderr().is_terminal())
             // It would tell of them on standard error, and panic if that is what fails.
             .log_internal_errors(false);
+        let lines = match format {
+            LogFormat::Text => lines.boxed(),
+            LogFormat::Json => lines.json().boxed(),
+        };
         tracing_subscriber::registry()
             .with(filter)
             .with(lines)
+            .with(recent::RecentWarnings)
             .init();
         std::panic::set_hook(Box::new(log_panic));
         let writing = Arc::clone(&queue);

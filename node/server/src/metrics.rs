@@ -117,11 +117,13 @@ pub(crate) async fn node_status(
     // The problems so far keep the node from writing.
     let is_impaired = !problems.is_empty() || cluster.is_impaired() || is_outvoted;
     // With a full disk it still reads, and coordinates writes to other replicas.
-    let serves =
-        matches!(mode, Mode::Normal | Mode::Leaving) && !node.closes_clients.is_cancelled();
+    let serves = matches!(mode, Mode::Normal | Mode::Leaving)
+        && !node.closes_clients.is_cancelled()
+        && !*node.clients.is_transport_disabled.load();
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(cluster.problems());
     problems.extend(replacement_notice(&state));
+    problems.extend(crate::maintenance::notices(node));
     let clocks = clock_metrics(node, &mut problems);
     let now = metrics! {
         /// Seconds since the process started.

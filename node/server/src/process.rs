@@ -53,7 +53,10 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
             return ExitCode::from(EXIT_USAGE);
         }
     };
-    let log = match Log::start(log_level(config.options.log_level)) {
+    let log = match Log::start(
+        log_level(config.options.log_level),
+        config.options.log_format,
+    ) {
         Ok(log) => log,
         Err(error) => {
             print_error(&format!("cannot start the log: {error}"));
@@ -88,6 +91,7 @@ fn nodetool() -> ExitCode {
             },
         ))
     }) {
+        Ok(text) if text.is_empty() => ExitCode::SUCCESS,
         Ok(text) => {
             print(&text);
             ExitCode::SUCCESS
@@ -153,7 +157,7 @@ fn run_node(
     let fail_stop = env.fail_stop.clone();
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
-    let reload_config = Box::new(move || reload_config(&engines));
+    let reload_config = Arc::new(move || reload_config(&engines));
     runtime.block_on(run(config, reload_config, env, engine, log_levels))
 }
 

@@ -33,12 +33,14 @@ use crate::hosts::resolve_hosts;
 use crate::lifecycle::{self, Drainer, announce_ready, announce_stop};
 use crate::listener::ClientListener;
 use crate::log::NodeLogLevels;
+use crate::maintenance::Maintainer;
 use crate::metrics::LocalStatus;
 use crate::monitor::{MonitorInit, MoveProgress};
+use crate::native_transport::NativeTransport;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
-use crate::sockets::{ShardAssignment, accept, bind, listen};
+use crate::sockets::{bind, listen};
 use crate::tasks::TaskLog;
 use crate::{signals, systemd};
 
@@ -114,7 +116,7 @@ pub(crate) async fn run(
             biased;
             () = signals.stop.cancelled() => break,
             () = &mut membership => break,
-            () = signals.reload.notified() => serving.node.reload_options(&serving.read_config),
+            () = signals.reload.notified() => drop(serving.node.reload_options(&serving.read_config)),
         }
     }
     systemd::notify_stopping();
@@ -195,8 +197,13 @@ async fn start(
     if let Some(renewal) = renewal {
         spawn_until_stopped(&tasks, "client certificate reload", renewal)?;
     }
-    accept_clients(listener, shard_aware, &clients, &shards, &tasks, &stops_cql)?;
-    let admin_api = admin_api(&node, &local, &shards, &stops_cql, monitor, &tasks)?;
+    let queues = Vec::from_iter(shards.iter().map(|shard| shard.connections.clone()));
+    let ports = (listener, shard_aware);
+    let native = NativeTransport::start(&node, ports, clients, queues, &tasks, &stops_cql)?;
+    let maintainer = Maintainer::new(native, &read_config, factory);
+    let admin_api = admin_api(
+        &node, maintainer, &local, &shards, &stops_cql, monitor, &tasks,
+    )?;
     let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
@@ -218,36 +225,10 @@ async fn start(
     })
 }
 
-/// Starts accepting connections on the CQL port and on the shard-aware one.
-fn accept_clients(
-    regular: TcpListener,
-    shard_aware: Option<TcpListener>,
-    clients: &Arc<ClientListener>,
-    shards: &[ShardThread],
-    tasks: &TaskGroup,
-    closing: &CancellationToken,
-) -> Result<(), BootError> {
-    let shard_aware = shard_aware.map(|socket| (socket, ShardAssignment::ByPort));
-    for (socket, assignment) in [(regular, ShardAssignment::RoundRobin)]
-        .into_iter()
-        .chain(shard_aware)
-    {
-        let queues = shards.iter().map(|shard| shard.connections.clone());
-        let accepting = accept(
-            socket,
-            clients,
-            queues.collect(),
-            assignment,
-            closing.clone(),
-        )?;
-        spawn_until_stopped(tasks, "accept", accepting)?;
-    }
-    Ok(())
-}
-
 /// The node for REST and metrics, with the tasks that watch it for them.
 fn admin_api(
     node: &NodeShared,
+    maintainer: Maintainer,
     local: &ShardStore,
     shards: &[ShardThread],
     stops_cql: &CancellationToken,
@@ -271,6 +252,7 @@ fn admin_api(
         local_status,
         health,
         task_log,
+        maintainer,
         drainer,
         plan_waits: Arc::default(),
     });

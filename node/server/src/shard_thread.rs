@@ -171,7 +171,11 @@ async fn take_connections(
     stop: &CancellationToken,
 ) {
     loop {
-        let Accepted { socket, descriptor } = tokio::select! {
+        let Accepted {
+            socket,
+            descriptor,
+            closing,
+        } = tokio::select! {
             biased;
             () = stop.cancelled() => return,
             socket = incoming.recv() => match socket {
@@ -189,7 +193,6 @@ async fn take_connections(
             }
         };
         let (service, clients) = (Rc::clone(service), Arc::clone(clients));
-        let token = connections.stop_token();
         let injections = injections.clone();
         let served = connections.spawn("connection", async move {
             let _descriptor = descriptor;
@@ -198,7 +201,7 @@ async fn take_connections(
                 return;
             }
             if let Some(ended) = clients
-                .serve(socket, peer, Rc::clone(&service), token)
+                .serve(socket, peer, Rc::clone(&service), closing)
                 .await
             {
                 log_end(peer, ended);

@@ -101,7 +101,7 @@ pub(crate) fn accept(
                 ShardAssignment::ByPort => usize::from(client.port()) % shards.len(),
             };
             if let Some(shard) = shards.get(number)
-                && let Some(accepted) = clients.admit(socket)
+                && let Some(accepted) = clients.admit(socket, &stop)
                 && shard.send(accepted).await.is_err()
             {
                 return;

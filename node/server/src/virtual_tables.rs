@@ -13,9 +13,12 @@
 //! That takes some microseconds and a kilobyte for each row of the partitions that are read. The next page finds them there,
 //! if they are not too many; with the last one they are gone.
 
+mod caches;
 mod clients;
 mod cluster_status;
+mod compactions;
 mod config;
+mod disk_usage;
 mod index_info;
 mod latency;
 mod load;
@@ -26,7 +29,9 @@ mod roles;
 mod runtime_info;
 mod schema;
 mod size_estimates;
+mod system_properties;
 mod token_ring;
+mod unsupported_features;
 mod versions;
 mod view;
 mod view_builds;
@@ -55,6 +60,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::built_views::TABLE, view_builds::add_built),
     (&system::clients::TABLE, clients::add_rows),
     (&system::cluster_status::TABLE, cluster_status::add_rows),
+    (&system::compaction_history::TABLE, compactions::add_history),
     (&system::config::TABLE, config::add_rows),
     (&system::index_info::TABLE, index_info::add_rows),
     (&system::load_per_node::TABLE, load::add_nodes),
@@ -62,8 +68,16 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::raft_state::TABLE, raft_state::add_rows),
     (&system::runtime_info::TABLE, runtime_info::add_rows),
     (&system::size_estimates::TABLE, size_estimates::add_rows),
+    (
+        &system::table_estimates::TABLE,
+        size_estimates::add_table_estimates,
+    ),
     (&system::tablet_sizes::TABLE, load::add_tablets),
     (&system::token_ring::TABLE, token_ring::add_rows),
+    (
+        &system::unsupported_features::TABLE,
+        unsupported_features::add_rows,
+    ),
     (&system::versions::TABLE, versions::add_rows),
     (
         &system::view_build_status_v2::TABLE,
@@ -101,6 +115,14 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (
         &system_auth::role_permissions::TABLE,
         roles::add_permissions,
+    ),
+    (&system_views::caches::TABLE, caches::add_rows),
+    (&system_views::disk_usage::TABLE, disk_usage::add_rows),
+    (&system_views::settings::TABLE, config::add_settings),
+    (&system_views::sstable_tasks::TABLE, compactions::add_tasks),
+    (
+        &system_views::system_properties::TABLE,
+        system_properties::add_rows,
     ),
     (&system_views::clients::TABLE, clients::add_view),
     (

@@ -213,7 +213,7 @@ SELECT a, b FROM cc WHERE token(a) > 0;
 SELECT p, c FROM t WHERE token(p) > token(1, 2);
 -- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)') [errors#where]
 SELECT p, c FROM t WHERE token(p) IN (1);
--- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); see /limits on the node's REST address for unsupported features [errors#unsupported]
+-- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); SELECT * FROM system.unsupported_features lists what is missing [errors#unsupported]
 SELECT p, c FROM t WHERE token(p) = 1 AND token(p) = 1;
 -- error INVALID: p cannot be restricted by more than one relation if it includes an Equal (line 1:42 'token(p) = 1') [errors#where]
 SELECT p, c FROM t WHERE token(p) > 1 AND token(p) > 2;

@@ -9,10 +9,10 @@ GRANT SELECT ON t TO someone;
 -- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 CREATE FUNCTION f (a int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE java AS 'return a;';
 -- differs from Cassandra: User-defined functions and aggregates are not supported.
--- error INVALID: CREATE FUNCTION is not supported yet (line 1:0 'CREATE FUNCTION f (a int) RETURNS NULL O...'); see /limits on the node's REST address for unsupported features [errors#unsupported]
+-- error INVALID: CREATE FUNCTION is not supported yet (line 1:0 'CREATE FUNCTION f (a int) RETURNS NULL O...'); SELECT * FROM system.unsupported_features lists what is missing [errors#unsupported]
 CREATE TRIGGER tr ON t USING 'x';
 -- differs from Cassandra: Triggers are not supported.
--- error INVALID: CREATE TRIGGER is not supported yet (line 1:0 'CREATE TRIGGER tr ON t USING 'x''); see /limits on the node's REST address for unsupported features [errors#unsupported]
+-- error INVALID: CREATE TRIGGER is not supported yet (line 1:0 'CREATE TRIGGER tr ON t USING 'x''); SELECT * FROM system.unsupported_features lists what is missing [errors#unsupported]
 BEGIN BATCH INSERT INTO t (id, v) VALUES (1, 1); INSERT INTO t (id, v) VALUES (2, 1); INSERT INTO t (id, v) VALUES (3, 1); INSERT INTO t (id, v) VALUES (4, 1); INSERT INTO t (id, v) VALUES (5, 1); INSERT INTO t (id, v) VALUES (6, 1); APPLY BATCH;
 -- ok
 SELECT * FROM t;

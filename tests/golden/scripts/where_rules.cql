@@ -213,7 +213,7 @@ SELECT v FROM t WHERE p = 1 AND (c, d) != (1, 1);
 -- v int
 -- 2
 SELECT v FROM t WHERE p = 1 AND (c, d) CONTAINS 1;
--- error SYNTAX_ERROR: this operator in a multi-column relation is not supported yet (line 1:32 '(c, d) CONTAINS 1'); see /limits on the node's REST address for unsupported features [errors#unsupported]
+-- error SYNTAX_ERROR: this operator in a multi-column relation is not supported yet (line 1:32 '(c, d) CONTAINS 1'); SELECT * FROM system.unsupported_features lists what is missing [errors#unsupported]
 # clustering gaps
 SELECT v FROM t WHERE p = 1 AND d = 1;
 -- error INVALID: PRIMARY KEY column "d" cannot be restricted as preceding column "c" is not restricted (line 1:32 'd = 1') [errors#where]

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use super::output::Output;
 use crate::guard::Credentials;
 
 /// The node answers all other questions than [`Client::wait`] from its memory.
@@ -50,6 +51,12 @@ impl Client<'_> {
     pub(super) async fn request(&self, method: Method, path: &str) -> Result<Bytes, String> {
         let response = timeout(TIMEOUT, self.wait(method, path)).await;
         response.map_err(|elapsed| self.no_node(&elapsed))?
+    }
+
+    /// A quick change that prints nothing.
+    pub(super) async fn change(&self, method: Method, path: &str) -> Result<Output, String> {
+        self.request(method, path).await?;
+        Ok(Output::silent())
     }
 
     fn no_node(&self, why: &dyn Error) -> String {

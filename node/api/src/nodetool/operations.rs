@@ -4,11 +4,13 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use axum::http::Method;
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{Arg, ArgMatches, Command};
 use node_env::Stopwatch;
+use serde_json::json;
 
-use super::arguments::text;
+use super::arguments::{flag, list_of, text};
 use super::client::{Client, escaped};
+use super::output::Output;
 use super::progress::{Console, Meter, Sample, size};
 use crate::operations::{Stream, TaskModule, TopologyStatus};
 use crate::rest::tasks::TaskStatus;
@@ -16,12 +18,11 @@ use crate::rest::tasks::TaskStatus;
 /// Between two looks at a running operation.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
-pub(super) fn commands() -> [Command; 8] {
-    let flag = |name: &'static str, help| {
-        Arg::new(name)
-            .long(name)
-            .action(ArgAction::SetTrue)
-            .help(help)
+pub(super) fn commands() -> [Command; 9] {
+    let of_ttl = |name, about| {
+        Command::new(name)
+            .about(about)
+            .arg(Arg::new("seconds").long("set"))
     };
     let of_task = |name, about| {
         Command::new(name)
@@ -33,7 +34,7 @@ pub(super) fn commands() -> [Command; 8] {
             .about("Move this node's tablets to the others, and make it leave the cluster")
             .arg(flag("force", "Also if keyspaces then have fewer replicas than their factor").short('f')),
         Command::new("removenode").about("Remove a dead node, and rebuild its replicas on the others").args([
-            Arg::new("host_id").required(true).help("As `status` prints it"),
+            Arg::new("host_id").required(true).help("As `nodetool status` prints it; the word `status` lists the running removals"),
             Arg::new("nodes")
                 .long("ignore-dead-nodes")
                 .help("Comma-separated host IDs or addresses of other dead nodes; remove or replace them afterwards"),
@@ -52,6 +53,10 @@ pub(super) fn commands() -> [Command; 8] {
             Arg::new("tables").num_args(0..),
             flag("global", "Wait for all nodes").conflicts_with("keyspace"),
         ]),
+        Command::new("cluster")
+            .about("Run an operation on all nodes")
+            .subcommand_required(true)
+            .subcommand(Command::new("cleanup").about("As `cleanup --global`")),
         Command::new("drain").about("Stop serving clients and flush; the node must be restarted to serve again"),
         Command::new("netstats").about("Print this node's streams, and what moving tablets wait for"),
         Command::new("tasks")
@@ -62,6 +67,12 @@ pub(super) fn commands() -> [Command; 8] {
                     .about("Print the running tasks of all modules, or all tasks of one")
                     .arg(Arg::new("module").help("node_ops, tablets, streaming or view_check")),
                 of_task("status", "Print the state, progress and reason of a task"),
+                of_task("tree", "Print a task and its parts on this node"),
+                Command::new("drain")
+                    .about("Remove the finished tasks from this node's lists")
+                    .arg(Arg::new("module").long("module").help("Default: all modules")),
+                of_ttl("ttl", "Print or set how long finished transitions and streams are listed"),
+                of_ttl("user-ttl", "Print or set how long finished topology requests are listed"),
                 of_task("wait", "Wait until a task has ended; exit with 1 if it has failed")
                     .arg(Arg::new("timeout").long("timeout").help("Seconds to wait; default: unlimited")),
                 of_task("abort", "Cancel a view check, or a decommission whose node still has tablets"),
@@ -86,7 +97,7 @@ pub(super) async fn run(
     name: &str,
     given: &ArgMatches,
     console: Console<'_>,
-) -> Result<Vec<String>, String> {
+) -> Result<Output, String> {
     let post = async |path: String, watched: Watched<'_>| {
         let path = format!("/storage_service/{path}");
         with_progress(node, node.wait(Method::POST, &path), &watched, console).await
@@ -100,6 +111,12 @@ pub(super) async fn run(
             )
             .await?;
             "The node has left the cluster, and stops."
+        }
+        "removenode" if text(given, "host_id") == "status" => return removal_status(node).await,
+        "removenode" if text(given, "host_id") == "force" => {
+            return Err(
+                "a removal cannot be cut short; `netstats` shows what it waits for".to_owned(),
+            );
         }
         "removenode" => {
             let host = text(given, "host_id");
@@ -119,9 +136,12 @@ pub(super) async fn run(
             post("rebuild".to_owned(), Watched::MissingReplicas).await?;
             "All tablets have their replicas."
         }
-        "cleanup" => {
+        "cleanup" | "cluster" => {
             let path = match text(given, "keyspace") {
-                "" => format!("cleanup_all?global={}", given.get_flag("global")),
+                "" => format!(
+                    "cleanup_all?global={}",
+                    name == "cluster" || given.get_flag("global")
+                ),
                 keyspace => format!(
                     "keyspace_cleanup/{}?cf={}",
                     escaped(keyspace),
@@ -148,13 +168,23 @@ pub(super) async fn run(
         "tasks" => return tasks(node, given, console).await,
         other => unreachable!("unknown command `{other}`"),
     };
-    Ok(vec![done.to_owned()])
+    Ok(Output::message(done))
 }
 
-/// The values of an argument, as one parameter of a request.
-fn list_of(given: &ArgMatches, name: &str) -> String {
-    let values = given.get_many::<String>(name).into_iter().flatten();
-    Vec::from_iter(values.map(|value| escaped(value))).join(",")
+async fn removal_status(node: &Client<'_>) -> Result<Output, String> {
+    let mut tasks = list(node, TaskModule::NodeOps.as_str()).await?;
+    tasks.retain(|task| task.is_running() && task.task_type == "remove node");
+    let lines = tasks.iter().map(|task| {
+        format!(
+            "RemovalStatus: Removing node {}: {}",
+            task.entity,
+            format_progress(task)
+        )
+    });
+    let none = tasks
+        .is_empty()
+        .then(|| "RemovalStatus: No token removals in process.".to_owned());
+    Ok(Output::new(lines.chain(none), &tasks))
 }
 
 /// Shows progress until `work` ends.
@@ -260,7 +290,7 @@ async fn streamed_bytes(node: &Client<'_>) -> Result<(u64, u64), String> {
     ))
 }
 
-async fn netstats(node: &Client<'_>) -> Result<Vec<String>, String> {
+async fn netstats(node: &Client<'_>) -> Result<Output, String> {
     let mode: String = node.get("/storage_service/operation_mode").await?;
     let streams: Vec<Stream> = node.get("/stream_manager").await?;
     let topology: TopologyStatus = node.get("/messina/topology").await?;
@@ -303,7 +333,14 @@ async fn netstats(node: &Client<'_>) -> Result<Vec<String>, String> {
             .iter()
             .map(|line| format!("Waiting: {line}")),
     );
-    Ok(lines)
+    let json = json!({
+        "mode": mode,
+        "streams": streams,
+        "received_bytes": received,
+        "sent_bytes": sent,
+        "topology": topology,
+    });
+    Ok(Output::new(lines, json))
 }
 
 async fn list(node: &Client<'_>, module: &str) -> Result<Vec<TaskStatus>, String> {
@@ -315,12 +352,14 @@ async fn tasks(
     node: &Client<'_>,
     given: &ArgMatches,
     console: Console<'_>,
-) -> Result<Vec<String>, String> {
+) -> Result<Output, String> {
     let (name, given) = given.subcommand().unwrap_or(("list", given));
     let [module, id, timeout] =
         ["module", "task_id", "timeout"].map(|name| escaped(text(given, name)));
     match name {
-        "modules" => node.get("/task_manager/list_modules").await,
+        "modules" => Ok(Output::items(
+            &node.get::<Vec<_>>("/task_manager/list_modules").await?,
+        )),
         "list" if module.is_empty() => {
             let mut running = Vec::new();
             for module in TaskModule::ALL {
@@ -346,7 +385,7 @@ async fn tasks(
                         .map(|line| format!("waiting: {line}")),
                 );
             }
-            Ok(lines)
+            Ok(Output::new(lines, task))
         }
         "wait" => {
             let path = format!("/task_manager/wait_task/{id}?timeout={timeout}");
@@ -359,18 +398,46 @@ async fn tasks(
             .await?;
             let task: TaskStatus = Client::parse(&body)?;
             if task.error.is_empty() {
-                Ok(task_fields(&task))
+                Ok(Output::new(task_fields(&task), task))
             } else {
                 Err(task_fields(&task).join("\n"))
             }
         }
+        "tree" => Ok(task_table(
+            &node
+                .get::<Vec<_>>(&format!("/task_manager/task_status_recursive/{id}"))
+                .await?,
+        )),
+        "drain" => {
+            let (all, one) = (TaskModule::ALL.map(TaskModule::as_str), [&*module]);
+            for module in if module.is_empty() { &all[..] } else { &one } {
+                node.request(Method::POST, &format!("/task_manager/drain/{module}"))
+                    .await?;
+            }
+            Ok(Output::silent())
+        }
+        "ttl" | "user-ttl" => task_ttl(node, &name.replace('-', "_"), given).await,
         "abort" => {
             node.wait(Method::POST, &format!("/task_manager/abort_task/{id}"))
                 .await?;
-            Ok(vec!["The task is aborted.".to_owned()])
+            Ok(Output::message("The task is aborted."))
         }
         other => unreachable!("unknown command `tasks {other}`"),
     }
+}
+
+async fn task_ttl(node: &Client<'_>, name: &str, given: &ArgMatches) -> Result<Output, String> {
+    let path = format!("/task_manager/{name}");
+    if let Some(seconds) = given.get_one::<String>("seconds") {
+        return node
+            .change(Method::POST, &format!("{path}?{name}={}", escaped(seconds)))
+            .await;
+    }
+    let seconds: u32 = node.get(&path).await?;
+    Ok(Output::new(
+        [format!("Current {name}: {seconds}")],
+        json!({"seconds": seconds}),
+    ))
 }
 
 fn format_progress(task: &TaskStatus) -> String {
@@ -383,9 +450,9 @@ fn format_progress(task: &TaskStatus) -> String {
     }
 }
 
-fn task_table(tasks: &[TaskStatus]) -> Vec<String> {
+fn task_table(tasks: &[TaskStatus]) -> Output {
     if tasks.is_empty() {
-        return vec!["No tasks.".to_owned()];
+        return Output::new(["No tasks.".to_owned()], tasks);
     }
     let row = |[id, kind, state, started, progress, description]: [&str; 6]| {
         format!("{id:36}  {kind:18}  {state:7}  {started:20}  {progress:17}  {description}")
@@ -400,17 +467,15 @@ fn task_table(tasks: &[TaskStatus]) -> Vec<String> {
             &task.description,
         ])
     });
-    [row([
+    let header = [row([
         "Task ID",
         "Type",
         "State",
         "Started",
         "Progress",
         "Description",
-    ])]
-    .into_iter()
-    .chain(rows)
-    .collect()
+    ])];
+    Output::new(header.into_iter().chain(rows), tasks)
 }
 
 fn task_fields(task: &TaskStatus) -> Vec<String> {

@@ -1,10 +1,13 @@
 //! The commands for materialized views and global indexes.
 
+use std::collections::BTreeMap;
+
 use axum::http::Method;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::client::{Client, escaped};
 use super::operations::{Watched, with_progress};
+use super::output::Output;
 use super::progress::Console;
 use crate::rest::gossip::Pair;
 use crate::views::{ViewBuildStatus, ViewCheckResult};
@@ -39,7 +42,7 @@ pub(super) async fn check(
     node: &Client<'_>,
     given: &ArgMatches,
     console: Console<'_>,
-) -> Result<Vec<String>, String> {
+) -> Result<Output, String> {
     let ((keyspace, view), repair) = (names(given), given.get_flag("repair"));
     let views: Vec<String> = match view {
         Some(view) => vec![view.to_owned()],
@@ -48,10 +51,14 @@ pub(super) async fn check(
                 .await?
         }
     };
+    let mut results = BTreeMap::new();
     if views.is_empty() {
-        return Ok(vec![format!(
-            "Keyspace {keyspace} has no materialized views or global indexes."
-        )]);
+        return Ok(Output::new(
+            [format!(
+                "Keyspace {keyspace} has no materialized views or global indexes."
+            )],
+            results,
+        ));
     }
     let (mut lines, mut unrepaired, mut has_failed) = (Vec::new(), 0, false);
     for view in &views {
@@ -66,6 +73,7 @@ pub(super) async fn check(
             Ok(result) => {
                 unrepaired += result.unrepaired();
                 lines.push(format!("{keyspace}.{view}: {}", describe(&result)));
+                results.insert(view, result);
             }
             Err(why) => {
                 has_failed = true;
@@ -83,7 +91,7 @@ pub(super) async fn check(
     if has_failed || unrepaired > 0 {
         return Err(lines.join("\n"));
     }
-    Ok(lines)
+    Ok(Output::new(lines, results))
 }
 
 fn describe(result: &ViewCheckResult) -> String {
@@ -101,10 +109,7 @@ fn describe(result: &ViewCheckResult) -> String {
     )
 }
 
-pub(super) async fn build_status(
-    node: &Client<'_>,
-    given: &ArgMatches,
-) -> Result<Vec<String>, String> {
+pub(super) async fn build_status(node: &Client<'_>, given: &ArgMatches) -> Result<Output, String> {
     let (keyspace, Some(view)) = names(given) else {
         return Err(
             "name a view: `viewbuildstatus KEYSPACE VIEW` or `viewbuildstatus KEYSPACE.VIEW`"
@@ -121,7 +126,9 @@ pub(super) async fn build_status(
         .iter()
         .all(|one| one.value == ViewBuildStatus::Success.as_str())
     {
-        return Ok(vec![format!("{keyspace}.{view} has finished building")]);
+        return Ok(Output::message(&format!(
+            "{keyspace}.{view} has finished building"
+        )));
     }
     let row = |host: &str, status: &str| format!("\n{host:15}  {status}");
     let rows = String::from_iter(statuses.iter().map(|one| row(&one.key, &one.value)));

@@ -33,3 +33,14 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 fn text(page: &'static str) -> HandlerResult {
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], page).into_response())
 }
+
+/// The table of missing features on the page of limits: area and features, in Markdown.
+pub fn missing_features() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let lines = include_str!("../../docs/limits.md").lines();
+    let rows = lines.skip_while(|line| !line.starts_with("|---")).skip(1);
+    rows.map_while(|row| {
+        row.strip_prefix("| ")?
+            .strip_suffix(" |")?
+            .split_once(" | ")
+    })
+}

@@ -4,17 +4,25 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, config, console, docs, gossip, health, hints, injection, monitoring, raft, ring,
-    status_page, storage_service, system, tasks, topology, traces, views,
+    access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
+    openapi, raft, ring, status_page, storage_service, system, tasks, topology, traces, views,
 };
 
 /// The listing itself.
-const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
-    "/api-doc",
-    "all endpoints, as JSON",
-    Handler::Sync(|_, _| listing()),
-)
-.unprotected()];
+const ENDPOINTS: &[Endpoint] = &[
+    Endpoint::get(
+        "/api-doc",
+        "all endpoints, as JSON",
+        Handler::Sync(|_, _| listing()),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/openapi.json",
+        "all endpoints, as an OpenAPI 3.0 description",
+        Handler::Sync(|_, _| json(openapi::description(all()))),
+    )
+    .unprotected(),
+];
 
 /// Every endpoint, area by area.
 pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
@@ -26,6 +34,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         docs::ENDPOINTS,
         ENDPOINTS,
         storage_service::ENDPOINTS,
+        maintenance::ENDPOINTS,
         topology::ENDPOINTS,
         views::ENDPOINTS,
         tasks::ENDPOINTS,

@@ -14,7 +14,7 @@ Generated from the endpoint table in `node/api/src/rest/`; do not edit.
 
 A node serves the API at `http://127.0.0.1:10000` (options `api_address` and `api_port`).
 `/` is a status page, `/messina/status` has the status as JSON, and `/api-doc/` lists the endpoints.
-`messina nodetool` is a client of this API. JMX tools, such as Apache Cassandra's `nodetool`, do not work.
+`/openapi.json` describes them for client generators. [`messina nodetool`](nodetool.md) is a client of this API. JMX tools, such as Apache Cassandra's `nodetool`, do not work.
 
 ```sh
 curl http://127.0.0.1:10000/storage_service/operation_mode

@@ -68,7 +68,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/task_manager/ttl",
         "the option `task_ttl_in_seconds`",
-        Handler::Sync(|services, _| json(ttl(services, TTL)?)),
+        Handler::Sync(|services, _| json(number_option(services, TTL)?)),
     )
     .unprotected(),
     Endpoint::post(
@@ -80,7 +80,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/task_manager/user_ttl",
         "the option `user_task_ttl_in_seconds`",
-        Handler::Sync(|services, _| json(ttl(services, USER_TTL)?)),
+        Handler::Sync(|services, _| json(number_option(services, USER_TTL)?)),
     )
     .unprotected(),
     Endpoint::post(
@@ -242,7 +242,7 @@ fn module(arguments: &Arguments) -> Result<TaskModule, ApiError> {
     })
 }
 
-fn ttl(services: &Services, option: &str) -> Result<u32, ApiError> {
+pub(super) fn number_option(services: &Services, option: &str) -> Result<u32, ApiError> {
     let row = services
         .admin()
         .options()
@@ -253,7 +253,7 @@ fn ttl(services: &Services, option: &str) -> Result<u32, ApiError> {
 }
 
 fn set_ttl(services: &Services, option: &str, seconds: &str) -> HandlerResult {
-    let former = ttl(services, option)?;
+    let former = number_option(services, option)?;
     services.admin().set_option(option, seconds)?;
     json(former)
 }

@@ -195,6 +195,13 @@ impl AdminApi for FakeNode {
             ttl("task_ttl_in_seconds"),
             ttl("user_task_ttl_in_seconds"),
             row(
+                "stream_io_throughput_mb_per_sec",
+                "24",
+                OptionKind::Number,
+                "default",
+                "MiB/s.",
+            ),
+            row(
                 "api_port",
                 "10000",
                 OptionKind::Number,
@@ -291,6 +298,46 @@ impl AdminApi for FakeNode {
 
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("compact {target}"))
+    }
+
+    fn compaction_status(&self) -> node_api::CompactionStatus {
+        node_api::CompactionStatus {
+            auto_compaction: true,
+            completed: 7,
+            failed: 1,
+            written_bytes: 3 << 20,
+            sorted_runs: 4,
+            compactions: vec![node_api::Compaction {
+                id: Uuid::from_u128(2).to_string(),
+                ks: "shop".to_owned(),
+                cf: "orders".to_owned(),
+                task_type: "Major compaction".to_owned(),
+                completed: 250,
+                total: Some(1_000),
+                unit: "keys".to_owned(),
+                sstables: Some(3),
+            }],
+        }
+    }
+
+    fn compaction_history(&self) -> Vec<node_api::CompactionRecord> {
+        vec![node_api::CompactionRecord {
+            id: Uuid::from_u128(1).to_string(),
+            ks: "*".to_owned(),
+            cf: "*".to_owned(),
+            compaction_type: "Compaction".to_owned(),
+            compacted_at: 1_700_000_000_000,
+            duration_ms: 12,
+            bytes_in: 586,
+            bytes_out: 275,
+        }]
+    }
+
+    fn maintain(
+        &self,
+        request: node_api::Maintenance,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{request:?}"))
     }
 
     fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -173,12 +173,34 @@ fn every_endpoint_is_in_a_script() {
         // The pages that these show would be in the script, and differ with each change of them.
         let listing = listing
             .into_iter()
-            .filter(|listed| !["/limits", "/errors"].contains(&&*listed.path));
+            .filter(|listed| !["/limits", "/errors", "/openapi.json"].contains(&&*listed.path));
         for Listed { method, path } in listing {
             let used = requests.iter().any(|(used_method, used)| {
                 *used_method == method && is_at(&path, used.split(['?', ' ']).next().unwrap())
             });
             assert!(used, "no script uses {method} {path}");
+        }
+    });
+}
+
+#[test]
+fn the_openapi_description_has_every_endpoint_once() {
+    run(async {
+        let router = Session::new(Behavior::Serves).router;
+        let get = async |path| {
+            let answer = send(&router, request("GET", path, Body::empty())).await;
+            serde_json::from_str::<serde_json::Value>(answer.strip_prefix("200 ").unwrap()).unwrap()
+        };
+        let (listing, description) = (get("/api-doc").await, get("/openapi.json").await);
+        let mut ids = std::collections::BTreeSet::new();
+        for listed in listing.as_array().unwrap() {
+            let [method, path] = ["method", "path"].map(|name| listed[name].as_str().unwrap());
+            let operation = &description["paths"][path][method.to_lowercase()];
+            assert!(ids.insert(operation["operationId"].as_str().unwrap()));
+            assert_eq!(operation["security"].is_array(), listed["protected"]);
+            let [own, query] =
+                [operation, listed].map(|one| one["parameters"].as_array().unwrap().len());
+            assert_eq!(own, query + path.matches('{').count(), "{path}");
         }
     });
 }

@@ -40,6 +40,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         } else {
             match self.inbound.next() {
                 Ok(Some((frame, _))) => {
+                    self.client.requests.add(1);
                     self.service.counters.requests.add(1);
                     let (responder, start) =
                         (self.session.responder(&frame), self.outbound.bytes.len());

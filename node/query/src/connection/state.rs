@@ -237,6 +237,7 @@ impl<S> Connection<'_, S> {
 
     /// Answers a frame that is no request.
     pub(super) fn reject(&mut self, error: &FrameError) {
+        self.client.requests.add(1);
         self.service.counters.requests.add(1);
         let out = &mut self.outbound.bytes;
         let start = out.len();
@@ -256,6 +257,7 @@ impl<S> Connection<'_, S> {
 
     /// Answers a damaged segment and ends the connection. Its requests are unknown, so the response has stream 0, as in Cassandra.
     pub(super) fn reject_segment(&mut self, error: &ProtocolError) {
+        self.client.requests.add(1);
         self.service.counters.requests.add(1);
         let out = &mut self.outbound.bytes;
         let start = out.len();

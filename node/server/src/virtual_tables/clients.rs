@@ -1,14 +1,17 @@
 //! `system.clients`: the connections of all shards, with what their clients said of themselves.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use node_query::ANONYMOUS;
+use node_query::{ANONYMOUS, ConnectedClient};
 use system_tables::types::{ClientType, ConnectionStage};
 use system_tables::{system, system_views};
 
 use super::view::{NodeView, Rows, RowsResult};
 
-fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Row)> {
+fn clients(
+    view: &NodeView,
+) -> impl Iterator<Item = (IpAddr, system::clients::Row, Arc<ConnectedClient>)> {
     let has_logins = view.node.clients.policy.load().authentication.is_on();
     let shards = (0..).zip(view.node.clients.connected.iter());
     shards
@@ -42,12 +45,12 @@ fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Ro
                 ssl_protocol: encrypted.map(|tls| tls.protocol.to_owned()),
                 username: client.role.as_deref().unwrap_or(ANONYMOUS).to_owned(),
             };
-            (client.address.ip().to_canonical(), row)
+            (client.address.ip().to_canonical(), row, client)
         })
 }
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
-    clients(view).try_for_each(|(address, row)| {
+    clients(view).try_for_each(|(address, row, _)| {
         rows.add(system::clients::insert(
             &system::clients::Key { address },
             &row,
@@ -58,7 +61,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
 
 /// `system_views.clients`.
 pub(super) fn add_view(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
-    clients(view).try_for_each(|(address, row)| {
+    clients(view).try_for_each(|(address, row, client)| {
         let row = system_views::clients::Row {
             connection_stage: format!("{:?}", row.connection_stage).to_lowercase(),
             port: row.port,
@@ -71,6 +74,8 @@ pub(super) fn add_view(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             ssl_enabled: row.ssl_enabled,
             ssl_protocol: row.ssl_protocol,
             username: row.username,
+            keyspace_name: client.keyspace.as_deref().map(String::from),
+            request_count: client.requests.get().cast_signed(),
         };
         rows.add(system_views::clients::insert(
             &system_views::clients::Key { address },

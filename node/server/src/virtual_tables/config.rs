@@ -5,6 +5,7 @@ use cql_suggest::did_you_mean;
 use node_config::{ConfigError, ConfigRow, Live, Source};
 use node_coordinator::{WriteCause, WriteError};
 use system_tables::system;
+use system_tables::system_views::settings;
 
 use super::view::{NodeView, Rows, RowsResult};
 use crate::boot::NodeShared;
@@ -22,6 +23,21 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
         rows.add(system::config::insert(&key, &row, view.now))?;
     }
     Ok(())
+}
+
+/// `system_views.settings`.
+pub(super) fn add_settings(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
+    view.config.rows().into_iter().try_for_each(|option| {
+        let (name, value) = (
+            option.name.to_owned(),
+            Some(option.value).filter(|value| !value.is_empty()),
+        );
+        rows.add(settings::insert(
+            &settings::Key { name },
+            &settings::Row { value },
+            view.now,
+        ))
+    })
 }
 
 fn json(option: ConfigRow) -> String {

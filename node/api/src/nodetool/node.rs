@@ -1,0 +1,133 @@
+//! The commands for the state of one node and its clients.
+
+use std::collections::BTreeMap;
+
+use axum::http::Method;
+use clap::{Arg, ArgMatches, Command};
+use serde_json::{Value, json};
+
+use super::arguments::flag;
+use super::client::{Client, Message};
+use super::output::Output;
+use super::progress::size;
+
+const NATIVE_TRANSPORT: &str = "/storage_service/native_transport";
+
+pub(super) fn commands() -> [Command; 11] {
+    [
+        Command::new("info").about("Print information about this node"),
+        Command::new("version")
+            .about("Print the Cassandra version that the node reports to drivers")
+            .arg(flag("verbose", "Also print its Messina version").short('v')),
+        Command::new("health").about("Print the node's problems; exit with 1 unless it is ok or degraded"),
+        Command::new("ready").about("Print the node's problems; exit with 1 unless it is ready for clients"),
+        Command::new("clientstats").about("Print client connection counts by service level and role"),
+        Command::new("disablebinary").about("Close the CQL ports and connections; the node stays a replica"),
+        Command::new("enablebinary").about("Open the CQL ports again"),
+        Command::new("statusbinary").about("Print whether the node accepts CQL connections"),
+        Command::new("statusgossip").about("Print whether the node tells the others that it is up"),
+        Command::new("resetlocalschema")
+            .visible_alias("reloadlocalschema")
+            .about("Wait until this node has applied all schema changes"),
+        Command::new("invalidatepermissionscache")
+            .visible_aliases(["invalidaterolescache", "invalidatecredentialscache"])
+            .about("Wait until this node has applied all changes to roles, permissions and service levels")
+            .arg(Arg::new("roles").num_args(0..).help("Accepted for compatibility; all roles are refreshed")),
+    ]
+}
+
+pub(super) async fn run(
+    node: &Client<'_>,
+    name: &str,
+    given: &ArgMatches,
+) -> Result<Output, String> {
+    match name {
+        "info" => info(node).await,
+        "version" => {
+            let release: String = node.get("/storage_service/release_version").await?;
+            let own: String = node.get("/storage_service/scylla_release_version").await?;
+            let mut lines = vec![format!("ReleaseVersion: {release}")];
+            lines.extend(
+                given
+                    .get_flag("verbose")
+                    .then(|| format!("MessinaVersion: {own}")),
+            );
+            Ok(Output::new(
+                lines,
+                json!({"release_version": release, "messina_version": own}),
+            ))
+        }
+        "health" | "ready" => {
+            let body = node.request(Method::GET, &format!("/{name}")).await?;
+            Ok(Output::new(
+                [Client::parse::<Message>(&body)?.message],
+                Client::parse::<Value>(&body)?,
+            ))
+        }
+        "clientstats" => {
+            let levels = node.get("/service_levels/count_connections").await?;
+            Ok(Output::new(client_stats(&levels), levels))
+        }
+        "disablebinary" => node.change(Method::DELETE, NATIVE_TRANSPORT).await,
+        "enablebinary" => node.change(Method::POST, NATIVE_TRANSPORT).await,
+        "statusbinary" => Ok(Output::running("", node.get(NATIVE_TRANSPORT).await?)),
+        "statusgossip" => Ok(Output::running(
+            "",
+            node.get("/storage_service/gossiping").await?,
+        )),
+        "resetlocalschema" => {
+            node.wait(Method::POST, "/raft/read_barrier").await?;
+            Ok(Output::silent())
+        }
+        "invalidatepermissionscache" => {
+            node.change(Method::POST, "/authorization_cache/reset")
+                .await
+        }
+        other => unreachable!("unknown command `{other}`"),
+    }
+}
+
+fn client_stats(levels: &BTreeMap<String, BTreeMap<String, u64>>) -> Vec<String> {
+    let total: u64 = levels.values().flat_map(BTreeMap::values).sum();
+    let rows = levels.iter().flat_map(|(level, roles)| {
+        roles
+            .iter()
+            .map(move |(role, count)| format!("{level:20}  {role:20}  {count}"))
+    });
+    [format!("Total connected clients: {total}")]
+        .into_iter()
+        .chain(rows)
+        .collect()
+}
+
+async fn info(node: &Client<'_>) -> Result<Output, String> {
+    let id: String = node.get("/storage_service/hostid/local").await?;
+    let mode: String = node.get("/storage_service/operation_mode").await?;
+    let is_active: bool = node.get(NATIVE_TRANSPORT).await?;
+    let load: u64 = node.get("/storage_service/load").await?;
+    let uptime = node.get::<u64>("/system/uptime_ms").await? / 1_000;
+    let datacenter: String = node.get("/snitch/datacenter").await?;
+    let rack: String = node.get("/snitch/rack").await?;
+    let json = json!({
+        "host_id": id,
+        "mode": mode,
+        "native_transport_active": is_active,
+        "load_bytes": load,
+        "uptime_seconds": uptime,
+        "datacenter": datacenter,
+        "rack": rack,
+    });
+    let fields = [
+        ("ID", id),
+        ("Mode", mode),
+        ("Native Transport active", is_active.to_string()),
+        ("Load", size(load)),
+        ("Uptime (seconds)", uptime.to_string()),
+        ("Data Center", datacenter),
+        ("Rack", rack),
+    ];
+    Ok(Output::new(
+        fields.map(|(name, value)| format!("{name:23}: {value}")),
+        json,
+    ))
+}

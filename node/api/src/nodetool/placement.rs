@@ -1,0 +1,339 @@
+//! The commands that show the nodes of the cluster, and where data is.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{Arg, ArgMatches, Command};
+use serde::Serialize;
+use serde_json::json;
+
+use super::arguments::text;
+use super::client::{Client, escaped};
+use super::output::{Output, table};
+use super::progress::size;
+use crate::rest::gossip::{APPLICATION_STATES, EndpointState, Pair};
+use crate::rest::ring::TokenRange;
+
+pub(super) fn commands() -> [Command; 6] {
+    let required = |name| Arg::new(name).required(true);
+    [
+        Command::new("status")
+            .about("Print the status of all nodes; with a table or a vnode keyspace, also their ownership of it")
+            .args([Arg::new("keyspace"), Arg::new("table")]),
+        Command::new("gossipinfo").about("Print this node's view of every node"),
+        Command::new("describecluster").about("Print the cluster name, Raft leader and schema versions"),
+        Command::new("ring")
+            .about("Print the tokens of all nodes, or each replica of a table's tablets with the tablet's last token")
+            .args([Arg::new("keyspace"), Arg::new("table")]),
+        Command::new("describering")
+            .about("Print the token range and replicas of each tablet of a table, or of each vnode of a keyspace")
+            .args([required("keyspace"), Arg::new("table")]),
+        Command::new("getendpoints").about("Print the replicas of a partition").args([
+            required("keyspace"),
+            required("table"),
+            required("key").allow_hyphen_values(true).help("Partition key; separate the columns of a composite key with colons"),
+        ]),
+    ]
+}
+
+pub(super) async fn run(
+    node: &Client<'_>,
+    name: &str,
+    given: &ArgMatches,
+) -> Result<Output, String> {
+    let [keyspace, table, key] =
+        ["keyspace", "table", "key"].map(|name| escaped(text(given, name)));
+    let ring_path = format!("/storage_service/describe_ring/{keyspace}?table={table}");
+    let is_cassandra = given.get_flag("cassandra");
+    Ok(match name {
+        "status" => {
+            let members = members(node, &keyspace, &table).await?;
+            Output::new(status(&members, is_cassandra), members)
+        }
+        "gossipinfo" => {
+            let nodes = nodes(node).await?;
+            let json = nodes.iter().map(|node| {
+                let fields = APPLICATION_STATES.map(|(_, name)| (name, node.state_value(name)));
+                (&node.addrs, BTreeMap::from(fields))
+            });
+            Output::new(
+                nodes.iter().flat_map(gossip_info),
+                BTreeMap::from_iter(json),
+            )
+        }
+        "describecluster" => describe_cluster(node).await?,
+        "ring" if table.is_empty() => {
+            let tokens = tokens(node).await?;
+            Output::new(
+                token_ring(&members(node, &keyspace, "").await?, &tokens),
+                tokens,
+            )
+        }
+        "ring" => {
+            let ranges: Vec<TokenRange> = node.get(&ring_path).await?;
+            let tokens = Vec::from_iter(ranges.iter().flat_map(|range| {
+                range.endpoints.iter().map(|address| RingEntry {
+                    token: range.end_token.clone(),
+                    address: address.clone(),
+                })
+            }));
+            let lines = if is_cassandra {
+                token_ring(&members(node, &keyspace, &table).await?, &tokens)
+            } else {
+                ring(ranges)
+            };
+            Output::new(lines, tokens)
+        }
+        "describering" => {
+            let ranges: Vec<TokenRange> = node.get(&ring_path).await?;
+            let json = json!(ranges);
+            Output::new(describe_ring(ranges), json)
+        }
+        "getendpoints" => {
+            let path =
+                format!("/storage_service/natural_endpoints/{keyspace}?cf={table}&key={key}");
+            Output::items(&node.get::<Vec<_>>(&path).await?)
+        }
+        other => unreachable!("unknown command `{other}`"),
+    })
+}
+
+#[derive(Serialize)]
+struct RingEntry {
+    token: String,
+    address: String,
+}
+
+#[derive(Serialize)]
+struct Member {
+    address: String,
+    host_id: String,
+    datacenter: String,
+    rack: String,
+    up: bool,
+    state: &'static str,
+    #[serde(skip)]
+    state_letter: char,
+    load_bytes: Option<u64>,
+    tokens: Option<usize>,
+    owns: Option<f64>,
+}
+
+fn or_unknown(text: Option<String>) -> String {
+    text.unwrap_or_else(|| "?".to_owned())
+}
+
+async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {
+    let mut nodes: Vec<EndpointState> = node.get("/failure_detector/endpoints").await?;
+    nodes.sort_by_key(|node| node.addrs.parse::<std::net::IpAddr>().ok());
+    Ok(nodes)
+}
+
+async fn tokens(node: &Client<'_>) -> Result<Vec<RingEntry>, String> {
+    let pairs: Vec<Pair<String>> = node.get("/storage_service/tokens_endpoint").await?;
+    Ok(Vec::from_iter(pairs.into_iter().map(|pair| RingEntry {
+        token: pair.key,
+        address: pair.value,
+    })))
+}
+
+/// Empty without a table or a vnode keyspace.
+async fn shares(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Pair<f64>>, String> {
+    if keyspace.is_empty() {
+        return Ok(Vec::new());
+    }
+    let shares = node
+        .get(&format!("/storage_service/ownership/{keyspace}?cf={table}"))
+        .await;
+    if shares.is_err() && table.is_empty() {
+        let known: Vec<String> = node.get("/storage_service/keyspaces").await?;
+        if known.iter().any(|name| name == keyspace) {
+            return Ok(Vec::new());
+        }
+    }
+    shares
+}
+
+async fn members(node: &Client<'_>, keyspace: &str, table: &str) -> Result<Vec<Member>, String> {
+    let (nodes, shares) = (nodes(node).await?, shares(node, keyspace, table).await?);
+    // A node of an older release does not tell them.
+    let tokens = tokens(node).await.ok();
+    let member = |node: &EndpointState| {
+        let (state, state_letter) = match node.state_value("STATUS") {
+            "NORMAL" => ("Normal", 'N'),
+            "LEAVING" => ("Leaving", 'L'),
+            "removing" => ("Excluded", 'X'),
+            _ => ("Joining", 'J'),
+        };
+        Member {
+            address: node.addrs.clone(),
+            host_id: node.state_value("HOST_ID").to_owned(),
+            datacenter: node.state_value("DC").to_owned(),
+            rack: node.state_value("RACK").to_owned(),
+            up: node.is_alive,
+            state,
+            state_letter,
+            load_bytes: node.state_value("LOAD").parse().ok(),
+            tokens: tokens
+                .as_ref()
+                .map(|all| all.iter().filter(|one| one.address == node.addrs).count()),
+            owns: shares
+                .iter()
+                .find(|share| share.key == node.addrs)
+                .map(|share| share.value),
+        }
+    };
+    Ok(nodes.iter().map(member).collect())
+}
+
+fn datacenters(members: &[Member]) -> BTreeSet<&String> {
+    members.iter().map(|one| &one.datacenter).collect()
+}
+
+/// Scripts count the columns, so the released form stays without Tokens.
+fn status(members: &[Member], is_cassandra: bool) -> Vec<String> {
+    const LEGEND: &str = "Status=Up/Down\n|/ State=Normal/Leaving/Joining/eXcluded";
+    let has_shares = members.iter().any(|one| one.owns.is_some());
+    let owns = if has_shares && is_cassandra {
+        "Owns (effective)"
+    } else {
+        "Owns"
+    };
+    let header = ["--", "Address", "Load", "Tokens", owns, "Host ID", "Rack"];
+    let mut lines = Vec::new();
+    for datacenter in datacenters(members) {
+        let rows = members
+            .iter()
+            .filter(|one| one.datacenter == *datacenter)
+            .map(|one| {
+                [
+                    String::from_iter([if one.up { 'U' } else { 'D' }, one.state_letter]),
+                    one.address.clone(),
+                    or_unknown(one.load_bytes.map(size)),
+                    or_unknown(one.tokens.map(|count| count.to_string())),
+                    or_unknown(one.owns.map(|owns| format!("{:.1}%", owns * 100.0))),
+                    one.host_id.clone(),
+                    one.rack.clone(),
+                ]
+            });
+        let title = format!("Datacenter: {datacenter}");
+        if is_cassandra {
+            lines.push(format!("{title}\n{}\n{LEGEND}", "=".repeat(title.len())));
+            lines.extend(table("  ", header, rows));
+        } else {
+            lines.push(format!("{title}\n{LEGEND}"));
+            for [state, address, load, _, owns, id, rack] in
+                [header.map(String::from)].into_iter().chain(rows)
+            {
+                lines.push(format!(
+                    "{state}  {address:15}  {load:11}  {owns:6}  {id:36}  {rack}"
+                ));
+            }
+        }
+    }
+    if !has_shares {
+        let note = if is_cassandra { "\nNote: " } else { "" };
+        lines.push(format!(
+            "{note}Ownership is per table; specify a keyspace and a table to see it."
+        ));
+    }
+    lines
+}
+
+fn token_ring(members: &[Member], tokens: &[RingEntry]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for datacenter in datacenters(members) {
+        let rows = tokens.iter().filter_map(|entry| {
+            let one = members
+                .iter()
+                .find(|one| one.address == entry.address && one.datacenter == *datacenter)?;
+            Some([
+                one.address.clone(),
+                one.rack.clone(),
+                if one.up { "Up" } else { "Down" }.to_owned(),
+                one.state.to_owned(),
+                or_unknown(one.load_bytes.map(size)),
+                or_unknown(one.owns.map(|owns| format!("{:.2}%", owns * 100.0))),
+                entry.token.clone(),
+            ])
+        });
+        lines.push(format!("\nDatacenter: {datacenter}\n=========="));
+        lines.extend(table(
+            "  ",
+            [
+                "Address", "Rack", "Status", "State", "Load", "Owns", "Token",
+            ],
+            rows,
+        ));
+    }
+    lines
+}
+
+fn gossip_info(node: &EndpointState) -> impl Iterator<Item = String> {
+    let fields = APPLICATION_STATES.map(|(_, name)| format!("  {name}:{}", node.state_value(name)));
+    [format!("/{}", node.addrs)].into_iter().chain(fields)
+}
+
+async fn describe_cluster(node: &Client<'_>) -> Result<Output, String> {
+    let name: String = node.get("/storage_service/cluster_name").await?;
+    let snitch: String = node.get("/snitch/name").await?;
+    let partitioner: String = node.get("/storage_service/partitioner_name").await?;
+    let leader: String = node.get("/raft/leader_host").await?;
+    let hosts: Vec<Pair<String>> = node.get("/storage_service/host_id").await?;
+    let address = hosts
+        .iter()
+        .find(|host| host.value == leader)
+        .map(|host| &host.key);
+    let versions: Vec<Pair<Vec<String>>> = node.get("/storage_proxy/schema_versions").await?;
+    let mut lines = vec![
+        "Cluster Information:".to_owned(),
+        format!("\tName: {name}"),
+        format!("\tSnitch: {snitch}"),
+        format!("\tPartitioner: {partitioner}"),
+        format!("\tLeader: {leader}"),
+    ];
+    lines.extend(address.map(|address| format!("\tAddress of the leader: {address}")));
+    lines.push("\tSchema versions:".to_owned());
+    lines.extend(
+        versions
+            .iter()
+            .map(|Pair { key, value }| format!("\t\t{key}: [{}]", value.join(", "))),
+    );
+    let json = json!({
+        "name": name,
+        "snitch": snitch,
+        "partitioner": partitioner,
+        "leader": leader,
+        "leader_address": address,
+        "schema_versions": BTreeMap::from_iter(versions.iter().map(|one| (&one.key, &one.value))),
+    });
+    Ok(Output::new(lines, json))
+}
+
+fn ring(ranges: Vec<TokenRange>) -> Vec<String> {
+    let row = |[address, data_center, rack, token]: [&str; 4]| {
+        format!("{address:15}  {data_center:12}  {rack:8}  {token}")
+    };
+    let mut lines = vec![row(["Address", "Datacenter", "Rack", "Token"])];
+    for range in ranges {
+        lines.extend(
+            range
+                .endpoint_details
+                .iter()
+                .map(|node| row([&node.host, &node.datacenter, &node.rack, &range.end_token])),
+        );
+    }
+    lines
+}
+
+fn describe_ring(ranges: Vec<TokenRange>) -> Vec<String> {
+    let line = |range: TokenRange| {
+        format!(
+            "TokenRange(start_token:{}, end_token:{}, endpoints:[{}], rpc_endpoints:[{}])",
+            range.start_token,
+            range.end_token,
+            range.endpoints.join(", "),
+            range.rpc_endpoints.join(", ")
+        )
+    };
+    ranges.into_iter().map(line).collect()
+}

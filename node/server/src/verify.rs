@@ -1,0 +1,63 @@
+//! Verifies the data files on a thread of its own, for as long as the operator waits.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use node_api::AdminError;
+use node_env::{Loop, LoopPoll, Phase, Priority};
+use tokio::sync::{Mutex, oneshot};
+
+use crate::boot::NodeShared;
+
+/// Damaged places that an error names.
+const SHOWN_MAX: usize = 20;
+
+struct CancelOnDrop(Arc<AtomicBool>);
+
+impl Drop for CancelOnDrop {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+struct Once<F>(Option<F>);
+
+impl<F: FnOnce() + Send> Loop for Once<F> {
+    fn poll(&mut self, _: Phase) -> LoopPoll {
+        if let Some(work) = self.0.take() {
+            work();
+        }
+        LoopPoll::Done
+    }
+}
+
+/// `lock` is held until the thread is done.
+pub(crate) async fn verify(node: &NodeShared, lock: Arc<Mutex<()>>) -> Result<(), AdminError> {
+    let running = lock.try_lock_owned().map_err(|_| AdminError::Rejected {
+        why: "another verification is running; wait until it has ended".to_owned(),
+    })?;
+    let (engine, cancel) = (Arc::clone(node.storage.engine()), Arc::default());
+    let _cancel = CancelOnDrop(Arc::clone(&cancel));
+    let (reply, response) = oneshot::channel();
+    let work = move || {
+        let report = engine.verify(&cancel);
+        drop(running);
+        drop(reply.send(report));
+    };
+    node.env
+        .spawn
+        .dedicated("verify", Priority::Background, Box::new(Once(Some(work))));
+    let why = match response.await.map_err(|_| AdminError::Stopping)? {
+        Ok(report) if report.damage.is_empty() => return Ok(()),
+        Ok(mut report) => {
+            let places = report.damage.len();
+            report.damage.truncate(SHOWN_MAX);
+            format!(
+                "damaged places in the data files: {places}; see docs/operations/troubleshooting.md\n{}",
+                report.damage.join("\n")
+            )
+        }
+        Err(error) => format!("failed to read the data files: {error}"),
+    };
+    Err(AdminError::Failed { why })
+}

@@ -1,0 +1,40 @@
+//! `system_views.caches`.
+
+use system_tables::system_views::caches::{Key, Row, insert};
+
+use super::view::{NodeView, Rows, RowsResult};
+
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
+    let (node, statements) = (&view.node, &view.node.clients.statements);
+    let mut blocks = sized((
+        node.storage.engine().stats().cache_bytes,
+        Some(view.config.memory_split().caches),
+    ));
+    if let Some(tables) = node.table_storage.cache_lookups(&node.storage, &view.state) {
+        let hits: u64 = tables.values().map(|one| one.hits).sum();
+        let requests: u64 = tables.values().map(|one| one.hits + one.misses).sum();
+        blocks.hit_count = Some(hits.cast_signed());
+        blocks.request_count = Some(requests.cast_signed());
+        // NaN before the first request, as in Cassandra.
+        blocks.hit_ratio = Some(hits as f64 / requests as f64);
+    }
+    let mut prepared = sized(statements.usage());
+    prepared.entry_count = statements.len().try_into().ok();
+    for (name, row) in [("chunks", blocks), ("prepared_statements", prepared)] {
+        rows.add(insert(&Key { name: name.into() }, &row, view.now))?;
+    }
+    Ok(())
+}
+
+fn sized((bytes, capacity): (u64, Option<u64>)) -> Row {
+    Row {
+        capacity_bytes: capacity.map(u64::cast_signed),
+        entry_count: None,
+        hit_count: None,
+        hit_ratio: None,
+        recent_hit_rate_per_second: None,
+        recent_request_rate_per_second: None,
+        request_count: None,
+        size_bytes: bytes.cast_signed(),
+    }
+}
