@@ -51,6 +51,9 @@ const OPEN_REPORTS = ["overview", "history", "tables", "tasks"];
 export async function report(name, query = {}) {
   /** @type {Cluster<Reports[N]>} */
   const cluster = await get(`cluster/${name}`, query, OPEN_REPORTS.includes(name) ? null : credentials);
+  // An empty list would claim that there is nothing to show. The overview still tells which nodes are up.
+  if (name !== "overview" && !cluster.nodes.some((node) => node.report))
+    throw new ApiError(null, "No node sent a report.");
   cluster.nodes.sort((a, b) => compareText(a.data_center, b.data_center) || compareText(a.address, b.address));
   return cluster;
 }

@@ -10,7 +10,16 @@ import { missingNodes, muted, select } from "./widgets.js";
 /** @import {Metric} from "./types.js" */
 /** @import {View} from "./view.js" */
 /** @typedef {{metric: Metric, label: string, hue: string, dash?: number[]}} Line */
-/** @typedef {{title: string, unit: string, merge: typeof sum, text: typeof format.rate, lines: Line[]}} Chart */
+
+/**
+ * @typedef {object} Chart
+ * @property {string} title
+ * @property {string} unit
+ * @property {typeof sum} merge Combines the nodes' values.
+ * @property {typeof format.rate} text
+ * @property {number} [leastTop] The y axis reaches at least this value.
+ * @property {Line[]} lines
+ */
 
 const HEIGHT = 160;
 
@@ -33,6 +42,7 @@ const CHARTS = [
     unit: "at the coordinator",
     merge: max,
     text: format.micros,
+    leastTop: 100,
     lines: [
       { metric: "read_p99", label: "Read p99", hue: "reads" },
       { metric: "write_p99", label: "Write p99", hue: "writes" },
@@ -63,7 +73,7 @@ function isolatedPoints(plot, series) {
 }
 
 /** @param {Chart} chart @returns {import("uplot").Options} */
-function options({ text, lines }) {
+function options({ text, lines, leastTop = 1 }) {
   const axis = { stroke: () => color("muted"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
   return {
     width: 280,
@@ -77,7 +87,7 @@ function options({ text, lines }) {
         fill: (_, series) => (lines[series - 1].dash ? "none" : `var(--${lines[series - 1].hue})`),
       },
     },
-    scales: { y: { range: (_plot, _least, most) => [0, most ? most * 1.1 : 1] } },
+    scales: { y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.1, leastTop)] } },
     axes: [
       {
         ...axis,
@@ -96,7 +106,7 @@ function options({ text, lines }) {
         width: 1.5,
         stroke: () => color(hue),
         fill: dash ? undefined : () => `${color(hue)}12`,
-        points: { show: false, filter: isolatedPoints },
+        points: { show: false, filter: isolatedPoints, size: 4, fill: () => color(hue) },
         value: legendValue(text),
       })),
     ],

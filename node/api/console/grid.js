@@ -19,8 +19,6 @@ import { button, empty } from "./widgets.js";
 
 /** @typedef {{title: string, descending: boolean}} Order */
 
-const BATCH_ROWS = 25;
-
 /**
  * @template T
  * @param {string} title @param {(row: T) => Figure | undefined} value
@@ -46,7 +44,7 @@ function sorted(rows, columns, order) {
 export class Grid {
   /** @type {Order | null} */
   #order = null;
-  #limit = BATCH_ROWS;
+  #batches = 1;
   #redraw;
 
   /** @param {() => void} redraw */
@@ -57,12 +55,13 @@ export class Grid {
   /**
    * @template T
    * @param {T[]} rows
-   * @param {{columns: Column<NoInfer<T>>[], ifEmpty: string, descendingBy?: string, key?: (row: T) => string}} layout
+   * @param {{columns: Column<NoInfer<T>>[], ifEmpty: string, descendingBy?: string, firstRows?: number,
+   *   key?: (row: T) => string}} layout
    */
-  render(rows, { columns, ifEmpty, descendingBy, key }) {
+  render(rows, { columns, ifEmpty, descendingBy, firstRows = 25, key }) {
     if (rows.length === 0) return empty(ifEmpty);
     const order = this.#order ?? (descendingBy ? { title: descendingBy, descending: true } : null);
-    const shown = sorted(rows, columns, order).slice(0, this.#limit);
+    const shown = sorted(rows, columns, order).slice(0, this.#batches * firstRows);
     const cells = (/** @type {T} */ row) =>
       columns.map(({ style, cell, value }) =>
         h("td", { class: style }, cell ? cell(row) : String(value?.(row) ?? format.UNKNOWN)),
@@ -74,7 +73,7 @@ export class Grid {
     );
     const body = shown.map((row) => h("tr", { "data-key": key?.(row) }, cells(row)));
     const showMore = () => {
-      this.#limit *= 4;
+      this.#batches *= 4;
       this.#redraw();
     };
     return h(

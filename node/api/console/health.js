@@ -65,8 +65,8 @@ export function nodeStatus({ up, state, report }) {
 /** @param {Host[]} nodes */
 const about = (nodes) => ({ nodes, href: nodeUrl(nodes[0]), action: "Show the node" });
 
-/** @param {Member<Overview>} node @returns {Problem} */
-function silentNode(node) {
+/** @param {Member<Overview>} node @param {boolean} hasLeader @returns {Problem} */
+function silentNode(node, hasLeader) {
   if (node.up) {
     return {
       ...about([node]),
@@ -76,13 +76,14 @@ function silentNode(node) {
       remedy: "Check its load, its version and the network.",
     };
   }
+  const caveat = hasLeader ? "" : " Both need a Raft quorum.";
   const first = node.state === "excluded" ? "It is excluded and cannot return:" : "Restart it. If it is lost,";
   return {
     ...about([node]),
     tone: "bad",
     label: "Node down",
     text: `Node ${node.address} is down`,
-    remedy: `${first} replace it, or run \`messina nodetool removenode ${node.host_id}\`.`,
+    remedy: `${first} replace it, or run \`messina nodetool removenode ${node.host_id}\`.${caveat}`,
   };
 }
 
@@ -111,16 +112,16 @@ function reportedProblems(cluster) {
 function findings(cluster) {
   const all = gather(cluster, (report) => report.findings);
   return groups(all, ({ kind, keyspace, table }) => [kind, keyspace, table]).map((same) => {
-    const { kind, text } = same[0];
+    const { kind, text, node } = same[0];
     // A newer node may know more kinds.
     const { page, action, remedy } = FINDINGS[kind] ?? { page: "table", action: "Show the table", remedy: "" };
     return {
       tone: "warn",
       label: words(kind),
-      text,
+      text: `${node.address}: ${text}`,
       remedy,
       action,
-      href: pageUrl(page, same[0]),
+      href: pageUrl(page, same[0], kind),
       nodes: same.map(({ node }) => node),
     };
   });
@@ -129,7 +130,11 @@ function findings(cluster) {
 /** Faults of nodes first, then findings about the workload. @param {Cluster<Overview>} cluster */
 export function problems(cluster) {
   const silent = cluster.nodes.filter((node) => !node.report);
-  return [...silent.map(silentNode), ...reportedProblems(cluster), ...findings(cluster)];
+  return [
+    ...silent.map((node) => silentNode(node, cluster.leader !== null)),
+    ...reportedProblems(cluster),
+    ...findings(cluster),
+  ];
 }
 
 /** @param {Cluster<Overview>} cluster @returns {{tone: Tone, label: string, text: string}} */

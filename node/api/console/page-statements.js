@@ -14,8 +14,8 @@ import { bar, code, missingNodes, muted, nodeLink, tableLink } from "./widgets.j
 /** @param {Scope & {text: string}} row */
 const statement = (row) => [code(row.text), h("div", {}, tableLink(row))];
 
-/** @param {Statement[]} statements @param {Grid} grid */
-function costliest(statements, grid) {
+/** @param {Statement[]} statements @param {Grid} grid @param {string | null} finding */
+function costliest(statements, grid, finding) {
   const allMicros = sum(statements, (row) => row.total_micros);
   const rows = groups(statements, (row) => [row.keyspace, row.text]).map((same) => ({
     ...same[0],
@@ -28,7 +28,8 @@ function costliest(statements, grid) {
   }));
   return grid.render(rows, {
     ifEmpty: "No statement has run yet.",
-    descendingBy: "Total time",
+    descendingBy: finding === "tombstones" ? "Max tombstones" : "Total time",
+    firstRows: 8,
     key: (row) => `${row.keyspace} ${row.text}`,
     columns: [
       { title: "Statement", style: "wide", value: (row) => row.text, cell: statement },
@@ -48,6 +49,9 @@ function costliest(statements, grid) {
   });
 }
 
+/** By id, so that a trace is still open when its node is back after a missed poll. @type {Set<string | null>} */
+const openTraces = new Set();
+
 /** @param {SlowQuery} query */
 function trace({ events, micros, trace_id }) {
   const steps = events.flatMap(({ elapsed_micros, source, activity }) => [
@@ -55,13 +59,15 @@ function trace({ events, micros, trace_id }) {
     muted(source),
     h("span", {}, activity),
   ]);
-  return h(
+  const details = h(
     "details",
-    {},
+    { open: openTraces.has(trace_id) && "" },
     h("summary", {}, `Trace of ${format.plural(events.length, "event")}`),
     trace_id && muted(["Session ", code(trace_id)]),
     h("div", { class: "trace" }, steps),
   );
+  details.ontoggle = () => (details.open && trace_id ? openTraces.add(trace_id) : openTraces.delete(trace_id));
+  return details;
 }
 
 /** @param {View} view */
@@ -110,7 +116,7 @@ export function statementsPage(view) {
     () => report("statements"),
     (cluster, grid) => [
       missingNodes(cluster),
-      costliest(gather(cluster, ({ statements }) => statements).filter(within(view.scope)), grid),
+      costliest(gather(cluster, ({ statements }) => statements).filter(within(view.scope)), grid, view.finding),
     ],
   );
   slowQueriesPanel(view);

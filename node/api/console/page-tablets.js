@@ -125,6 +125,7 @@ function tokenRanges(map, grid) {
     byNode(map, (node) => lanes(map, node)),
     grid.render(map.tablets ?? [], {
       ifEmpty: "The table has no tablets.",
+      firstRows: 8,
       columns: [
         { title: "Last token", cell: (tablet) => code(tablet.last_token) },
         { title: "Replicas", cell: (tablet) => tablet.replicas.map((replica) => replicaName(map, replica)).join(", ") },

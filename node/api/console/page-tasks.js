@@ -25,6 +25,7 @@ export function obstacles(cluster) {
 function progress({ progress }) {
   if (!progress?.total) return format.UNKNOWN;
   const { completed, total, units } = progress;
+  if (units === "percent") return bar(ratio(completed, total), format.percent(ratio(completed, total)));
   const text =
     units === "bytes"
       ? `${format.bytes(completed)} of ${format.bytes(total)}`

@@ -19,6 +19,7 @@ const tableColumn = (view) => (view.scope.table ? [] : [{ title: "Table", value:
 export function hotKeysPanel(view) {
   const heading = {
     title: "Hot keys",
+    explains: "hot_key",
     note: "The most requested partitions of the last minute, estimated from a sample.",
   };
   view.protectedPanel(
@@ -67,6 +68,7 @@ function position({ partition_key, clustering_key, column }) {
 export function largeDataPanel(view) {
   const heading = {
     title: "Large partitions, rows and cells",
+    explains: "large_partition",
     note: "Above the warning thresholds; found at flush and compaction.",
   };
   view.protectedPanel(

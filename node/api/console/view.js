@@ -9,7 +9,15 @@ import { button, empty, notice, prose } from "./widgets.js";
 
 /** @import {Content} from "./dom.js" */
 /** @import {Cluster, Overview} from "./types.js" */
-/** @typedef {{title: string, note?: string, controls?: HTMLElement[], headless?: boolean}} Heading */
+
+/**
+ * @typedef {object} Heading
+ * @property {string} title
+ * @property {string} [note]
+ * @property {HTMLElement[]} [controls]
+ * @property {boolean} [headless] The title is only for screen readers.
+ * @property {string} [explains] The panel comes first if a finding of this kind led to the page.
+ */
 
 /**
  * @template D
@@ -26,6 +34,7 @@ export class View {
   constructor(root, query, cluster) {
     this.#root = root;
     this.query = query;
+    this.finding = query.get("finding");
     this.cluster = cluster;
     this.scope = { keyspace: query.get("keyspace") ?? "", table: query.get("table") ?? "" };
     this.signal = this.#closed.signal;
@@ -54,7 +63,7 @@ export class View {
    * @param {Heading} heading @param {Render<D>} render @param {HTMLElement} [status]
    * @returns {(data: D) => void}
    */
-  panel({ title, note = "", controls, headless }, render, status) {
+  panel({ title, note = "", controls, headless, explains }, render, status) {
     const heading = h(
       "div",
       { class: "heading" },
@@ -63,7 +72,9 @@ export class View {
       h("div", { class: "controls" }, controls),
     );
     const body = h("div");
-    this.#root.append(h("section", { "aria-label": title }, !headless && heading, status, body));
+    const section = h("section", { "aria-label": title }, !headless && heading, status, body);
+    if (explains === this.finding) this.#root.querySelector("h1")?.after(section);
+    else this.#root.append(section);
     /** @type {D} */
     let shown;
     const redraw = () => patch(body, render(shown, grid));

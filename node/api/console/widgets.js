@@ -8,8 +8,8 @@ import { tableName } from "./format.js";
 /** @import {Cluster, Figure, Host, Scope} from "./types.js" */
 /** @typedef {"good" | "warn" | "bad" | "busy" | "neutral"} Tone */
 
-/** @param {string} page @param {Scope} scope */
-export const pageUrl = (page, { keyspace, table }) => `#/${page}${queryString({ keyspace, table })}`;
+/** @param {string} page @param {Scope} scope @param {string} [finding] The kind whose cause the page puts first. */
+export const pageUrl = (page, { keyspace, table }, finding) => `#/${page}${queryString({ keyspace, table, finding })}`;
 
 /** @param {Host} node */
 export const nodeUrl = (node) => `#/node${queryString({ id: node.host_id })}`;
