@@ -28,6 +28,8 @@ def test_the_unit_fits_the_package(service):
     assert (ROOT / "var/lib/dpkg/info/messina.conffiles").read_text().split() == ["/etc/messina/messina.yaml"]
     assert (ROOT / "usr/share/doc/messina/docs/operations/running.md").is_file()
     assert "tokio" in (ROOT / "usr/share/doc/messina/NOTICES.txt").read_text()
+    assert "uPlot" in (ROOT / "usr/share/doc/messina/NOTICES.txt").read_text()
+    assert {path.name for path in (ROOT / "usr/share/messina/monitoring").iterdir()} == {"alerts.yml", "dashboard.json"}
 
 
 def test_the_service_notifies_systemd_and_serves_a_driver(service, tmp_path, connect, write_and_read):

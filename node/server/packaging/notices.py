@@ -1,4 +1,4 @@
-"""Prints the licence texts of the crates that are linked into the packaged binaries."""
+"""Prints the licence texts of the crates and the chart library in the packaged binaries."""
 
 import json
 import re
@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 LICENCE_FILE = re.compile(r"(un)?licen[cs]e|copying|copyright|notice", re.IGNORECASE)
+UPLOT_LICENCE = Path(__file__).resolve().parents[2] / "api/console/uPlot.LICENSE.txt"
 
 
 def cargo(*arguments: str) -> str:
@@ -27,17 +28,17 @@ def licence_texts(directory: Path) -> list[str]:
 
 def main() -> None:
     linked = linked_crates()
-    crates_by_text: dict[str, list[str]] = {}
+    names_by_text = {UPLOT_LICENCE.read_text().strip(): ["uPlot"]}
     for package in json.loads(cargo("metadata", "--format-version=1"))["packages"]:
         if package["source"] is None or (package["name"], package["version"]) not in linked:
             continue
         texts = licence_texts(Path(package["manifest_path"]).parent)
         authors = ", ".join(package["authors"]) or "its authors"
         for text in texts or [f"By {authors}, under {package['license']}: {package['repository']}"]:
-            crates_by_text.setdefault(text, []).append(f"{package['name']} {package['version']}")
+            names_by_text.setdefault(text, []).append(f"{package['name']} {package['version']}")
     print("Messina includes the following software of others.")
-    for text, crates in crates_by_text.items():
-        print(f"\n{'=' * 80}\n{', '.join(dict.fromkeys(crates))}\n\n{text}")
+    for text, names in names_by_text.items():
+        print(f"\n{'=' * 80}\n{', '.join(dict.fromkeys(names))}\n\n{text}")
 
 
 if __name__ == "__main__":

@@ -1,0 +1,211 @@
+# Prometheus alert rules for Messina: list this file in `rule_files`. They assume one scrape job for each cluster;
+# the first rule names it. Adjust the thresholds of latency, errors and backlog to your workload.
+groups:
+  - name: messina-cluster
+    rules:
+      - alert: MessinaNodeUnreachable
+        expr: up{job="messina"} == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not respond"
+          description: "Check the process and the network."
+
+      - alert: MessinaPeerDown
+        expr: max by (job) (messina_nodes_down) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A node sees {{ $value }} of its peers as down"
+          description: "The console and /health name them. Restart, replace or remove them."
+
+      - alert: MessinaNoRaftQuorum
+        expr: messina_raft_has_quorum == 0
+        for: 10s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees no Raft quorum"
+          description: "Schema and roles cannot change. Bring the voters back."
+
+      - alert: MessinaNoRaftLeader
+        expr: messina_raft_has_leader == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees no Raft leader"
+          description: "Schema and roles cannot change. Check the network between the voters."
+
+      - alert: MessinaNotReady
+        expr: messina_ready == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} is not ready for clients"
+          description: "It is stuck in startup, in a minority, or needs a restart. /ready gives the cause."
+
+      - alert: MessinaClockJump
+        expr: messina_clock_jump_seconds > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The wall clock of {{ $labels.instance }} has jumped"
+          description: "Correct the clock, or confirm it with POST /messina/clock."
+
+      - alert: MessinaClockSkew
+        expr: messina_clock_skew_seconds > 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} differs from a peer's"
+          description: "Above 10 s, a node stops coordinating. Check NTP."
+
+      - alert: MessinaHintsDropped
+        expr: rate(messina_hints_dropped_total[5m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} stores no hints for missed writes"
+          description: "Reads at ONE from the replica that missed them may stay stale. Bring it back or replace it."
+
+      - alert: MessinaStreamingFailed
+        expr: increase(messina_streaming_failed_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot store arriving tablets"
+          description: "The usual cause is a full disk."
+
+      - alert: MessinaStreamingRetries
+        expr: rate(messina_streaming_retries_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The source of a stream to {{ $labels.instance }} keeps failing"
+          description: "`messina nodetool netstats` shows the stream and what it waits for."
+
+      - alert: MessinaTabletMoveStalled
+        expr: max by (job) (messina_tablet_moves_stalled) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A tablet move makes no progress"
+          description: "The console's Tablets page shows the move and what it waits for."
+
+  - name: messina-requests
+    rules:
+      - alert: MessinaRequestErrors
+        expr: >-
+          sum by (job, instance) (rate(messina_client_errors_total{error=~"timeout|unavailable|overloaded|failure|server"}[5m]))
+          / sum by (job, instance) (rate(messina_requests_total[5m])) > 0.01
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
+          description: "Look for nodes that are down or overloaded. Clients' own mistakes are not counted."
+
+      - alert: MessinaHighLatency
+        expr: >-
+          histogram_quantile(0.99,
+          sum by (job, instance, kind, le) (rate(messina_client_request_seconds_bucket{kind=~"read|write"}[5m]))) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 {{ $labels.kind }} latency of {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "The console's Statements page shows the slow queries."
+
+      - alert: MessinaManyTombstonesRead
+        expr: >-
+          sum by (job, keyspace, table) (rate(messina_table_tombstones_read_total[5m]))
+          / (sum by (job, keyspace, table) (rate(messina_table_read_seconds_count[5m])) > 0) > 1000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The mean read of {{ $labels.keyspace }}.{{ $labels.table }} scans over 1,000 tombstones"
+          description: "The console's Statements page names the queries."
+
+      - alert: MessinaLwtOutcomeUnknown
+        expr: sum without (shard) (rate(messina_lwt_unknown_total[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Conditional writes on {{ $labels.instance }} end with an unknown outcome"
+          description: "Clients must read at SERIAL to learn it. Look for contention and slow replicas."
+
+      - alert: MessinaConnectionPanic
+        expr: sum without (shard) (rate(messina_connections_panicked_total[5m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A panic closed a client connection of {{ $labels.instance }}"
+          description: "This is a bug. Report the `panic` log lines."
+
+  - name: messina-storage
+    rules:
+      - alert: MessinaCommitLogFailed
+        expr: messina_shard_writable == 0 or messina_system_tables_writable == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A commit log of {{ $labels.instance }} has failed"
+          description: "The node will exit. Check the disk and restart it."
+
+      - alert: MessinaCommitLogStuck
+        expr: messina_log_waiting > 0 and rate(messina_log_syncs_total[1m]) == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A commit log sync of {{ $labels.instance }} is stuck"
+          description: "Check the commit log disk."
+
+      - alert: MessinaEngineNotWritable
+        expr: messina_engine_writable == 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Flushes fail on {{ $labels.instance }}"
+          description: "The usual cause is a full disk."
+
+      - alert: MessinaDiskAlmostFull
+        expr: >-
+          messina_disk_free_bytes < 2 ^ 30
+          or messina_disk_free_bytes / (messina_disk_free_bytes + messina_engine_disk_bytes) < 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The data disk of {{ $labels.instance }} is almost full"
+          description: "Less than 1 GiB or 10% is free. Free space or add a node."
+
+      - alert: MessinaWritesRejected
+        expr: sum without (shard) (rate(messina_writes_rejected_total[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} rejects writes"
+          description: "They are too large, the disk is full, or the commit log has stopped."
+
+      - alert: MessinaWriteBackpressure
+        expr: sum without (shard) (rate(messina_writes_delayed_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} throttles writes"
+          description: "Flushes or compactions are behind; messina_engine_runs near 64 points to compaction."
+
+      - alert: MessinaCompactionBacklog
+        expr: messina_compaction_backlog_bytes > 10 * 2 ^ 30 and deriv(messina_compaction_backlog_bytes[30m]) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The compaction backlog of {{ $labels.instance }} is above 10 GiB and growing"
+          description: "Lower the write load or add a node."
+
+      - alert: MessinaCompactionFailing
+        expr: rate(messina_compaction_failures_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Compactions fail on {{ $labels.instance }}"
+          description: "They are retried. The log gives the cause."
+
+      - alert: MessinaLargePartition
+        expr: increase(scylla_database_large_partition_exceeding_threshold[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has written a large partition"
+          description: "The console's Tables page and system.large_partitions name it."
+
+      - alert: MessinaCorruptData
+        expr: increase(messina_flush_corrupt_values_total[1h]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has found corrupt data"
+          description: "The log says where. Replace the node, or rewrite the rows."
