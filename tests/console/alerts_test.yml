@@ -1,0 +1,46 @@
+rule_files:
+  - ../../node/server/packaging/monitoring/alerts.yml
+
+tests:
+  - name: a down node raises one alert, and a restart none
+    interval: 1m
+    input_series:
+      - { series: 'messina_nodes_down{job="messina", instance="a"}', values: 0 1 0 1 1 }
+      - { series: 'messina_nodes_down{job="messina", instance="b"}', values: 0 1 0 1 1 }
+    alert_rule_test:
+      - { alertname: MessinaPeerDown, eval_time: 1m, exp_alerts: [] }
+      - alertname: MessinaPeerDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { job: messina, severity: warning }
+            exp_annotations:
+              summary: A node sees 1 of its peers as down
+              description: The console and /health name them. Restart, replace or remove them.
+
+  - name: each threshold separates a node or table in trouble from one that is well
+    interval: 1m
+    input_series:
+      - { series: 'messina_requests_total{instance="failing", shard="0"}', values: 0+1000x20 }
+      - { series: 'messina_client_errors_total{instance="failing", error="timeout"}', values: 0+50x20 }
+      - { series: 'messina_requests_total{instance="well", shard="0"}', values: 0+1000x20 }
+      - { series: 'messina_client_errors_total{instance="well", error="timeout"}', values: 0+5x20 }
+      - { series: 'messina_client_errors_total{instance="well", error="invalid"}', values: 0+500x20 }
+
+      - { series: 'messina_disk_free_bytes{instance="small"}', values: 5e8+0x20 }
+      - { series: 'messina_disk_free_bytes{instance="large"}', values: 5e10+0x20 }
+      - { series: 'messina_engine_disk_bytes{instance="large"}', values: 1e12+0x20 }
+      - { series: 'messina_disk_free_bytes{instance="well"}', values: 5e10+0x20 }
+      - { series: 'messina_engine_disk_bytes{instance="well"}', values: 1e11+0x20 }
+
+      - { series: 'messina_table_tombstones_read_total{table="queue"}', values: 0+50000x20 }
+      - { series: 'messina_table_read_seconds_count{table="queue"}', values: 0+1x20 }
+      - { series: 'messina_table_tombstones_read_total{table="well"}', values: 0+50000x20 }
+      - { series: 'messina_table_read_seconds_count{table="well"}', values: 0+50000x20 }
+    promql_expr_test:
+      - expr: sum by (alertname, instance, table) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MessinaRequestErrors", instance="failing"}', value: 1 }
+          - { labels: '{alertname="MessinaDiskAlmostFull", instance="small"}', value: 1 }
+          - { labels: '{alertname="MessinaDiskAlmostFull", instance="large"}', value: 1 }
+          - { labels: '{alertname="MessinaManyTombstonesRead", table="queue"}', value: 1 }

@@ -1,0 +1,72 @@
+"""With an authenticator, the console follows the rules of the REST API."""
+
+from urllib.error import HTTPError
+
+import pytest
+from cassandra.auth import PlainTextAuthProvider
+from nodes import connect, create_keyspace, rest, start
+from playwright.sync_api import expect
+
+PASSWORD = "sésame:€"
+LOCKED = "Only superusers can see this"
+PROTECTED = ["hot_keys", "large_data", "statements", "slow_queries", "clients", "warnings"]
+
+
+@pytest.fixture(scope="module")
+def node():
+    with start(1, authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer") as cluster:
+        with connect(cluster.nodes[0], auth_provider=PlainTextAuthProvider("cassandra", "cassandra")) as session:
+            create_keyspace(session)
+            session.execute("CREATE TABLE shop.staff (salary int PRIMARY KEY)")
+            for role, superuser in (("admin", True), ("ann", False)):
+                session.execute(
+                    f"CREATE ROLE {role} WITH LOGIN = true AND SUPERUSER = {superuser} AND PASSWORD = '{PASSWORD}'"
+                )
+        yield cluster.nodes[0]
+
+
+def open_schema(console, node):
+    console.open(node)
+    expect(console.panel("Health")).to_contain_text("The cluster is healthy")
+    console.follow("Tables")
+    console.follow("shop.staff")
+    expect(console.panel("Schema")).to_contain_text(LOCKED)
+    return console.panel("Schema")
+
+
+@pytest.mark.parametrize("path", [*(f"cluster/{report}" for report in PROTECTED), "schema/shop/staff"])
+def test_the_node_itself_withholds_protected_data(node, path):
+    with pytest.raises(HTTPError, match="401"):
+        rest(node, "GET", f"/messina/{path}")
+
+
+def test_only_a_superuser_or_the_token_logs_in(node, console):
+    console.expected_errors += ["status of 401", "status of 403"]
+    schema = open_schema(console, node)
+    for role, secret in (("admin", "wrong"), ("ann", PASSWORD), ("", "wrong")):
+        console.log_in(role, secret)
+        expect(console.page.get_by_role("dialog").get_by_role("alert")).not_to_be_empty()
+        console.page.get_by_role("button", name="Cancel").click()
+        expect(schema).to_contain_text(LOCKED)
+    console.log_in("", (node.workdir / "data/rest.token").read_text().strip())
+    expect(schema).to_contain_text("salary")
+    console.page.get_by_role("button", name="Log out").click()
+    expect(schema).to_contain_text(LOCKED)
+    assert "salary" not in console.page.content()
+
+
+def test_a_password_is_neither_stored_nor_sent_with_polls(node, console):
+    schema = open_schema(console, node)
+    console.log_in("admin", PASSWORD)
+    expect(schema).to_contain_text("salary")
+    with console.page.expect_response("**/schema/shop/staff") as refresh:
+        schema.get_by_role("button", name="Refresh").click()
+    assert refresh.value.ok
+
+    before = len(console.requests)
+    console.await_polls("tables")
+    assert [request.url for request in console.requests[before:] if "authorization" in request.headers] == []
+    assert console.page.evaluate("() => [localStorage.length, sessionStorage.length, document.cookie]") == [0, 0, ""]
+    expect(console.page.get_by_label("Password or token")).to_have_value("")
+    console.page.reload()
+    expect(schema).to_contain_text(LOCKED)

@@ -1,0 +1,80 @@
+"""The Grafana dashboard and the Prometheus alert rules."""
+
+import json
+import re
+import subprocess
+import time
+from collections import defaultdict
+from pathlib import Path
+from urllib.request import urlopen
+
+import pytest
+import yaml
+from cassandra import InvalidRequest
+from nodes import TIMEOUT
+
+HERE = Path(__file__).parent
+MONITORING = HERE.parents[1] / "node/server/packaging/monitoring"
+RULES = MONITORING / "alerts.yml"
+DASHBOARD = json.loads((MONITORING / "dashboard.json").read_text())
+QUERIES = [target["expr"] for panel in DASHBOARD["panels"] for target in panel.get("targets", [])]
+VARIABLES = [variable["query"] for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
+ALERTS = [rule["expr"] for group in yaml.safe_load(RULES.read_text())["groups"] for rule in group["rules"]]
+
+
+def promtool(*arguments):
+    done = subprocess.run(["promtool", *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def scrape(node):
+    """The label names of each metric, with those that Prometheus adds."""
+    labels = defaultdict(lambda: {"job", "instance"})
+    with urlopen(f"http://{node.address}:{node.prometheus_port}/metrics", timeout=TIMEOUT) as response:
+        for name, rest in re.findall(r"^(\w+)(.*)", response.read().decode(), re.MULTILINE):
+            labels[name].update(re.findall(r'(\w+)="', rest))
+    return dict(labels)
+
+
+def missing_from(scraped):
+    """The metrics that are not exported, or lack a label by which an expression selects or groups."""
+    missing = set()
+    for expression in QUERIES + VARIABLES + ALERTS:
+        selectors = re.findall(r"\b((?:messina|scylla|process)_\w+)(\{.*?\})?", expression)
+        assert selectors or expression.startswith("up{"), expression
+        grouped = {label for group in re.findall(r"\bby \((.*?)\)", expression) for label in group.split(", ")}
+        for name, matchers in selectors:
+            if name not in scraped or not scraped[name] >= grouped.union(re.findall(r"(\w+)=", matchers)):
+                missing.add(name)
+    return missing
+
+
+def test_every_metric_and_label_is_in_a_scrape(cluster, session):
+    session.execute("CREATE TABLE shop.prices (id int PRIMARY KEY)")
+    session.execute("INSERT INTO shop.prices (id) VALUES (1)")
+    session.execute("SELECT * FROM shop.prices WHERE id = 1")
+    with pytest.raises(InvalidRequest):
+        session.execute("SELECT absent FROM shop.prices")
+    # A scrape omits the values that a busy node does not get in time.
+    deadline = time.monotonic() + TIMEOUT
+    while (missing := missing_from(scrape(cluster.nodes[1]))) and time.monotonic() < deadline:
+        time.sleep(1)
+    assert not missing
+
+
+def test_the_rules_are_valid():
+    assert f"SUCCESS: {len(ALERTS)} rules" in promtool("check", "rules", RULES)
+
+
+def test_alerts_fire_when_they_should():
+    assert "SUCCESS" in promtool("test", "rules", HERE / "alerts_test.yml")
+
+
+def test_the_queries_of_the_dashboard_parse(tmp_path):
+    rules = [
+        {"record": f"query_{at}", "expr": query.replace("$__rate_interval", "1m")} for at, query in enumerate(QUERIES)
+    ]
+    file = tmp_path / "queries.yml"
+    file.write_text(yaml.safe_dump({"groups": [{"name": "dashboard", "rules": rules}]}))
+    assert f"SUCCESS: {len(QUERIES)} rules" in promtool("check", "rules", file)
