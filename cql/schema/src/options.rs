@@ -3,6 +3,7 @@
 mod caching;
 mod compaction;
 mod compression;
+mod ignored;
 mod map;
 mod property;
 mod rate_limit;

@@ -189,7 +189,14 @@ fn read(
                     .extend(replication::ignored_factor(&property.map()?, &after));
                 set.replication = Some(after);
             }
-            "durable_writes" => set.durable_writes = Some(property.boolean()?),
+            "durable_writes" => {
+                let is_durable = property.boolean()?;
+                set.durable_writes = Some(is_durable);
+                if !is_durable {
+                    let warning = "the property 'durable_writes' is accepted but has no effect: all writes go to the commit log";
+                    set.warnings.push(warning.to_owned());
+                }
+            }
             "tablets" => set.tablets = Some(tablets(property)?),
             "storage" => match property.map()?.get("type").map(String::as_str) {
                 Some("LOCAL") => {}

@@ -10,7 +10,7 @@ use crate::options::compression::compression;
 use crate::options::property::{Reader, parse_boolean};
 use crate::options::rate_limit::{KEYS, RateLimit};
 use crate::options::rule::{Rule, check_all};
-use crate::options::{MAX_TTL_SECONDS, TableOptions, TabletOptions, speculative};
+use crate::options::{MAX_TTL_SECONDS, TableOptions, TabletOptions, ignored, speculative};
 
 /// Options after a statement's properties were applied.
 #[derive(Debug)]
@@ -76,6 +76,9 @@ impl TableOptions {
         };
         for property in Reader::all(properties)? {
             altered.apply(property)?;
+            altered
+                .warnings
+                .extend(ignored::warning(property.name, &altered.options));
         }
         let TableOptions {
             min_index_interval: min,

@@ -1,0 +1,28 @@
+//! Warnings for table options that are stored and shown, but change nothing.
+
+use crate::options::TableOptions;
+
+/// The warning for the option `name`, unless it takes effect or has its default, which `DESCRIBE` prints.
+pub(super) fn warning(name: &str, options: &TableOptions) -> Option<String> {
+    let defaults = TableOptions::default();
+    macro_rules! reason {
+        ($($($option:ident)|+ => $why:literal,)*) => {
+            match name {
+                $($(stringify!($option) if options.$option != defaults.$option => $why,)+)*
+                _ => return None,
+            }
+        };
+    }
+    let why = reason! {
+        additional_write_policy => "writes go to all replicas",
+        allow_auto_snapshot | incremental_backups => "nodes take no snapshots",
+        bloom_filter_fp_chance | compression | max_index_interval | min_index_interval => "all tables share their data files",
+        caching => "all tables share one block cache",
+        compaction => "all tables are compacted together, and expired data is reclaimed automatically",
+        crc_check_chance => "checksums are always verified",
+        memtable_flush_period_in_ms => "all tables share their memtables",
+    };
+    Some(format!(
+        "the property '{name}' is accepted but has no effect: {why}"
+    ))
+}
