@@ -99,6 +99,24 @@ pub trait Engine: Send + Sync {
     /// Counters and sizes, cheap enough for every second.
     fn stats(&self) -> Stats;
 
+    /// About how many bytes of files wait for compaction; as cheap as [`stats`](Self::stats).
+    ///
+    /// The default assumes runs of equal size, of which three may stay.
+    fn compaction_backlog_bytes(&self) -> u64 {
+        let stats = self.stats();
+        stats.disk_bytes / stats.runs.max(1) * stats.runs.saturating_sub(3)
+    }
+
+    /// Keeps the Bloom filters in use within `bytes`, until the next call or a reopen. Reads give the same at any limit.
+    ///
+    /// Nothing happens without [`Factory::limits_filter_memory`](crate::Factory::limits_filter_memory).
+    fn limit_filter_memory(&self, _bytes: u64) {}
+
+    /// The sizes of the Bloom filters; zero without [`Factory::limits_filter_memory`](crate::Factory::limits_filter_memory).
+    fn filter_memory(&self) -> FilterMemory {
+        FilterMemory::default()
+    }
+
     /// Whether the engine takes writes, and if not, why (C29).
     fn health(&self) -> Health;
 
@@ -329,6 +347,15 @@ pub struct Stats {
     pub compactions: u64,
     /// Bytes written by compactions since open.
     pub compaction_written_bytes: u64,
+}
+
+/// The sizes of an engine's Bloom filters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FilterMemory {
+    /// Bytes of the filters that reads use. An engine that loads them on demand may hold less.
+    pub used_bytes: u64,
+    /// Bytes of the filters that were dropped to stay within the limit.
+    pub reclaimed_bytes: u64,
 }
 
 /// Whether an engine works.

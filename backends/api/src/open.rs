@@ -16,6 +16,12 @@ pub trait Factory: Send + Sync {
     /// This engine's capabilities beyond the clauses that all must keep.
     fn capabilities(&self) -> &'static [Capability];
 
+    /// Whether its engines obey [`Engine::limit_filter_memory`].
+    // No `Capability`: engines that declare `Capability::ALL` would claim it unasked.
+    fn limits_filter_memory(&self) -> bool {
+        false
+    }
+
     /// Opens the database in a directory and creates it when there is none (C27).
     ///
     /// # Errors

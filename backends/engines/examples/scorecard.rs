@@ -44,6 +44,11 @@ fn main() -> Outcome<()> {
         let words = has.map(|has| if has { "yes" } else { "no" }.to_owned());
         row(capability.name(), words);
     }
+    let has = engines.iter().map(|engine| engine.limits_filter_memory());
+    row(
+        "limit filter memory",
+        has.map(|has| if has { "yes" } else { "no" }.to_owned()),
+    );
     println!();
     let mut costs = Vec::new();
     for engine in &engines {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Progress, Reclaimed, Scan,
-    Snapshot, Stats, VerifyReport,
+    Bytes, CompactionGoal, Direction, Engine, Error, FilterMemory, Health, Ingest, Progress,
+    Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
@@ -151,6 +151,21 @@ impl Engine for LsmEngine {
             compactions: self.state.compactions.load(Ordering::Relaxed),
             compaction_written_bytes: self.state.compaction_written_bytes.load(Ordering::Relaxed),
         }
+    }
+
+    fn compaction_backlog_bytes(&self) -> u64 {
+        self.state.backlog_bytes.load(Ordering::Relaxed)
+    }
+
+    fn limit_filter_memory(&self, bytes: u64) {
+        self.state.limit_filter_memory(bytes);
+    }
+
+    fn filter_memory(&self) -> FilterMemory {
+        self.state
+            .view()
+            .map(|view| view.filter_memory)
+            .unwrap_or_default()
     }
 
     fn health(&self) -> Health {

@@ -108,6 +108,10 @@ impl Factory for LsmFactory {
         Capability::ALL
     }
 
+    fn limits_filter_memory(&self) -> bool {
+        true
+    }
+
     fn open(
         &self,
         options: &OpenOptions,

@@ -34,6 +34,7 @@ mod engine;
 mod error;
 mod factory;
 mod fault;
+mod filter_limit;
 mod ingest;
 mod losses;
 mod manifest;

@@ -47,6 +47,8 @@ pub(crate) struct LsmState {
     /// Everything is being rewritten, which may take long.
     pub(crate) rewriting: AtomicBool,
     last_error: Mutex<Option<String>>,
+    /// Of the published version; asking the tree would wait for an install.
+    pub(crate) backlog_bytes: AtomicU64,
     pub(crate) ingests: AtomicU64,
     pub(crate) compactions: AtomicU64,
     pub(crate) compaction_written_bytes: AtomicU64,
@@ -61,7 +63,11 @@ impl LsmState {
         faults: Arc<FaultSwitch>,
     ) -> Self {
         let view = Arc::new(View::of(&open, &opener, None));
+        let backlog_bytes = open
+            .tree()
+            .map_or(0, |tree| strategy_options.backlog_bytes(tree));
         Self {
+            backlog_bytes: AtomicU64::new(backlog_bytes),
             open: RwLock::new(Some(Arc::new(open))),
             published: RwLock::new(Some(view)),
             retired: Mutex::default(),
@@ -99,14 +105,34 @@ impl LsmState {
         drop(previous);
         let old = self.published.write().replace(view);
         self.retired.lock().extend(old);
-        // Lets the tree forget older versions and their manifests. What fails here is tried again by the next one.
         if let Some(tree) = open.tree() {
+            self.backlog_bytes
+                .store(self.strategy_options.backlog_bytes(tree), Ordering::Relaxed);
+            // Lets the tree forget older versions and their manifests. What fails here is tried again by the next one.
             let mut versions = tree.get_version_history_lock();
             let done = versions.maintenance(&open.directory.path, EVERY_OLD_VERSION);
             drop(versions);
             if done.is_err() {
                 self.has_orphan_files.store(true, Ordering::Release);
             }
+        }
+        self.drop_retired();
+    }
+
+    /// Publishes the same tables under another limit for their filters.
+    pub(crate) fn limit_filter_memory(&self, bytes: u64) {
+        let _publishing = self.publishing.lock();
+        let Ok(view) = self
+            .view()
+            .map(|view| View::clone(&view).with_filter_limit(bytes))
+        else {
+            return;
+        };
+        // The engine may have closed meanwhile.
+        if let Some(published) = &mut *self.published.write() {
+            self.retired
+                .lock()
+                .push(std::mem::replace(published, Arc::new(view)));
         }
         self.drop_retired();
     }

@@ -36,20 +36,38 @@ impl StrategyOptions {
         let (version, threshold) = (tree.current_version(), self.first_level_tables);
         let (first, next_bytes) = (version.l0(), self.table_bytes * u64::from(threshold));
         // A step is all or nothing, and a level above the last that has outgrown its size must not wait.
+        (threshold.into()..FIRST_LEVEL_TABLES_MAX).contains(&first.table_count())
+            && first.run_count() < threshold.into()
+            && first.size() < next_bytes
+            && self.excess_bytes(tree) == 0
+    }
+
+    /// By how much the levels between the first and the last have outgrown their sizes.
+    fn excess_bytes(self, tree: &AnyTree) -> u64 {
+        let version = tree.current_version();
+        let next_bytes = self.table_bytes * u64::from(self.first_level_tables);
         let lower = version
             .iter_levels()
             .take(version.level_count() - 1)
             .skip(1);
         let limits =
             std::iter::successors(Some(next_bytes), |bytes| bytes.checked_mul(LEVEL_RATIO));
-        let mut sizes = lower
+        let sizes = lower
             .map(|level| level.size())
             .skip_while(|bytes| *bytes == 0)
             .zip(limits);
-        (threshold.into()..FIRST_LEVEL_TABLES_MAX).contains(&first.table_count())
-            && first.run_count() < threshold.into()
-            && first.size() < next_bytes
-            && sizes.all(|(bytes, limit)| bytes <= limit)
+        sizes
+            .map(|(bytes, limit)| bytes.saturating_sub(limit))
+            .sum()
+    }
+
+    /// The bytes that are due to move down a level.
+    pub(crate) fn backlog_bytes(self, tree: &AnyTree) -> u64 {
+        let version = tree.current_version();
+        let first = version.l0();
+        let is_due =
+            first.table_count() >= self.first_level_tables.into() && !self.is_premature(tree);
+        self.excess_bytes(tree) + if is_due { first.size() } else { 0 }
     }
 
     /// The strategy that gives it, step by step.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::{Bytes, Error};
+use backend::{Bytes, Error, FilterMemory};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
 use lsm_tree::{AbstractTree, InternalValue, SeqNo, Table};
 
 use crate::directory::Directory;
 use crate::discards::KeyRange;
 use crate::error::translate;
+use crate::filter_limit;
 use crate::losses::Loss;
 use crate::opener::{OpenTree, Opener};
 use crate::table::{Lookup, TableReader, prefetch_restart_points};
@@ -28,8 +29,11 @@ pub(crate) type Run = Vec<Arc<TableReader>>;
 ///
 /// The directory comes last: a deleted table unlinks its file when it drops, and must do so before the directory is free
 /// for another engine, which may use the same file name again.
+#[derive(Clone)]
 pub(crate) struct View {
     runs: Vec<Run>,
+    filter_limit_bytes: u64,
+    pub(crate) filter_memory: FilterMemory,
     losses: Arc<[Loss]>,
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
@@ -69,12 +73,23 @@ impl View {
                 .map(|run| run.iter().map(reader).collect())
                 .collect()
         });
+        let filter_limit_bytes = previous.map_or(u64::MAX, |view| view.filter_limit_bytes);
         Self {
             runs,
+            filter_limit_bytes,
+            filter_memory: FilterMemory::default(),
             losses: losses.list(),
             damaged: losses.damaged.clone(),
             _directory: open.directory.clone(),
         }
+        .with_filter_limit(filter_limit_bytes)
+    }
+
+    /// The same tables, with no more than `bytes` of filters in use. Later views inherit the limit.
+    pub(crate) fn with_filter_limit(mut self, bytes: u64) -> Self {
+        self.filter_limit_bytes = bytes;
+        self.filter_memory = filter_limit::apply(self.runs.iter_mut().flatten(), bytes);
+        self
     }
 
     pub(crate) fn losses(&self) -> &[Loss] {

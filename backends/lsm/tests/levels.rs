@@ -230,3 +230,67 @@ fn files_that_lie_side_by_side_are_not_rewritten_until_reads_would_gain() {
     assert!(ingest(&[0, KEYS]) > 0);
     assert_eq!(engine.stats().runs, 1);
 }
+
+/// Puts every `step`th key, and deletes the one behind it.
+fn put_every(engine: &dyn Engine, model: &mut Model, step: u8) {
+    let mut ingest = engine.ingest().expect("an ingest");
+    for number in (0..KEYS).step_by(step.into()) {
+        ingest.put(&key(number), &[step; 40]).expect("put");
+        model.insert(key(number), vec![step; 40]);
+        ingest.delete(&key(number + 1)).expect("deleted");
+        model.remove(&key(number + 1));
+    }
+    ingest.finish().expect("finished");
+}
+
+#[test]
+fn filters_stay_within_their_limit_and_reads_stay_right() {
+    // The small cache pins no index.
+    for cache_bytes in [16 << 10, 16 << 20] {
+        let folder = TempDir::new().expect("a folder");
+        let options = OpenOptions {
+            cache_bytes,
+            ..OpenOptions::new(folder.path())
+        };
+        let engine = LsmFactory::default()
+            .open_engine(&options, Arc::new(Expiry))
+            .expect("opened");
+        let mut model = Model::new();
+        put_every(&*engine, &mut model, 31);
+        let small = engine.filter_memory().used_bytes;
+        engine.limit_filter_memory(small * 2);
+        put_every(&*engine, &mut model, 3);
+        let memory = engine.filter_memory();
+        assert!(small > 0 && memory.used_bytes == small && memory.reclaimed_bytes > small);
+        let all = small + memory.reclaimed_bytes;
+        let mut cached = Vec::new();
+        for (limit, used) in [(all, all), (all - 1, small), (0, 0), (u64::MAX, all)] {
+            let before = engine.stats().cache_bytes;
+            engine.limit_filter_memory(limit);
+            cached.push(engine.stats().cache_bytes < before);
+            assert_eq!(engine.filter_memory().used_bytes, used);
+            for key in (0..KEYS).step_by(7).map(key) {
+                assert_eq!(
+                    engine.get(&key).expect("read").as_deref(),
+                    model.get(&key).map(Vec::as_slice)
+                );
+            }
+        }
+        assert!(
+            cache_bytes < 1 << 20 || cached.get(1) == Some(&true),
+            "pinned filters are freed"
+        );
+    }
+}
+
+#[test]
+fn the_backlog_is_what_compaction_has_left_to_do() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    for step in 2..8 {
+        put_every(&*engine, &mut Model::new(), step);
+    }
+    assert_eq!(engine.compaction_backlog_bytes(), engine.stats().disk_bytes);
+    while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {}
+    assert_eq!(engine.compaction_backlog_bytes(), 0);
+}

@@ -9,7 +9,7 @@ use lsm_tree::table::block::BlockType;
 use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::util::load_block;
 use lsm_tree::table::{Block, BlockHandle, GlobalTableId};
-use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table};
+use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table, UserKey};
 
 use super::block_index::BlockIndex;
 use super::data_block::{self, Malformed};
@@ -27,7 +27,9 @@ pub(crate) struct TableReader {
     index: OnceLock<Partitioned<Arc<BlockIndex>>>,
     budget: Arc<PinBudget>,
     pinned_bytes: AtomicU64,
-    is_replaced: AtomicBool,
+    /// Shared by all readers of the file.
+    is_replaced: Arc<AtomicBool>,
+    uses_filter: bool,
 }
 
 /// A top-level index and its pinned partitions.
@@ -76,8 +78,28 @@ impl TableReader {
             index: OnceLock::new(),
             budget,
             pinned_bytes: AtomicU64::new(0),
-            is_replaced: AtomicBool::new(false),
+            is_replaced: Arc::default(),
+            uses_filter: true,
         }
+    }
+
+    /// Another reader of the table, with nothing pinned.
+    pub(crate) fn with_filter(&self, uses_filter: bool) -> Self {
+        Self {
+            table: self.table.clone(),
+            id: self.id,
+            files: self.files.clone(),
+            filter: OnceLock::new(),
+            index: OnceLock::new(),
+            budget: Arc::clone(&self.budget),
+            pinned_bytes: AtomicU64::new(0),
+            is_replaced: Arc::clone(&self.is_replaced),
+            uses_filter,
+        }
+    }
+
+    pub(crate) const fn uses_filter(&self) -> bool {
+        self.uses_filter
     }
 
     pub(crate) const fn table(&self) -> &Table {
@@ -101,11 +123,13 @@ impl TableReader {
 
     /// `hash` is that of the key for filters.
     pub(crate) fn get(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
-        let Some(filter) = self.pinned_filter(key) else {
-            return self.get_unpinned(key, hash);
-        };
-        if !filter.maybe_contains_hash(hash)? {
-            return Ok(Lookup::Absent);
+        if self.uses_filter {
+            let Some(filter) = self.pinned_filter(key) else {
+                return self.get_unpinned(key, hash);
+            };
+            if !filter.maybe_contains_hash(hash)? {
+                return Ok(Lookup::Absent);
+            }
         }
         match self.block_of(key) {
             Some(handle) => Lookup::in_block(&self.data_block(&handle)?, key),
@@ -126,7 +150,14 @@ impl TableReader {
     }
 
     fn get_unpinned(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
-        Ok(match self.checked(self.table.get(key, SeqNo::MAX, hash))? {
+        let found = if self.uses_filter {
+            self.table.get(key, SeqNo::MAX, hash)
+        } else {
+            // The tree's lookup would load the filter.
+            let key = UserKey::new(key);
+            self.table.range(key.clone()..=key).next().transpose()
+        };
+        Ok(match self.checked(found)? {
             None => Lookup::Absent,
             Some(item) if item.key.is_tombstone() => Lookup::Tombstone,
             Some(item) => Lookup::Value(item.value.into()),
