@@ -154,10 +154,14 @@ impl SharedLog {
                 (free, length, number, state.salt())
             };
             let made = match free {
-                Some(free) => recycle(&self.location, &free, number, salt)
-                    .inspect(|_| self.counters.segments_recycled.add(1)),
-                None => create(&self.location, number, salt, length)
-                    .inspect(|_| self.counters.segments_created.add(1)),
+                Some(free) => recycle(&self.location, &free, number, salt).inspect(|segment| {
+                    tracing::debug!(%segment, from = %free, "recycled a segment");
+                    self.counters.segments_recycled.add(1);
+                }),
+                None => create(&self.location, number, salt, length).inspect(|segment| {
+                    tracing::debug!(%segment, bytes = length, "created a segment");
+                    self.counters.segments_created.add(1);
+                }),
             };
             let mut state = self.lock();
             state.allocation_error = made.as_ref().err().cloned();
@@ -194,7 +198,10 @@ impl SharedLog {
                 }
             };
             match self.location.files.remove(&free.path) {
-                Ok(()) => self.counters.segments_removed.add(1),
+                Ok(()) => {
+                    tracing::debug!(segment = %free, bytes = free.length, "removed a segment");
+                    self.counters.segments_removed.add(1);
+                }
                 Err(error) if error.kind == FileErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

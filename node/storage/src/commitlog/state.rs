@@ -24,6 +24,12 @@ pub(crate) struct Segment {
     pub(crate) length: u64,
 }
 
+impl std::fmt::Display for Segment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.path.file_name().unwrap_or_default().display())
+    }
+}
+
 /// Consecutive frames of a batch that go into one segment; one with long values is a run of its own.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
@@ -305,6 +311,7 @@ impl SharedLog {
             && used.segment.number < first_segment
         {
             if let Some(used) = state.used.pop_front() {
+                tracing::debug!(segment = %used.segment, position = used.last, "all frames are flushed; the segment is clean");
                 state.free.push(used.segment);
             }
         }

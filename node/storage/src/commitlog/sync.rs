@@ -117,6 +117,7 @@ impl SyncLoop {
                 }
                 offset += chunk.len() as u64;
             }
+            tracing::trace!(segment = %run.segment, offset = run.offset, bytes = run.len(), "wrote frames; the segment is dirty");
             if self
                 .dirty
                 .last()
@@ -132,6 +133,7 @@ impl SyncLoop {
     fn sync(&mut self) -> Result<(), FileError> {
         for segment in &self.dirty {
             segment.file.sync_data(SYNC_LOG_FRAMES)?;
+            tracing::trace!(%segment, position = self.written, "synced a segment");
             self.log.counters.syncs.add(1);
         }
         self.dirty.clear();
