@@ -12,6 +12,7 @@ mod migration;
 mod released;
 mod rest;
 mod ring;
+mod storage;
 mod updates;
 mod upgrade;
 

@@ -179,3 +179,28 @@ pub(crate) fn unshared_versions(tree: &Tree) -> Vec<String> {
         })
         .collect()
 }
+
+/// Storage, engines and all that they may use stay clear of the cluster's crates, whatever the table allows: a new cluster
+/// feature or system table rebuilds none of them, and their tests need no node.
+pub(crate) fn cluster_below_storage(tree: &Tree) -> Vec<String> {
+    let is_low = |name: &str| {
+        ["backend", "cql-", "node-env", "node-storage"]
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+    };
+    let mut findings = Vec::new();
+    for manifest in tree
+        .manifests()
+        .filter(|manifest| is_low(&folder(manifest).replace('/', "-")))
+    {
+        for Dependency { name, line, .. } in dependencies(manifest) {
+            if is_ours(name) && !is_low(name) {
+                findings.push(format!(
+                    "{}:{line}: {name} is above storage; pass in what is needed instead",
+                    manifest.path
+                ));
+            }
+        }
+    }
+    findings
+}

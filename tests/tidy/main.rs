@@ -34,6 +34,11 @@ fn crates_use_only_what_the_architecture_allows() {
 }
 
 #[test]
+fn storage_knows_neither_cluster_features_nor_system_tables() {
+    check(edges::cluster_below_storage);
+}
+
+#[test]
 fn wrapped_libraries_are_named_by_one_crate() {
     check(edges::leaked_libraries);
 }

@@ -6,6 +6,7 @@
 use cql_mutation::{ColumnSet, Mutation};
 use cql_schema::{KeyspaceKind, Table, TableOptions};
 use cql_types::{Space, WriteTime};
+use system_tables::system::{large_cells, large_partitions, large_rows};
 use system_tables::{AnyTable, Change, HomeKind, TableError, catalog, system_schema};
 
 use crate::schema_rows::rows_of_keyspace;
@@ -80,7 +81,14 @@ pub fn group0_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
 
 /// The tables of which every shard keeps a part, each with the number of its space.
 pub(crate) fn shard_tables() -> impl Iterator<Item = (Space, &'static dyn AnyTable)> {
+    // Their rows are generated on demand, like those of virtual tables.
+    let generated = [
+        large_cells::TABLE.id(),
+        large_partitions::TABLE.id(),
+        large_rows::TABLE.id(),
+    ];
     tables_at_home(&[HomeKind::ShardLocal])
+        .filter(move |(_, table)| !generated.contains(&table.id()))
 }
 
 fn tables_at_home(

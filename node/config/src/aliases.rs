@@ -65,6 +65,7 @@ aliases! {
     "max_hint_window" Duration => max_hint_window_in_ms, "max_hint_window: 3h";
     "hinted_handoff_throttle" Kibibytes => hinted_handoff_throttle_in_kb, "hinted_handoff_throttle: 10MiB";
     "commitlog_sync_period" Duration => commitlog_sync_period_in_ms, "commitlog_sync_period: 10s";
+    "compaction_large_partition_warning_threshold" Mebibytes => compaction_large_partition_warning_threshold_mb, "compaction_large_partition_warning_threshold: 100MiB";
     "commitlog_segment_size" Mebibytes => commitlog_segment_size_in_mb, "commitlog_segment_size: 32MiB";
     "batch_size_warn_threshold" Kibibytes => batch_size_warn_threshold_in_kb, "batch_size_warn_threshold: 128KiB";
     "batch_size_fail_threshold" Kibibytes => batch_size_fail_threshold_in_kb, "batch_size_fail_threshold: 1MiB";

@@ -61,7 +61,7 @@ pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};
 pub use value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
     InternodeCompression, InternodeEncryption, LogLevel, Partitioner, Restriction, RoleManager,
     Snitch,
 };

@@ -13,7 +13,7 @@ use crate::policy::{
     AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies,
 };
 use crate::value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
     InternodeCompression, LogLevel, OptionValue, Partitioner, Restriction, RoleManager, Snitch,
 };
 use crate::yaml::Node;
@@ -193,6 +193,9 @@ options! {
         /// Cannot be changed once the node has data.
         /// See `docs/internals/backends.md`.
         backend: String = "lsm".to_owned(), AtStart;
+        /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
+        /// Only the `lsm` engine supports it.
+        components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
         /// Data center of this node.
         /// Cannot be changed once the node has data.
         dc: String = "datacenter1".to_owned(), AtStart;
@@ -328,6 +331,16 @@ options! {
         max_clustering_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
         /// Size at which a result page ends, even if it has fewer rows than requested.
         query_page_size_in_bytes: u64 = 1 << 20, Yes, in 1_024..=(256 << 20);
+        /// Records larger partitions in `system.large_partitions`; 0 disables it.
+        compaction_large_partition_warning_threshold_mb: u32 = 100, Yes;
+        /// Records partitions with more rows in `system.large_partitions`; 0 disables it.
+        compaction_rows_count_warning_threshold: u32 = 100_000, Yes;
+        /// Records larger rows in `system.large_rows`; 0 disables it.
+        compaction_large_row_warning_threshold_mb: u32 = 10, Yes;
+        /// Records larger cells and collections in `system.large_cells`; 0 disables it.
+        compaction_large_cell_warning_threshold_mb: u32 = 1, Yes;
+        /// Records collections with more elements in `system.large_cells`; 0 disables it.
+        compaction_collection_elements_count_warning_threshold: u32 = 10_000, Yes;
         /// Warns about a read that scans more tombstones than this for one page.
         tombstone_warn_threshold: u32 = 1_000, Yes, in 1..=4_294_967_295;
         /// Fails a read that scans more tombstones than this for one page.

@@ -73,6 +73,37 @@ macro_rules! numbers {
 
 numbers! { u8, "NUMBER"; u16, "NUMBER"; u32, "NUMBER"; u64, "NUMBER"; }
 
+/// A number from 0 to 1.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Fraction(pub(crate) f64);
+
+// It is never NaN.
+impl Eq for Fraction {}
+
+impl Fraction {
+    /// This share of `whole`, rounded down.
+    #[must_use]
+    #[expect(clippy::cast_possible_truncation, reason = "at most `whole`")]
+    pub fn of(self, whole: u64) -> u64 {
+        (self.0 * whole as f64) as u64
+    }
+}
+
+impl OptionValue for Fraction {
+    const KIND: &'static str = "FRACTION";
+
+    fn from_text(text: &str) -> Result<Self, String> {
+        match text.trim().parse() {
+            Ok(number) if (0.0..=1.0).contains(&number) => Ok(Self(number)),
+            Ok(_) | Err(_) => Err("expected a number from 0 to 1".to_owned()),
+        }
+    }
+
+    fn to_text(&self) -> String {
+        self.0.to_string()
+    }
+}
+
 impl OptionValue for bool {
     const KIND: &'static str = "true|false";
 

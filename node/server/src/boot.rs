@@ -194,6 +194,7 @@ pub(crate) async fn boot_with(
 }
 
 fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
+    crate::storage_limits::apply(&shared.storage, &shared.config.load());
     spawn_until_stopped(
         tasks,
         "clock maintenance",

@@ -95,6 +95,7 @@ impl NodeShared {
         self.group0.timeouts().publish(options.group0.timeouts);
         self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);
+        crate::storage_limits::apply(&self.storage, new);
         let grace_period = Duration::from_millis(new.options.clock_jump_grace_period_in_ms);
         self.env.clock.set_jump_timeout(grace_period);
     }

@@ -217,6 +217,7 @@ pub(crate) async fn flush(node: &NodeShared) -> Result<(), AdminError> {
             why: error.to_string(),
         })?;
     }
+    node.storage.refresh_statistics().await;
     Ok(())
 }
 

@@ -17,6 +17,7 @@ mod clients;
 mod cluster_status;
 mod config;
 mod index_info;
+mod large_data;
 mod load;
 mod page_cache;
 mod protocol_servers;
@@ -39,7 +40,9 @@ use node_coordinator::{
 };
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{Table, Virtual, system, system_auth, system_views, system_virtual_schema};
+use system_tables::{
+    ShardLocal, Table, Virtual, system, system_auth, system_views, system_virtual_schema,
+};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
@@ -86,8 +89,22 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system_virtual_schema::columns::TABLE, schema::add_columns),
 ];
 
+/// Tables that are declared as stored, but read like virtual ones.
+static GENERATED: &[(&Table<ShardLocal>, AddRows)] = &[
+    (&system::large_cells::TABLE, large_data::add_cells),
+    (&system::large_partitions::TABLE, large_data::add_partitions),
+    (&system::large_rows::TABLE, large_data::add_rows),
+];
+
 fn rows_of(table: TableId) -> Option<AddRows> {
-    let found = TABLES.iter().find(|(known, _)| known.id() == table);
+    find(TABLES, table).or_else(|| find(GENERATED, table))
+}
+
+fn find<H: system_tables::Home>(
+    tables: &[(&Table<H>, AddRows)],
+    table: TableId,
+) -> Option<AddRows> {
+    let found = tables.iter().find(|(known, _)| known.id() == table);
     found.map(|(_, add_rows)| *add_rows)
 }
 

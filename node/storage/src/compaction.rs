@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use crate::backpressure::CompactionBacklog;
 use crate::error::StorageError;
 use crate::last_error::LastError;
+use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
 
 /// After a failed step, such as one that met a full disk, the next one waits; the longer the more have failed.
@@ -31,12 +32,14 @@ impl Compactor {
     pub(crate) fn start(
         env: &Env,
         engine: Arc<dyn Engine>,
+        statistics: Arc<Statistics>,
         backlog: Arc<CompactionBacklog>,
         counters: Arc<NodeCounters>,
     ) -> Self {
         let requests: Requests = Arc::new(Mutex::new(Some(Vec::new())));
         let body = CompactorLoop {
             engine,
+            statistics,
             backlog,
             counters,
             requests: Arc::clone(&requests),
@@ -71,6 +74,7 @@ impl Compactor {
 
 struct CompactorLoop {
     engine: Arc<dyn Engine>,
+    statistics: Arc<Statistics>,
     backlog: Arc<CompactionBacklog>,
     counters: Arc<NodeCounters>,
     requests: Requests,
@@ -84,7 +88,9 @@ struct CompactorLoop {
 
 impl CompactorLoop {
     fn compact(&mut self, goal: CompactionGoal) -> Result<Progress, backend::Error> {
+        self.statistics.before_compaction(goal);
         let progress = self.engine.compact(goal);
+        self.statistics.after_compaction(&progress);
         if progress.is_ok() {
             (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO);
         }
@@ -127,7 +133,7 @@ impl Loop for CompactorLoop {
         if !pause.is_zero() {
             return LoopPoll::IdleFor(pause);
         }
-        match self.compact(CompactionGoal::Due) {
+        match self.compact(self.statistics.compaction_goal()) {
             Ok(progress) => {
                 if self.last_error.clear() {
                     tracing::info!("compaction recovered");

@@ -51,6 +51,7 @@ use crate::index::catalog::IndexCatalog;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::purge::rules::PurgeRules;
 use crate::purge::watermark::PurgeWatermarks;
+use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
 
 /// How many older rows, and bytes of them, may still be looked at.
@@ -101,6 +102,7 @@ pub(crate) struct FlushContext {
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) statistics: Arc<Statistics>,
     pub(crate) format: FormatUpgrade,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,

@@ -20,6 +20,7 @@
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `index` | attached indexes: postings, their marks, and the search for candidates |
 //! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
 //!
@@ -48,10 +49,12 @@ mod directories;
 mod directory_id;
 mod error;
 mod estimate;
+mod expiry;
 mod export;
 mod flush;
 mod import;
 mod index;
+mod large_data;
 mod last_error;
 mod layout;
 mod memtable;
@@ -62,6 +65,7 @@ mod purge;
 mod read;
 mod replay;
 mod space;
+mod statistics;
 mod stats;
 mod storage;
 mod store;
@@ -82,12 +86,14 @@ pub use estimate::{Estimate, Sample};
 pub use export::{ExportChunk, ExportCursor, SmallRows};
 pub use import::ImportBatch;
 pub use index::catalog::IndexStatus;
+pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
 pub use purge::rules::SpaceOptions;
 pub use purge::watermark;
 pub use read::{BareRow, ReadOutput};
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use space::SpaceRange;
+pub use statistics::file::fuzz_statistics;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};
 pub use storage::Storage;
 pub use store::{ShardStore, StoreStatus, UnflushedRows};

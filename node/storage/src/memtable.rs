@@ -11,6 +11,7 @@
 //!
 //! Cost: one search in a map with 16-byte keys, then one in the rows of the partition; no lock anywhere.
 
+mod heavy_partitions;
 mod partition;
 mod row;
 mod rows;
@@ -25,6 +26,7 @@ use cql_types::{PartitionKey, Space, Token, WriteTime};
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
+use self::heavy_partitions::HeavyPartitions;
 use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
@@ -57,6 +59,7 @@ pub(crate) struct Memtable {
     watermarks: Arc<PurgeWatermarks>,
     pins: BTreeMap<Space, WatermarkPin>,
     postings: MemtablePostings,
+    heavy: HeavyPartitions,
     /// How long the parts of large rows are.
     part_bytes: usize,
     origin: Origin,
@@ -103,6 +106,7 @@ impl Memtable {
             watermarks,
             pins: BTreeMap::new(),
             postings: MemtablePostings::default(),
+            heavy: HeavyPartitions::default(),
             part_bytes,
             origin,
         }
@@ -185,6 +189,12 @@ impl Memtable {
             let (before, after) = partition.put(cell, self.part_bytes);
             resize(&mut self.bytes, before, after);
         }
+        self.heavy
+            .charge_growth(SpaceToken::new(space, token), self.bytes);
+    }
+
+    pub(crate) const fn has_heavy_partition(&self) -> bool {
+        self.heavy.has_one
     }
 
     /// Notes a write time that this node assigned.

@@ -35,6 +35,8 @@ use crate::purge::compaction_filter::{CompactionFilter, FilterContext};
 use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
+use crate::statistics::shared::Statistics;
+use crate::statistics::worker::StatisticsWorker;
 use crate::stats::NodeCounters;
 
 /// Numbers of spaces are made durable in blocks of this many.
@@ -56,6 +58,8 @@ pub(crate) struct Node {
     /// That of the local store, for the flush worker.
     pub(crate) local_log: LocalLog,
     pub(crate) compactor: Compactor,
+    pub(crate) statistics: Arc<Statistics>,
+    statistics_worker: LoopHandle,
     pub(crate) segments: SegmentAllocator,
     /// The identity of the directories.
     directory: DirectoryId,
@@ -98,28 +102,20 @@ impl Node {
         let hooks = Arc::new(CompactionFilter::default());
         let engine = open_engine(factory, &options, &hooks)?;
         let found = read_entries(&Reader::new(&*engine))?;
-        let FoundLogs {
-            generation,
-            old_logs,
-            stale,
-        } = found.find_logs(env, &options)?;
+        let logs = found.find_logs(env, &options)?;
 
-        // The clock of an earlier run may have been ahead.
-        let began = env.clock.expiry_seconds().max(found.assigned.seconds());
         let watermarks = Arc::new(PurgeWatermarks::before_replay());
-        let spaces = Arc::new(PurgeRules::new(began));
+        let spaces = found.purge_rules(env, &*engine)?;
+        let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
         let marks = Mark::read_all(&Reader::for_flush(&*engine))?;
         let indexes = Arc::new(IndexCatalog::new(marks, options.postings_bytes()));
         let counters = Arc::new(NodeCounters::default());
-        for range in &found.dead {
-            spaces.mark_dead(*range);
-            discard(&*engine, *range)?;
-        }
         let cpu_priority = Arc::new(CpuPriority::default());
         hooks.set(FilterContext {
             cpu_priority: Arc::clone(&cpu_priority),
             spaces: Arc::clone(&spaces),
             indexes: Arc::clone(&indexes),
+            statistics: Arc::clone(&statistics),
             watermarks: Arc::clone(&watermarks),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
@@ -128,6 +124,7 @@ impl Node {
         let compactor = Compactor::start(
             env,
             Arc::clone(&engine),
+            Arc::clone(&statistics),
             Arc::clone(&backlog),
             Arc::clone(&counters),
         );
@@ -141,6 +138,7 @@ impl Node {
             watermarks: Arc::clone(&watermarks),
             spaces: Arc::clone(&spaces),
             indexes: Arc::clone(&indexes),
+            statistics: Arc::clone(&statistics),
             format: FormatUpgrade::new(&env.files, &options),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
@@ -150,6 +148,7 @@ impl Node {
             bugs: env.bugs,
             tombstone_gc: TombstoneGcState::default(),
         };
+        let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
         let (body, flush_worker) = FlushLoop::new(context);
         // The name of the thread seeds its delays in simulations: another one would change what recorded seeds replay.
         // Writes wait for flushes when memory is short, and schema changes for numbers of spaces.
@@ -171,12 +170,14 @@ impl Node {
             flush_loop,
             local_log,
             compactor,
+            statistics,
+            statistics_worker,
             segments: SegmentAllocator::start(env),
             directory: id,
             locks: Mutex::new(locks),
-            generation,
-            old_logs,
-            stale: Mutex::new(stale),
+            generation: logs.generation,
+            old_logs: logs.old_logs,
+            stale: Mutex::new(logs.stale),
             done: Mutex::default(),
             numbers: Mutex::new((found.next_space, found.next_space)),
             assigned,
@@ -184,10 +185,12 @@ impl Node {
     }
 
     /// The loops that serve the whole node, in the order in which they end.
-    pub(crate) fn workers(&self) -> [&LoopHandle; 3] {
+    pub(crate) fn workers(&self) -> [&LoopHandle; 4] {
         [
             self.segments.thread(),
             &self.flush_loop,
+            // Before the compactor, which may outlast the deadline.
+            &self.statistics_worker,
             self.compactor.thread(),
         ]
     }
@@ -282,9 +285,11 @@ impl Node {
                 .collect(),
         );
         let (marked, indexes) = (ranges.clone(), Arc::clone(&self.indexes));
+        let statistics = Arc::clone(&self.statistics);
         let mark = move || {
             for range in marked {
                 spaces.mark_dead(range);
+                statistics.range_died(range);
                 if range == SpaceRange::whole(range.space) {
                     indexes.drop_space(range.space);
                 }
@@ -383,6 +388,17 @@ struct FoundLogs {
 }
 
 impl StoredEntries {
+    /// Rules that know the dead ranges, of which the engine is told again.
+    fn purge_rules(&self, env: &Env, engine: &dyn Engine) -> Result<Arc<PurgeRules>, StorageError> {
+        // The clock of an earlier run may have been ahead.
+        let spaces = PurgeRules::new(env.clock.expiry_seconds().max(self.assigned.seconds()));
+        for range in &self.dead {
+            spaces.mark_dead(*range);
+            discard(engine, *range)?;
+        }
+        Ok(Arc::new(spaces))
+    }
+
     fn find_logs(&self, env: &Env, options: &StorageOptions) -> Result<FoundLogs, StorageError> {
         let logs = list_logs(&*env.files, &options.log_directory)?;
         let aside = list_logs_aside(&*env.files, &options.log_directory)?;

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Ingested, Progress, Reclaimed,
-    Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CompactionGoal, Direction, Engine, Error, FilterMemory, Health, Ingest, Ingested,
+    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 
@@ -82,6 +82,19 @@ impl Engine for PanicSafeEngine {
             pending_discards: 1,
             ..Stats::default()
         })
+    }
+
+    fn compaction_backlog_bytes(&self) -> u64 {
+        catch_panic(|| Ok(self.0.compaction_backlog_bytes())).unwrap_or(0)
+    }
+
+    fn limit_filter_memory(&self, bytes: u64) {
+        // The hook has logged a panic, and the old limit stays.
+        let _ = catch_unwind(AssertUnwindSafe(|| self.0.limit_filter_memory(bytes)));
+    }
+
+    fn filter_memory(&self) -> FilterMemory {
+        catch_panic(|| Ok(self.0.filter_memory())).unwrap_or_default()
     }
 
     fn health(&self) -> Health {

@@ -92,6 +92,16 @@ counters! {
         rows_purged_by_compaction: Counter = "messina_compaction_rows_purged_total",
         /// Entries that compactions removed because their table was dropped or truncated.
         reclaimed_entries: Counter = "messina_compaction_reclaimed_entries_total",
+        /// Partitions that crossed the size threshold; the row count threshold does not count.
+        large_partitions: Counter = "scylla_database_large_partition_exceeding_threshold",
+        /// Rows that crossed the size threshold.
+        large_rows: Counter = "scylla_database_large_rows_exceeding_threshold",
+        /// Cells and collections that crossed the size threshold.
+        large_cells: Counter = "scylla_database_large_cell_exceeding_threshold",
+        /// Collections that crossed the element count threshold.
+        large_collections: Counter = "scylla_database_large_collection_exceeding_threshold",
+        /// Partitions scanned in search of large data.
+        large_data_scans: Counter = "messina_large_data_scans_total",
         /// Commit log records replayed at startup.
         replayed_frames: Counter = "messina_replay_frames_total",
         /// Commit log bytes replayed at startup.
@@ -119,6 +129,8 @@ pub(crate) fn engine_metrics(engine: &dyn Engine) -> Vec<Metric> {
         Gauge "messina_engine_cache_bytes" = stats.cache_bytes,
         /// Bytes of filters and indexes outside of the cache.
         Gauge "messina_engine_pinned_bytes" = stats.pinned_bytes,
+        /// Bytes of the Bloom filters in use, which are loaded on demand; 0 if the engine does not tell.
+        Gauge "scylla_sstables_bloom_filter_memory_size" = engine.filter_memory().used_bytes,
         /// Discarded ranges that may still take space.
         Gauge "messina_engine_pending_discards" = stats.pending_discards,
         /// Ingests completed.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use backend::{Engine, Factory};
+use backend::{CompactionGoal, Engine, Factory};
 use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime};
@@ -16,6 +16,7 @@ use crate::estimate::{Sample, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
 use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
+use crate::large_data::record::{LargeRecord, LargeThresholds};
 use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::purge::rules::SpaceOptions;
@@ -158,9 +159,19 @@ impl Storage {
     }
 
     /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.
+    /// Records of large data take their names and key types from these tables.
     ///
     /// Call it before [`Storage::replay`]: an index whose rows are flushed while it is not known must be built again.
     pub fn set_indexes(&self, tables: impl IntoIterator<Item = (Space, Arc<Table>)>) {
+        let tables = Vec::from_iter(tables);
+        for (space, table) in &tables {
+            self.node
+                .statistics
+                .large_data
+                .lock()
+                .define_table(*space, table);
+        }
+        self.node.statistics.wake_worker();
         self.node.indexes.define(tables);
         if self.node.indexes.is_changed() {
             self.node.flush_worker.wake();
@@ -177,6 +188,49 @@ impl Storage {
     pub fn rebuild_index(&self, table: TableId, index: u32) {
         self.node.indexes.rebuild(table, index);
         self.node.flush_worker.wake();
+    }
+
+    /// Begins to record large data, or changes what counts as large. Call it after [`Storage::set_indexes`] has named all tables.
+    pub fn set_large_thresholds(&self, thresholds: LargeThresholds) {
+        self.node
+            .statistics
+            .large_data
+            .lock()
+            .set_thresholds(thresholds);
+        self.node.statistics.wake_worker();
+    }
+
+    /// The large data of this node, from memory: at most 1,000 records.
+    #[must_use]
+    pub fn large_records(&self) -> Vec<LargeRecord> {
+        let large_data = self.node.statistics.large_data.lock();
+        large_data
+            .records()
+            .map(|(_, record)| record.clone())
+            .collect()
+    }
+
+    /// Waits, for at most 10 s, until the records of large data reflect all finished flushes and compactions, and are saved.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn refresh_statistics(&self) {
+        self.node.statistics.refresh().await;
+    }
+
+    /// Limits the memory of Bloom filters, in the background. `false` if the engine cannot.
+    #[must_use]
+    pub fn set_filter_memory_limit(&self, bytes: u64) -> bool {
+        self.node.statistics.request_filter_limit(bytes)
+    }
+
+    /// About how many bytes of data files wait for compaction.
+    #[must_use]
+    pub fn compaction_backlog_bytes(&self) -> u64 {
+        match self.node.statistics.compaction_goal() {
+            CompactionGoal::Due => self.node.engine.compaction_backlog_bytes(),
+            CompactionGoal::Everything => self.node.engine.stats().disk_bytes,
+        }
     }
 
     /// Where others pin the purge watermark, for writes that they hold back.
@@ -278,13 +332,15 @@ impl Storage {
     /// The metrics of the storage that all shards share.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
-        let indexes = metrics! {
+        let pending = metrics! {
+            /// Bytes of data files that wait for compaction.
+            Gauge "messina_compaction_backlog_bytes" = self.compaction_backlog_bytes(),
             /// Attached indexes that are not built yet, counted once for each space of their table.
             Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
         };
         [
             engine_metrics(&*self.node.engine),
-            indexes,
+            pending,
             self.counters().counts(),
         ]
         .concat()
@@ -321,7 +377,9 @@ impl Storage {
     /// # Cancel safety
     /// Safe; it goes on.
     pub async fn compact(&self) -> Result<(), StorageError> {
-        self.node.compactor.compact_everything().await
+        self.node.compactor.compact_everything().await?;
+        self.refresh_statistics().await;
+        Ok(())
     }
 
     /// Stops flush worker and compactor after the work they have begun, closes the engine and lets go of the directories. Close the

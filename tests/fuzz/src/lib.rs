@@ -30,6 +30,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "sasl" => logins::sasl(bytes),
         "certificates" => logins::certificates(bytes),
         "options" => options::options(bytes),
+        "statistics" => node_storage::fuzz_statistics(bytes),
         "dsl" => clients::dsl(bytes),
         _ => panic!("the targets are the files in `corpus`"),
     }
@@ -51,6 +52,7 @@ mod tests {
             "json",
             "options",
             "dsl",
+            "statistics",
             "http",
             "sasl",
             "certificates",

@@ -108,6 +108,12 @@ impl LongValue {
         &self.position
     }
 
+    /// The length of the value.
+    #[must_use]
+    pub const fn value_bytes(&self) -> usize {
+        self.value_bytes
+    }
+
     /// How many pieces there are.
     #[must_use]
     pub fn pieces(&self) -> u32 {

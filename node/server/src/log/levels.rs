@@ -26,6 +26,20 @@ const LOGGERS: &[&str] = &[
     "node_topology",
 ];
 
+/// Parts of crates, by the names that operators know, and what their lines begin with.
+const PARTS: &[(&str, &str)] = &[
+    ("commitlog", "node_storage::commitlog"),
+    ("large_data", node_storage::LARGE_DATA_LOGGER),
+];
+
+/// The name and the target of every logger.
+fn loggers() -> impl Iterator<Item = (&'static str, &'static str)> {
+    LOGGERS
+        .iter()
+        .map(|name| (*name, *name))
+        .chain(PARTS.iter().copied())
+}
+
 /// One level for all, and other levels for some.
 #[derive(Debug)]
 struct Levels {
@@ -94,10 +108,16 @@ impl NodeLogLevels {
 impl LogLevels for NodeLogLevels {
     fn levels(&self) -> BTreeMap<String, LogLevel> {
         let levels = self.levels.lock();
-        let level = |name: &&str| levels.some.get(name).copied().unwrap_or(levels.all);
-        LOGGERS
-            .iter()
-            .map(|name| ((*name).to_owned(), level(name)))
+        let level = |target: &str| {
+            // The longest prefix, as in the filter.
+            let set = levels
+                .some
+                .iter()
+                .rfind(|(prefix, _)| target.starts_with(**prefix));
+            set.map_or(levels.all, |(_, level)| *level)
+        };
+        loggers()
+            .map(|(name, target)| (name.to_owned(), level(target)))
             .collect()
     }
 
@@ -109,7 +129,7 @@ impl LogLevels for NodeLogLevels {
                 levels.some.clear();
             }
             Loggers::One(name) => {
-                let known = LOGGERS.iter().find(|known| **known == name);
+                let known = loggers().find_map(|(known, target)| (known == name).then_some(target));
                 let known = known.ok_or_else(|| UnknownLogger {
                     name: name.to_owned(),
                 })?;

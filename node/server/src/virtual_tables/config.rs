@@ -27,7 +27,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
 fn json(option: ConfigRow) -> String {
     match option.kind {
         _ if option.value.is_empty() => "null".to_owned(),
-        "NUMBER" | "true|false" => option.value,
+        "NUMBER" | "FRACTION" | "true|false" => option.value,
         _ => serde_json::Value::String(option.value).to_string(),
     }
 }

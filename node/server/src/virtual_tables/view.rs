@@ -13,7 +13,7 @@ use node_cluster::{ClusterState, SystemTableCache};
 use node_config::Config;
 use node_env::Deadline;
 use node_replica::ShardStats;
-use system_tables::{Change, Virtual};
+use system_tables::{Change, Home};
 
 use crate::boot::NodeShared;
 
@@ -82,7 +82,7 @@ impl<'c> Rows<'c> {
     }
 
     /// Adds a row, or ends the work if its reader has given up.
-    pub(super) fn add(&mut self, row: Change<Virtual>) -> RowsResult {
+    pub(super) fn add(&mut self, row: Change<impl Home>) -> RowsResult {
         if self.reader.strong_count() == 0 {
             return Err("the read was cancelled".into());
         }

@@ -22,6 +22,7 @@ use crate::layout::VALUE_MAX;
 use crate::layout::long_keys::{Reader, Writer};
 use crate::layout::metadata_keys::encode_damaged;
 use crate::layout::value::encode_number;
+use crate::statistics::observer::Observer;
 use crate::stats::NodeCounters;
 
 /// The output of one merge, and its state of the engine.
@@ -37,6 +38,7 @@ pub(super) struct Sink {
     /// For each space the largest write time of anything that was purged.
     purged: BTreeMap<Space, WriteTime>,
     pub(super) stats: MergeStats,
+    observer: Observer,
     scratch: Vec<u8>,
 }
 
@@ -90,6 +92,7 @@ impl Sink {
             last: BTreeMap::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
+            observer: Observer::of_ingest(&context.statistics),
             scratch: Vec::new(),
         }
     }
@@ -180,6 +183,7 @@ impl Sink {
         }
         if newer.is_none_or(|newer| newer.len() <= VALUE_MAX) {
             self.postings.replace(key, older, newer);
+            self.observer.observe_entry(key, older, newer);
         }
         self.write(key, newer)
     }
@@ -289,6 +293,7 @@ impl Sink {
             self.write(&key, value.as_deref())?;
         }
         self.install(context)?;
+        self.observer.submit();
         postings.installed(&context.counters);
         std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())

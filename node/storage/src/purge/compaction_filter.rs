@@ -29,6 +29,8 @@ use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::value::CUT_LIST;
 use crate::purge::rules::{OLDEST_READ_S, PurgeRules, SpaceRules};
 use crate::purge::watermark::PurgeWatermarks;
+use crate::statistics::observer::Observer;
+use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
@@ -43,6 +45,7 @@ pub(crate) struct FilterContext {
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) indexes: Arc<IndexCatalog>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
+    pub(crate) statistics: Arc<Statistics>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
 }
@@ -55,7 +58,7 @@ impl CompactionFilter {
 }
 
 impl GcHooks for CompactionFilter {
-    fn run(&self, _last_level: bool) -> Box<dyn GcRun> {
+    fn run(&self, last_level: bool) -> Box<dyn GcRun> {
         match self.parts.get() {
             None => Box::new(backend::KeepAll),
             Some(parts) => Box::new(Run {
@@ -64,6 +67,7 @@ impl GcHooks for CompactionFilter {
                 now: parts.clock.purge_seconds(),
                 parts: parts.clone(),
                 policies: BTreeMap::new(),
+                observer: Observer::of_compaction(&parts.statistics, last_level),
                 deleted: None,
                 entries: 0,
             }),
@@ -73,6 +77,7 @@ impl GcHooks for CompactionFilter {
 
 struct Run {
     parts: FilterContext,
+    observer: Observer,
     rules: Arc<SpaceRules>,
     indexes: Arc<Indexes>,
     now: Seconds,
@@ -221,12 +226,25 @@ impl GcRun for Run {
         }
         let split = prefix_len(key).and_then(|at| key.split_at_checked(at));
         let kind = split.and_then(|(_, rest)| Kind::from_byte(*rest.first()?));
-        match (split, kind) {
+        let verdict = match (split, kind) {
             (Some((prefix, _)), Some(Kind::Header)) => self.header(space, prefix, value),
             (Some(_), Some(kind @ (Kind::Row | Kind::Part))) => {
                 self.row(space, kind, key, RowRef::trusted(value))
             }
             (_, Some(Kind::Chunk) | None) | (None, _) => Gc::Keep,
-        }
+        };
+        let left = match &verdict {
+            Gc::Keep => Some(value),
+            Gc::Replace(value) => Some(&value[..]),
+            Gc::Remove => None,
+        };
+        self.observer.observe_entry(key, Some(value), left);
+        verdict
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        self.observer.submit();
     }
 }

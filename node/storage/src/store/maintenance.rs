@@ -89,6 +89,14 @@ impl Shard {
         }
     }
 
+    /// Seals the memtable when purge watermarks keep much expired data on disk; without writes it would never fill.
+    pub(super) async fn seal_for_purging(self: Rc<Self>) {
+        loop {
+            self.node.statistics.flush_wanted.notified().await;
+            self.seal();
+        }
+    }
+
     /// Lets the engine know that there is a log, before anything of it is flushed: then a start without its files is
     /// refused.
     async fn register_log(&self) {

@@ -102,7 +102,7 @@ impl Shard {
                 let long = long.next().unwrap_or_default();
                 active.merge(space, token, key, update, long, position);
             }
-            self.budget.is_full(active.bytes() as u64)
+            self.budget.is_full(active.bytes() as u64) || active.has_heavy_partition()
         };
         if is_full {
             self.seal();

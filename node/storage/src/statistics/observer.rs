@@ -1,0 +1,122 @@
+//! Gathers the statistics of one ingest or compaction, without a lock, and reports them at its end.
+
+use std::sync::Arc;
+
+use cql_mutation::{PartitionHeader, RowRef};
+use cql_types::Space;
+
+use super::shared::Statistics;
+use crate::expiry::histogram::{Bucket, ExpiryHistogram};
+use crate::large_data::detector::{Detector, EntryChange, Writer};
+use crate::layout::key::{Kind, SpaceToken, parse_space_token, prefix_len};
+
+pub(crate) struct Observer {
+    statistics: Arc<Statistics>,
+    writer: Writer,
+    /// Above the last level, the engine keeps the key of a row that a compaction removes.
+    frees_keys: bool,
+    detector: Option<Detector>,
+    added: ExpiryHistogram,
+    removed: ExpiryHistogram,
+}
+
+impl Observer {
+    pub(crate) fn of_ingest(statistics: &Arc<Statistics>) -> Self {
+        Self::new(statistics, Writer::Ingest, true)
+    }
+
+    pub(crate) fn of_compaction(statistics: &Arc<Statistics>, is_last_level: bool) -> Self {
+        Self::new(statistics, Writer::Compaction, is_last_level)
+    }
+
+    fn new(statistics: &Arc<Statistics>, writer: Writer, frees_keys: bool) -> Self {
+        Self {
+            statistics: Arc::clone(statistics),
+            writer,
+            frees_keys,
+            detector: statistics.large_data.lock().detector(writer),
+            added: ExpiryHistogram::default(),
+            removed: ExpiryHistogram::default(),
+        }
+    }
+
+    /// Keys ascend.
+    pub(crate) fn observe_entry(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
+        let Some(change) = parse(key, older, newer) else {
+            return;
+        };
+        let space = change.partition.space();
+        if let Some(detector) = &mut self.detector
+            && space == space.primary()
+        {
+            detector.observe(change);
+        }
+        let bucket = |value: Option<&[u8]>| {
+            let row = match change.kind {
+                Kind::Row | Kind::Part => RowRef::trusted(value?),
+                Kind::Header => PartitionHeader::decode(value?).ok()?.static_row?,
+                Kind::Chunk => return None,
+            };
+            Bucket::of_row(row, change.key_bytes)
+        };
+        match self.writer {
+            Writer::Ingest => {
+                for (histogram, value) in [(&mut self.added, newer), (&mut self.removed, older)] {
+                    if let Some(bucket) = bucket(value) {
+                        histogram.add_bucket(space, bucket);
+                    }
+                }
+            }
+            Writer::Compaction => {
+                if older.map(<[u8]>::len) != newer.map(<[u8]>::len)
+                    && let Some(mut gone) = bucket(older)
+                {
+                    gone.value_bytes = gone
+                        .value_bytes
+                        .saturating_sub(bucket(newer).map_or(0, |left| left.value_bytes));
+                    if newer.is_some() || !self.frees_keys {
+                        gone.tombstone_bytes = 0;
+                    }
+                    self.removed.add_bucket(space, gone);
+                }
+            }
+        }
+    }
+
+    /// After an ingest is installed, or a compaction has seen its last entry.
+    pub(crate) fn submit(&mut self) {
+        if let Some(detector) = self.detector.take() {
+            self.statistics.large_data.lock().add_candidates(detector);
+        }
+        let (added, removed) = (
+            std::mem::take(&mut self.added),
+            std::mem::take(&mut self.removed),
+        );
+        match self.writer {
+            Writer::Ingest => self.statistics.reclaimer.lock().ingested(&added, &removed),
+            Writer::Compaction => self.statistics.reclaimer.lock().filtered(&removed),
+        }
+        self.statistics.wake_worker();
+    }
+}
+
+/// `None` for what belongs to the node itself.
+fn parse<'a>(
+    key: &[u8],
+    older: Option<&'a [u8]>,
+    newer: Option<&'a [u8]>,
+) -> Option<EntryChange<'a>> {
+    let (space, token) = parse_space_token(key)?;
+    if !space.is_for_data() || space.primary() < Space::FIRST_DYNAMIC {
+        return None;
+    }
+    let (kind, rest) = key.get(prefix_len(key)?..)?.split_first()?;
+    Some(EntryChange {
+        partition: SpaceToken::new(space, token),
+        kind: Kind::from_byte(*kind)?,
+        // Without the byte that ends the clustering.
+        key_bytes: rest.len().saturating_sub(1),
+        older,
+        newer,
+    })
+}

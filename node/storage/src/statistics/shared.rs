@@ -1,0 +1,153 @@
+//! The statistics, as writers, readers and the worker share them.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use backend::{Capability, CompactionGoal, Factory, Progress};
+use cql_mutation::PurgePolicy;
+use cql_types::{Space, WriteTime};
+use node_env::{Env, NodeClock, Waker};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, oneshot};
+
+use super::file::Saved;
+use crate::expiry::histogram::ExpiryHistogram;
+use crate::expiry::reclaimer::Reclaimer;
+use crate::large_data::tracker::Tracker;
+use crate::options::StorageOptions;
+use crate::purge::rules::PurgeRules;
+use crate::purge::watermark::PurgeWatermarks;
+use crate::space::SpaceRange;
+
+/// How long an operator's flush waits for measurements.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Statistics {
+    pub(crate) large_data: Mutex<Tracker>,
+    pub(super) reclaimer: Mutex<Reclaimer>,
+    /// A limit that the engine has not been told yet.
+    pub(super) filter_limit_bytes: Mutex<Option<u64>>,
+    /// Who waits until the worker is idle.
+    pub(super) waiters: Mutex<Vec<oneshot::Sender<()>>>,
+    /// Unflushed writes keep expired rows from being purged.
+    pub(crate) flush_wanted: Notify,
+    pub(super) worker: OnceLock<Waker>,
+    pub(super) spaces: Arc<PurgeRules>,
+    pub(super) watermarks: Arc<PurgeWatermarks>,
+    clock: Arc<NodeClock>,
+    engine_discards: bool,
+    engine_limits_filters: bool,
+}
+
+impl Statistics {
+    /// Reads what the last run has saved. Blocks.
+    pub(crate) fn open(
+        env: &Env,
+        options: &StorageOptions,
+        factory: &dyn Factory,
+        spaces: &Arc<PurgeRules>,
+        watermarks: &Arc<PurgeWatermarks>,
+    ) -> Arc<Self> {
+        let can = |capability| factory.capabilities().contains(&capability);
+        let saved = if can(Capability::Persistent) {
+            Saved::load(&*env.files, &options.directory)
+        } else {
+            Saved::default()
+        };
+        let statistics = Self {
+            large_data: Mutex::new(Tracker::new(saved.records, env.rng("large data"))),
+            reclaimer: Mutex::new(Reclaimer::new(saved.expiry, env.clock.monotonic())),
+            filter_limit_bytes: Mutex::default(),
+            waiters: Mutex::default(),
+            flush_wanted: Notify::new(),
+            worker: OnceLock::new(),
+            spaces: Arc::clone(spaces),
+            watermarks: Arc::clone(watermarks),
+            clock: Arc::clone(&env.clock),
+            engine_discards: can(Capability::Discards),
+            engine_limits_filters: factory.limits_filter_memory(),
+        };
+        for range in spaces.rules().dead_ranges() {
+            statistics.range_died(range);
+        }
+        Arc::new(statistics)
+    }
+
+    pub(crate) fn wake_worker(&self) {
+        if let Some(worker) = self.worker.get() {
+            worker.wake();
+        }
+    }
+
+    pub(crate) fn range_died(&self, range: SpaceRange) {
+        self.large_data.lock().forget_range(range);
+        if range == SpaceRange::whole(range.space) {
+            let reclaimer = &mut *self.reclaimer.lock();
+            reclaimer.is_unsaved |= reclaimer.stored.forget_space(range.space);
+            reclaimer.has_dropped |= !self.engine_discards;
+        }
+        self.wake_worker();
+    }
+
+    /// Whether the engine can. The worker tells it, since that may wait for the disk.
+    pub(crate) fn request_filter_limit(&self, bytes: u64) -> bool {
+        *self.filter_limit_bytes.lock() = Some(bytes);
+        self.wake_worker();
+        self.engine_limits_filters
+    }
+
+    pub(crate) async fn refresh(&self) {
+        self.large_data
+            .lock()
+            .refresh_all(self.clock.expiry_seconds());
+        let (sender, idle) = oneshot::channel();
+        {
+            let mut waiters = self.waiters.lock();
+            waiters.retain(|waiter| !waiter.is_closed());
+            waiters.push(sender);
+        }
+        self.wake_worker();
+        // The worker goes on either way.
+        let _ = tokio::time::timeout(REFRESH_TIMEOUT, idle).await;
+    }
+
+    /// What the compaction filter would remove now, under such purge watermarks.
+    pub(super) fn purgeable_of(
+        &self,
+        stored: &ExpiryHistogram,
+        watermark: impl Fn(Space) -> WriteTime,
+    ) -> ExpiryHistogram {
+        let rules = self.spaces.rules();
+        stored.purgeable(|space| match rules.gc_grace_s(space) {
+            Some(_) => rules.policy(space, self.clock.purge_seconds(), watermark(space)),
+            None => PurgePolicy::NOTHING,
+        })
+    }
+
+    /// The goal of the next automatic compaction.
+    pub(crate) fn compaction_goal(&self) -> CompactionGoal {
+        if self.reclaimer.lock().is_due {
+            CompactionGoal::Everything
+        } else {
+            CompactionGoal::Due
+        }
+    }
+
+    pub(crate) fn before_compaction(&self, goal: CompactionGoal) {
+        if goal == CompactionGoal::Everything {
+            let mut reclaimer = self.reclaimer.lock();
+            let purgeable =
+                self.purgeable_of(&reclaimer.stored, |space| self.watermarks.watermark(space));
+            reclaimer.begin_major(purgeable, self.clock.monotonic());
+        }
+    }
+
+    pub(crate) fn after_compaction(&self, outcome: &Result<Progress, backend::Error>) {
+        self.reclaimer
+            .lock()
+            .end_compaction(outcome.is_ok(), self.clock.monotonic());
+        if let Ok(Progress::Worked { .. }) = outcome {
+            self.wake_worker();
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! The `statistics` thread: measures large data, asks for compactions of expired data, limits filter memory, and saves.
+
+use std::mem::take;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use backend::Engine;
+use cql_types::WriteTime;
+use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+
+use super::file::Saved;
+use super::shared::Statistics;
+use crate::backpressure::CpuPriority;
+use crate::flush::FlushContext;
+use crate::large_data::measurement::Measurement;
+use crate::large_data::record::LARGE_DATA_LOGGER;
+use crate::last_error::LastError;
+use crate::layout::long_keys::Reader;
+use crate::stats::NodeCounters;
+
+/// How often it wakes while anything depends on time alone, and saves at most.
+const TICK: Duration = Duration::from_secs(2);
+
+/// How often memtables are flushed for the sake of purging, at most.
+const FLUSH_EVERY: Duration = Duration::from_secs(60);
+
+/// For so long after a major compaction, reads may hold the files that it replaced. Only the next call deletes those.
+const READS_END: Duration = Duration::from_secs(60);
+
+/// Steps of measuring what the last flush has found, when the node stops. The rest is left to compactions.
+const STOPPING_STEPS: usize = 2_048;
+
+/// Times are on the monotonic clock.
+pub(crate) struct StatisticsWorker {
+    env: Env,
+    directory: PathBuf,
+    statistics: Arc<Statistics>,
+    engine: Arc<dyn Engine>,
+    counters: Arc<NodeCounters>,
+    cpu_priority: Arc<CpuPriority>,
+    compactor: Waker,
+    measurement: Option<Measurement>,
+    next_tick: Duration,
+    next_flush: Duration,
+    wakes_compactor_until: Duration,
+    reclaimed_filter_bytes: u64,
+    lacks_space: bool,
+    measure_error: LastError,
+    save_error: LastError,
+}
+
+impl StatisticsWorker {
+    pub(crate) fn start(env: &Env, directory: &Path, context: &FlushContext) -> LoopHandle {
+        let body = Self {
+            env: env.clone(),
+            directory: directory.to_owned(),
+            statistics: Arc::clone(&context.statistics),
+            engine: Arc::clone(&context.engine),
+            counters: Arc::clone(&context.counters),
+            cpu_priority: Arc::clone(&context.cpu_priority),
+            compactor: context.compactor.clone(),
+            measurement: None,
+            next_tick: Duration::ZERO,
+            next_flush: Duration::ZERO,
+            wakes_compactor_until: Duration::ZERO,
+            reclaimed_filter_bytes: 0,
+            lacks_space: false,
+            measure_error: LastError::default(),
+            save_error: LastError::default(),
+        };
+        let thread = env
+            .spawn
+            .dedicated("statistics", Priority::Background, Box::new(body));
+        context.statistics.worker.get_or_init(|| thread.waker());
+        thread
+    }
+
+    /// One step; whether there was anything to measure.
+    fn measure(&mut self) -> bool {
+        let Statistics {
+            large_data, spaces, ..
+        } = &*self.statistics;
+        let measurement = self.measurement.take().or_else(|| {
+            large_data.lock().begin_measurement(
+                || Reader::for_flush(&*self.engine),
+                &spaces.rules(),
+                &self.env.clock,
+            )
+        });
+        let Some(mut measurement) = measurement else {
+            return false;
+        };
+        match measurement.advance() {
+            Ok(None) => self.measurement = Some(measurement),
+            Ok(measured) => {
+                self.counters.large_data_scans.add(1);
+                large_data.lock().end_measurement(measured, &self.counters);
+            }
+            Err(error) => {
+                if self.measure_error.record(&error) {
+                    tracing::warn!(target: LARGE_DATA_LOGGER, %error, "failed to measure a partition");
+                }
+                large_data.lock().end_measurement(None, &self.counters);
+            }
+        }
+        self.cpu_priority.yield_unless_behind();
+        true
+    }
+
+    fn check_expiry(&mut self, now: Duration) {
+        let disk_bytes = self.engine.stats().disk_bytes;
+        let available = self.env.files.available_space(&self.directory);
+        let statistics = &*self.statistics;
+        let mut reclaimer = statistics.reclaimer.lock();
+        if !reclaimer.is_major_running() {
+            let output_under = |watermark: &dyn Fn(_) -> _| {
+                let purgeable = statistics.purgeable_of(&reclaimer.stored, watermark);
+                reclaimer.output_if_due(purgeable.total_bytes(), disk_bytes, now)
+            };
+            let output = output_under(&|space| statistics.watermarks.watermark(space));
+            if output.is_none()
+                && now >= self.next_flush
+                && output_under(&|_| WriteTime::MAX).is_some()
+            {
+                self.next_flush = now + FLUSH_EVERY;
+                statistics.flush_wanted.notify_waiters();
+            }
+            // A compaction that fills the disk makes the node reject writes.
+            let needed_bytes = output.map_or(0, |bytes| bytes + bytes / 2);
+            let lacks_space = available.is_ok_and(|bytes| bytes < needed_bytes);
+            if lacks_space && !self.lacks_space {
+                tracing::warn!(
+                    needed_bytes,
+                    "not enough free disk space to compact expired data"
+                );
+            }
+            self.lacks_space = lacks_space;
+            reclaimer.is_due = output.is_some() && !lacks_space;
+        }
+        if reclaimer.is_due {
+            self.wakes_compactor_until = now + READS_END;
+        }
+        if now < self.wakes_compactor_until {
+            self.compactor.wake();
+        }
+    }
+
+    fn awaits_expiry(&self, now: Duration) -> bool {
+        let reclaimer = self.statistics.reclaimer.lock();
+        reclaimer.may_become_due() || reclaimer.is_unsaved || now < self.wakes_compactor_until
+    }
+
+    fn check_filters(&mut self) {
+        let limit = self.statistics.filter_limit_bytes.lock().take();
+        if let Some(bytes) = limit {
+            self.engine.limit_filter_memory(bytes);
+        }
+        let total = self.engine.filter_memory().reclaimed_bytes;
+        let bytes =
+            total.saturating_sub(std::mem::replace(&mut self.reclaimed_filter_bytes, total));
+        if bytes > 0 {
+            tracing::info!(
+                "Reclaimed {bytes} bytes of memory from components of SSTables. Total memory reclaimed so far is {total} bytes"
+            );
+        }
+    }
+
+    fn save_changes(&mut self) {
+        let Statistics {
+            large_data,
+            reclaimer,
+            ..
+        } = &*self.statistics;
+        let has_new_records = take(&mut large_data.lock().is_unsaved);
+        if !take(&mut reclaimer.lock().is_unsaved) && !has_new_records {
+            return;
+        }
+        let expiry = reclaimer.lock().stored.clone();
+        let records = large_data
+            .lock()
+            .records()
+            .map(|(partition, record)| (partition, record.clone()))
+            .collect();
+        let saved = Saved { expiry, records };
+        if let Err(error) = saved.save(&*self.env.files, &self.directory) {
+            reclaimer.lock().is_unsaved = true;
+            if self.save_error.record(&error) {
+                tracing::warn!(%error, "failed to save statistics, will retry");
+            }
+        } else {
+            self.save_error.clear();
+        }
+    }
+}
+
+impl Loop for StatisticsWorker {
+    fn poll(&mut self, phase: Phase) -> LoopPoll {
+        if phase == Phase::Stopping {
+            let _is_cut_short = (0..STOPPING_STEPS).all(|_| self.measure());
+            self.measurement = None;
+            self.save_changes();
+            return LoopPoll::Done;
+        }
+        // Before the work, which then covers all that they wait for.
+        let mut waiters = take(&mut *self.statistics.waiters.lock());
+        self.check_filters();
+        let is_busy = self.measure();
+        let now = self.env.clock.monotonic();
+        if now >= self.next_tick {
+            self.next_tick = now + TICK;
+            if self.awaits_expiry(now) {
+                self.check_expiry(now);
+            }
+            self.save_changes();
+        }
+        if is_busy {
+            self.statistics.waiters.lock().append(&mut waiters);
+            return LoopPoll::Again;
+        }
+        if !waiters.is_empty() {
+            self.save_changes();
+        }
+        drop(waiters);
+        let awaits_expiry = self.awaits_expiry(now);
+        let large_data = self.statistics.large_data.lock();
+        if awaits_expiry || large_data.is_unsaved || large_data.has_refreshes() {
+            LoopPoll::IdleFor(self.next_tick.saturating_sub(now))
+        } else {
+            LoopPoll::Idle
+        }
+    }
+}
