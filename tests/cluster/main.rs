@@ -15,6 +15,7 @@ mod nodetool;
 mod released;
 mod rest;
 mod ring;
+mod storage;
 mod updates;
 mod upgrade;
 mod virtual_tables;

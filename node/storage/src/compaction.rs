@@ -12,6 +12,7 @@ use crate::backpressure::CompactionBacklog;
 use crate::compaction_log::CompactionLog;
 use crate::error::StorageError;
 use crate::last_error::LastError;
+use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
 
 /// After a failed step, such as one that met a full disk, the next one waits; the longer the more have failed.
@@ -34,6 +35,7 @@ impl Compactor {
         env: &Env,
         log: Arc<CompactionLog>,
         engine: Arc<dyn Engine>,
+        statistics: Arc<Statistics>,
         backlog: Arc<CompactionBacklog>,
         counters: Arc<NodeCounters>,
     ) -> Self {
@@ -41,6 +43,7 @@ impl Compactor {
         let body = CompactorLoop {
             log: Arc::clone(&log),
             engine,
+            statistics,
             backlog,
             counters,
             requests: Arc::clone(&requests),
@@ -77,6 +80,7 @@ impl Compactor {
 struct CompactorLoop {
     log: Arc<CompactionLog>,
     engine: Arc<dyn Engine>,
+    statistics: Arc<Statistics>,
     backlog: Arc<CompactionBacklog>,
     counters: Arc<NodeCounters>,
     requests: Requests,
@@ -90,7 +94,9 @@ struct CompactorLoop {
 
 impl CompactorLoop {
     fn compact(&mut self, goal: CompactionGoal) -> Result<Progress, backend::Error> {
+        self.statistics.before_compaction(goal);
         let progress = self.log.run_step(&*self.engine, goal, &self.clock);
+        self.statistics.after_compaction(&progress);
         if progress.is_ok() {
             (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO);
         }
@@ -136,7 +142,7 @@ impl Loop for CompactorLoop {
         if !pause.is_zero() {
             return LoopPoll::IdleFor(pause);
         }
-        match self.compact(CompactionGoal::Due) {
+        match self.compact(self.statistics.compaction_goal()) {
             Ok(progress) => {
                 if self.last_error.clear() {
                     tracing::info!("compaction recovered");

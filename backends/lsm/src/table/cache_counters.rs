@@ -49,6 +49,7 @@ impl CacheCounters {
 }
 
 /// Counts for one file. Most files have few prefixes, which it finds without a lock.
+#[derive(Clone)]
 pub(crate) struct FileCounters {
     all: Arc<CacheCounters>,
     known: [OnceLock<(Prefix, Arc<Counts>)>; 4],

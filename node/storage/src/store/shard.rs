@@ -109,7 +109,7 @@ impl Shard {
                 let _timer = self.activity.begin(table, Operation::Write);
                 active.merge(space, token, key, update, long, position);
             }
-            self.budget.is_full(active.bytes() as u64)
+            self.budget.is_full(active.bytes() as u64) || active.has_heavy_partition()
         };
         if is_full {
             self.seal();
