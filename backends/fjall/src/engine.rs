@@ -103,6 +103,10 @@ impl Engine for FjallEngine {
 
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         match goal {
+            // A reader may have kept the last rewrite from deleting its old files.
+            CompactionGoal::Due if self.state.has_orphan_files.load(Ordering::Acquire) => {
+                self.state.recover().map(|()| Progress::Idle)
+            }
             CompactionGoal::Due => self.state.map().map(|_| Progress::Idle),
             CompactionGoal::Everything => {
                 let done = self.state.recover().and_then(|()| self.rewrite());

@@ -34,7 +34,7 @@ pub(crate) struct FjallState {
     /// An install has failed: what is on disk may be ahead of what is in memory.
     needs_recovery: AtomicBool,
     /// Half an ingest or replaced tables lie in the directory, and go when the files are opened.
-    has_orphan_files: AtomicBool,
+    pub(crate) has_orphan_files: AtomicBool,
     /// Why the last write failed, if it did.
     last_error: Mutex<Option<String>>,
     pub(crate) ingests: AtomicU64,

@@ -146,6 +146,7 @@ pub(crate) async fn boot_with(
         senders.events,
     );
     let raft = raft.await?;
+    crate::storage_limits::apply(&storage, &options.config);
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &raft.published, &raft.running).await?;
@@ -187,16 +188,20 @@ pub(crate) async fn boot_with(
     let creating = superuser::ensure(shared.clone(), superuser);
     spawn_until_stopped(&tasks, "superuser", creating)?;
     let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
-    let control = Control {
-        shared,
-        running: raft.running,
-        tasks,
-    };
-    Ok((control, inits))
+    Ok((Control::new(shared, raft.running, tasks), inits))
+}
+
+impl Control {
+    fn new(shared: NodeShared, running: Group0Task, tasks: Rc<TaskGroup>) -> Self {
+        Self {
+            shared,
+            running,
+            tasks,
+        }
+    }
 }
 
 fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
-    crate::storage_limits::apply(&shared.storage, &shared.config.load());
     spawn_until_stopped(
         tasks,
         "clock maintenance",

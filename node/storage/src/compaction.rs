@@ -142,7 +142,13 @@ impl Loop for CompactorLoop {
         if !pause.is_zero() {
             return LoopPoll::IdleFor(pause);
         }
-        match self.compact(self.statistics.compaction_goal()) {
+        // Delayed writes must not wait for a major compaction.
+        let goal = if self.backlog.delays_writes() {
+            CompactionGoal::Due
+        } else {
+            self.statistics.compaction_goal()
+        };
+        match self.compact(goal) {
             Ok(progress) => {
                 if self.last_error.clear() {
                     tracing::info!("compaction recovered");

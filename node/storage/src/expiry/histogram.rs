@@ -107,6 +107,18 @@ impl ExpiryHistogram {
             .fold(0, u64::saturating_add)
     }
 
+    pub(crate) fn space_bytes(&self) -> impl Iterator<Item = (Space, u64)> {
+        let sum = |buckets: &[Bucket]| {
+            buckets
+                .iter()
+                .map(Bucket::total_bytes)
+                .fold(0, u64::saturating_add)
+        };
+        self.spaces
+            .iter()
+            .map(move |(space, buckets)| (*space, sum(buckets)))
+    }
+
     pub(crate) fn add_bucket(&mut self, space: Space, bucket: Bucket) {
         if bucket.total_bytes() == 0 {
             return;

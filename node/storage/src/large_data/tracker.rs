@@ -27,6 +27,9 @@ const TRACKED_MAX: usize = 4_096;
 /// A partition that has changed little is measured again at this average rate, over the whole node.
 const REFRESH_BYTES_PER_MS: u64 = 4 << 10;
 
+/// What may be scanned in vain between two pauses.
+const WASTED_BYTES_MAX: u64 = 16 << 20;
+
 #[derive(Default)]
 struct Tracked {
     measured: Measured,
@@ -54,6 +57,9 @@ pub(crate) struct Tracker {
     last_refreshed: SpaceToken,
     /// On the monotonic clock.
     next_refresh: Duration,
+    /// Scanned of partitions that were too small to keep. The queue then pauses as refreshes do.
+    wasted_bytes: u64,
+    next_queued: Duration,
     rng: SeededRng,
     /// The records differ from the saved ones.
     pub(crate) is_unsaved: bool,
@@ -82,6 +88,8 @@ impl Tracker {
             last_queued: start,
             last_refreshed: start,
             next_refresh: Duration::ZERO,
+            wasted_bytes: 0,
+            next_queued: Duration::ZERO,
             rng,
             is_unsaved: false,
         }
@@ -179,18 +187,25 @@ impl Tracker {
 
     /// Whether some partition will be due without another write.
     pub(crate) fn has_refreshes(&self) -> bool {
-        self.tracked
-            .values()
-            .any(|tracked| tracked.needs_refresh(Seconds(i64::MAX)))
+        !self.queue.is_empty()
+            || self
+                .tracked
+                .values()
+                .any(|tracked| tracked.needs_refresh(Seconds(i64::MAX)))
     }
 
     fn next_partition(&mut self, clock: &NodeClock) -> Option<SpaceToken> {
+        if self.wasted_bytes > WASTED_BYTES_MAX {
+            let pause_ms = std::mem::take(&mut self.wasted_bytes) / REFRESH_BYTES_PER_MS;
+            self.next_queued = clock.monotonic() + Duration::from_millis(pause_ms);
+        }
         let after = |last| (Bound::Excluded(last), Bound::Unbounded);
         if let Some(next) = self
             .queue
             .range(after(self.last_queued))
             .next()
             .or(self.queue.first())
+            && clock.monotonic() >= self.next_queued
         {
             self.last_queued = *next;
             return self.queue.take(&self.last_queued);
@@ -254,10 +269,11 @@ impl Tracker {
             return;
         };
         let before = self.tracked.remove(&partition).unwrap_or_default();
-        for record in &measured.records {
-            record.report(&before.measured.records, counters);
-        }
-        self.is_unsaved |= measured.records != before.measured.records;
+        let (has_changed, scanned_bytes) = (
+            measured.records != before.measured.records,
+            measured.size.bytes.unsigned_abs(),
+        );
+        self.is_unsaved |= has_changed && !before.measured.records.is_empty();
         let is_stale = before.is_stale || before.growth != Size::default();
         if measured.records.is_empty() {
             measured.changes_at = None;
@@ -278,6 +294,15 @@ impl Tracker {
         }
         if self.tracked.len() > TRACKED_MAX {
             self.evict_smallest(thresholds, <[_]>::is_empty);
+        }
+        // One that is not kept looks new to every later flush and compaction.
+        let Some(kept) = self.tracked.get(&partition) else {
+            self.wasted_bytes += scanned_bytes;
+            return;
+        };
+        self.is_unsaved |= has_changed;
+        for record in &kept.measured.records {
+            record.report(&before.measured.records, counters);
         }
     }
 

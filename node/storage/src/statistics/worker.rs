@@ -8,10 +8,13 @@ use std::time::Duration;
 use backend::Engine;
 use cql_types::WriteTime;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+use parking_lot::MutexGuard;
 
 use super::file::Saved;
 use super::shared::Statistics;
 use crate::backpressure::CpuPriority;
+use crate::estimate;
+use crate::expiry::headroom::{FlushRate, freed_bytes};
 use crate::flush::FlushContext;
 use crate::large_data::measurement::Measurement;
 use crate::large_data::record::LARGE_DATA_LOGGER;
@@ -46,6 +49,7 @@ pub(crate) struct StatisticsWorker {
     wakes_compactor_until: Duration,
     reclaimed_filter_bytes: u64,
     lacks_space: bool,
+    flush_rate: FlushRate,
     measure_error: LastError,
     save_error: LastError,
 }
@@ -66,6 +70,7 @@ impl StatisticsWorker {
             wakes_compactor_until: Duration::ZERO,
             reclaimed_filter_bytes: 0,
             lacks_space: false,
+            flush_rate: FlushRate::default(),
             measure_error: LastError::default(),
             save_error: LastError::default(),
         };
@@ -109,11 +114,15 @@ impl StatisticsWorker {
     }
 
     fn check_expiry(&mut self, now: Duration) {
-        let disk_bytes = self.engine.stats().disk_bytes;
+        let stats = self.engine.stats();
+        let disk_bytes = stats.disk_bytes;
+        self.flush_rate.observe(stats.ingests, now);
         let available = self.env.files.available_space(&self.directory);
         let statistics = &*self.statistics;
         let mut reclaimer = statistics.reclaimer.lock();
-        if !reclaimer.is_major_running() {
+        if !reclaimer.is_major_running() && self.flush_rate.outruns_major(&stats) {
+            reclaimer.is_due = false;
+        } else if !reclaimer.is_major_running() {
             let output_under = |watermark: &dyn Fn(_) -> _| {
                 let purgeable = statistics.purgeable_of(&reclaimer.stored, watermark);
                 reclaimer.output_if_due(purgeable.total_bytes(), disk_bytes, now)
@@ -127,7 +136,19 @@ impl StatisticsWorker {
                 statistics.flush_wanted.notify_waiters();
             }
             // A compaction that fills the disk makes the node reject writes.
-            let needed_bytes = output.map_or(0, |bytes| bytes + bytes / 2);
+            let needed_bytes = output.map_or(0, |estimate| {
+                let stored = reclaimer.stored.clone();
+                // Flushes take the lock, and must not wait for the disk.
+                let freed = MutexGuard::unlocked(&mut reclaimer, || {
+                    let purgeable = statistics
+                        .purgeable_of(&stored, |space| statistics.watermarks.watermark(space));
+                    freed_bytes(&stored, &purgeable, |space| {
+                        estimate::disk_bytes(&*self.engine, space)
+                    })
+                });
+                let bytes = freed.map_or(estimate, |freed| disk_bytes.saturating_sub(freed));
+                bytes + bytes / 2
+            });
             let lacks_space = available.is_ok_and(|bytes| bytes < needed_bytes);
             if lacks_space && !self.lacks_space {
                 tracing::warn!(

@@ -294,6 +294,10 @@ fn records_are_bounded_and_the_largest_partition_stays() {
             (records.len(), &records[999][..]),
             (1_000, "partition -1//")
         );
+        let reported = instance.storage.counters().large_cells.get();
+        instance.storage.compact().await.unwrap();
+        pass(60).await;
+        assert_eq!(instance.storage.counters().large_cells.get(), reported);
     });
 }
 
