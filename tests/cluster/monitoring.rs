@@ -257,3 +257,72 @@ async fn any_node_reports_the_slow_queries_and_hot_keys_of_the_others() {
         json!([map["tablets"].as_array().unwrap().len()])
     );
 }
+
+#[tokio::test]
+async fn nodetool_and_the_latency_tables_show_the_statistics() {
+    let node = &cluster(&[2], &[]).await[0];
+    run(node, ["CREATE TABLE k.idle (p int PRIMARY KEY)"]).await;
+    run(
+        node,
+        (0..7).map(|key| format!("INSERT INTO k.t (p) VALUES ({key})")),
+    )
+    .await;
+    until(node, "/messina/requests", |kinds| {
+        kinds["write"]["count"] == 7
+    })
+    .await;
+    let nodetool = async |line: &str| node.nodetool(&Vec::from_iter(line.split(' '))).await;
+    for (line, expected) in [
+        (
+            "tablestats -H k.t",
+            "Keyspace: k\n\tRead Count: 0\n\tRead Latency: NaN ms\n\tWrite Count: 7\n",
+        ),
+        ("cfstats -i k.idle", "\t\tLocal write count: 7\n"),
+        ("tablestats -s local_write_count -t 1", "\tTable: k.t\n"),
+        ("tablestats k.t --json", "\"local_write_count\": 7,"),
+        (
+            "tablehistograms k t",
+            "k/t histograms\nPercentile      Read Latency     Write Latency          SSTables",
+        ),
+        (
+            "proxyhistograms --json",
+            "\"unconditional_write\": {\n    \"count\": 7,",
+        ),
+    ] {
+        let output = nodetool(line).await.unwrap();
+        assert!(
+            output.contains(expected) && !output.contains("idle"),
+            "{line}: {output}"
+        );
+    }
+    assert!(
+        nodetool("tablestats k.x")
+            .await
+            .unwrap_err()
+            .contains("does not exist")
+    );
+    for side in ["coordinator", "local"] {
+        let select = format!(
+            "SELECT count FROM system_views.{side}_write_latency WHERE keyspace_name = 'k' AND table_name = 't'"
+        );
+        let cells = node.connect().await.query(&select).await.unwrap().cells();
+        assert_eq!(cells, [[Some(7_i64.to_be_bytes().to_vec())]]);
+    }
+    let reading = run(
+        node,
+        [
+            "SELECT p FROM k.t WHERE p = 42",
+            "SELECT p FROM k.idle WHERE p = 1",
+        ]
+        .into_iter()
+        .cycle(),
+    );
+    let top = eventually(
+        async || nodetool("toppartitions k t 200").await.unwrap(),
+        |output| output.contains("k.t   42 "),
+    );
+    tokio::select! {
+        () = reading => unreachable!(),
+        output = top => assert!(!output.contains("idle") && output.contains("Nothing recorded"), "{output}"),
+    }
+}

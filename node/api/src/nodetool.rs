@@ -5,6 +5,7 @@
 mod arguments;
 mod client;
 mod compaction;
+mod histograms;
 mod logging;
 mod login;
 mod node;
@@ -13,6 +14,8 @@ mod output;
 mod placement;
 mod progress;
 mod settings;
+mod table_stats;
+mod top_partitions;
 mod unsupported;
 mod views;
 
@@ -78,6 +81,8 @@ pub fn command() -> Command {
         )
         .subcommands(placement::commands())
         .subcommands(node::commands())
+        .subcommands([table_stats::command(), top_partitions::command()])
+        .subcommands(histograms::commands())
         .subcommands(compaction::commands())
         .subcommands(logging::commands())
         .subcommands(settings::commands())
@@ -125,6 +130,10 @@ async fn dispatch(
 ) -> Result<Output, String> {
     let is_in = |commands: &[Command]| commands.iter().any(|one| one.get_name() == name);
     match name {
+        "tablestats" => table_stats::run(node, given).await,
+        "tablehistograms" => histograms::of_tables(node, given).await,
+        "proxyhistograms" => histograms::of_coordinator(node).await,
+        "toppartitions" => top_partitions::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,

@@ -10,6 +10,7 @@ mod cluster;
 mod findings;
 mod history;
 mod hot_keys;
+mod large_data;
 mod moves;
 pub(crate) mod requests;
 mod service;

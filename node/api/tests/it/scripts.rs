@@ -171,9 +171,9 @@ fn every_endpoint_is_in_a_script() {
         let axum::Json(listing) = axum::Json::<Vec<Listed>>::from_bytes(&listing.unwrap()).unwrap();
         assert!(listing.len() > 40, "{} endpoints", listing.len());
         // The pages that these show would be in the script, and differ with each change of them.
-        let listing = listing
-            .into_iter()
-            .filter(|listed| !["/limits", "/errors", "/openapi.json"].contains(&&*listed.path));
+        let listing = listing.into_iter().filter(|listed| {
+            !["/", "/limits", "/errors", "/openapi.json"].contains(&&*listed.path)
+        });
         for Listed { method, path } in listing {
             let used = requests.iter().any(|(used_method, used)| {
                 *used_method == method && is_at(&path, used.split(['?', ' ']).next().unwrap())

@@ -29,7 +29,6 @@ pub(crate) struct Warning {
 }
 
 /// Newest first.
-#[cfg_attr(not(test), expect(dead_code, reason = "only the console reads them"))]
 pub(crate) fn warnings() -> Vec<Warning> {
     WARNINGS.lock().iter().cloned().collect()
 }

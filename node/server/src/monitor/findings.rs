@@ -9,6 +9,7 @@ use super::hot_keys::HotKeys;
 use super::moves::{MoveProgress, STALLED_SECONDS};
 use super::statements::slow_queries;
 use crate::boot::NodeShared;
+use crate::large_data::{LargeKind, records};
 use crate::tasks::{names, table_name};
 
 /// A hot key has at least this share of a node's requests, and so many a second.
@@ -80,7 +81,7 @@ pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -
         .filter(|key| key.share >= HOT_SHARE && key.rate >= HOT_RATE)
         .map(|key| {
             let text = format!(
-                "had {:.0} {}s a second, {:.0} % of this node's requests",
+                "peaked at about {:.0} {}s a second, {:.0}% of this node's requests",
                 key.rate,
                 key.kind,
                 key.share * 100.0
@@ -104,9 +105,23 @@ pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -
             format!("read {} tombstones", query.tombstones),
         )
     });
+    let large = records(node)
+        .into_iter()
+        .filter(|record| record.kind == LargeKind::Partition)
+        .map(|record| {
+            let rows = record.rows;
+            (
+                (record.keyspace, record.table),
+                format!(
+                    "has {:.1} MiB in {rows} rows",
+                    record.bytes as f64 / f64::from(1 << 20)
+                ),
+            )
+        });
     let findings = [
         first_of_each("stalled_move", "A tablet move of", stalled),
         first_of_each("hot_key", "One partition of", hot),
+        first_of_each("large_partition", "A partition of", large),
         first_of_each("tombstones", "A query on", reads),
     ];
     findings.into_iter().flatten().collect()

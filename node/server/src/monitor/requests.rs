@@ -19,10 +19,24 @@ pub(super) fn by_class(node: &NodeShared) -> [(RequestClass, ClassStats); Reques
 }
 
 pub(super) fn report(node: &NodeShared) -> Value {
-    Value::from_iter(
-        by_class(node)
-            .map(|(class, stats)| (class.as_str(), json!(LatencySummary::from(&stats.latency)))),
-    )
+    let (classes, mut writes) = (by_class(node), ClassStats::default());
+    for (class, stats) in &classes {
+        if [
+            RequestClass::Write,
+            RequestClass::Batch,
+            RequestClass::Counter,
+        ]
+        .contains(class)
+        {
+            writes.merge(stats);
+        }
+    }
+    let all = classes
+        .iter()
+        .map(|(class, stats)| (class.as_str(), stats))
+        .chain([("unconditional_write", &writes)]);
+    all.map(|(name, stats)| (name, json!(LatencySummary::from(&stats.latency))))
+        .collect()
 }
 
 pub(crate) fn series(node: &NodeShared) -> Vec<Series> {

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use super::history::{History, INTERVAL_MS};
 use super::hot_keys::HotKeys;
 use super::moves::MoveProgress;
-use super::{clients, cluster, findings, requests, statements, tables, tablets, tasks};
+use super::{clients, cluster, findings, large_data, requests, statements, tables, tablets, tasks};
 use crate::boot::{NodeShared, PROGRAM};
 use crate::monitor_queue::MonitorJob;
 
@@ -148,12 +148,12 @@ impl Monitor {
                 json!({ "cql": table.map(|table| describe_table(table, Internals::Hide)) })
             }
             Report::HotKeys => json!({ "keys": self.hot_keys.hottest(&state, selection) }),
-            Report::LargeData => json!({ "records": [] }),
+            Report::LargeData => large_data::report(node, selection),
             Report::Statements => statements::costliest(node),
             Report::SlowQueries => statements::slow(node),
             Report::Clients => clients::report(node),
             Report::Tasks => tasks::report(&*self.admin).await,
-            Report::Warnings => json!({ "warnings": [] }),
+            Report::Warnings => json!({ "warnings": crate::log::recent::warnings() }),
             Report::Moves => self.moves.report(),
         }
     }
