@@ -220,6 +220,14 @@ impl Node {
         Ok(allocated(&self.directory.path().join("data"))?)
     }
 
+    /// The same for the engine's files alone, with those that a compaction is writing.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn engine_bytes(&self) -> BenchResult<u64> {
+        Ok(allocated(&self.directory.path().join("data/data/engine"))?)
+    }
+
     /// What it has logged.
     #[must_use]
     pub fn log(&self) -> String {
