@@ -36,12 +36,12 @@ export function hotKeysPanel(view) {
         missingNodes(cluster),
         grid.render(rows.slice(0, HOTTEST_KEYS), {
           ifEmpty: "No key stands out.",
-          descendingBy: "Requests per second",
+          descendingBy: "Peak requests per second",
           columns: [
             ...tableColumn(view),
             { title: "Partition key", style: "wide", cell: (row) => code(row.key) },
             { title: "Kind", value: (row) => format.words(row.kind) },
-            numeric("Requests per second", (row) => row.rate, format.rate),
+            numeric("Peak requests per second", (row) => row.rate, format.rate),
             {
               title: "Highest share of a coordinator",
               style: "number",
