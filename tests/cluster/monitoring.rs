@@ -251,6 +251,12 @@ async fn any_node_reports_the_slow_queries_and_hot_keys_of_the_others() {
         findings.contains("k.q read 30 tombstones") && !findings.contains("marker"),
         "{findings}"
     );
+    let log = eventually(
+        async || nodes[1].log(),
+        |log| log.contains("Read 30 tombstone cells"),
+    )
+    .await;
+    assert!(!log.contains("marker"), "{log}");
     let map = get(&nodes[0], "/messina/tablets?keyspace=k&table=q").await;
     assert_eq!(
         map["nodes"][2]["shards"],

@@ -113,6 +113,7 @@ async fn disablebinary_closes_the_port_and_its_connections() {
                 .unwrap_err()
                 .contains("enablebinary")
         );
+        assert!(run(node, "health").await.unwrap().starts_with("degraded"));
         client.event().await.unwrap_err();
         Connection::open(node.address()).await.unwrap_err();
         let squatter = std::net::TcpListener::bind(node.address()).unwrap();

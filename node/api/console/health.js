@@ -49,6 +49,7 @@ const CAUSES = [
     label: "No quorum",
     remedy: "Bring the voters back. Reads and writes continue where enough replicas are up.",
   },
+  { pattern: /nodetool enable/, label: "Switched off", remedy: "Give nodetool that node's address with `-h`." },
   { pattern: /no leader/, label: "No leader", remedy: "Check the network between the voters." },
   { pattern: /clock/, label: "Clock", remedy: "Check NTP. TTLs and timestamps depend on the clock." },
 ];
@@ -83,7 +84,7 @@ function silentNode(node, hasLeader) {
     tone: "bad",
     label: "Node down",
     text: `Node ${node.address} is down`,
-    remedy: `${first} replace it, or run \`messina nodetool removenode ${node.host_id}\`.${caveat}`,
+    remedy: `${first} replace it, or remove it for good with \`messina nodetool removenode ${node.host_id}\`.${caveat}`,
   };
 }
 

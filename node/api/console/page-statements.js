@@ -72,7 +72,7 @@ function trace({ events, micros, trace_id }) {
 
 /** @param {View} view */
 function slowQueriesPanel(view) {
-  const note = "Also those that read many tombstones. For traces, run `messina nodetool settraceprobability`.";
+  const note = "Also those that read many tombstones. For traces, run `messina nodetool settraceprobability 0.01`.";
   view.protectedPanel(
     { title: "Slow queries", note },
     () => report("slow_queries"),

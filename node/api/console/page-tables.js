@@ -58,7 +58,7 @@ const WEIGHTS = {
   name: () => 0,
 };
 
-const NOTE = "Sizes and partitions count every replica. Requests are since each node started.";
+const NOTE = "Sizes are of flushed data, on every replica. Requests count on their coordinator, since it started.";
 
 /** @param {View} view */
 export function tablesPage(view) {

@@ -96,7 +96,7 @@ export function largeDataPanel(view) {
             numeric("Size", (row) => row.bytes, format.bytes),
             numeric("Rows", (row) => row.rows),
             numeric("Elements", (row) => row.elements),
-            { title: "Replicas", cell: (row) => row.replicas.map((node) => h("div", {}, nodeLink(node))) },
+            { title: "Found on", cell: (row) => row.replicas.map((node) => h("div", {}, nodeLink(node))) },
           ],
         }),
       ];

@@ -17,6 +17,9 @@ pub struct NodeStatus {
     /// Whether one of its problems keeps it from a part of its work: it refuses writes, or changes of schema and roles.
     #[serde(skip)]
     pub is_impaired: bool,
+    /// Whether an operator has closed its CQL ports.
+    #[serde(skip)]
+    pub is_transport_disabled: bool,
     /// Whether clients should be sent to it.
     pub ready: bool,
     /// Problems that need an operator's attention, each in a sentence without a full stop.
@@ -176,6 +179,7 @@ impl NodeStatus {
         Self {
             mode: Mode::Starting,
             is_impaired: false,
+            is_transport_disabled: false,
             ready: false,
             problems: Vec::new(),
             metrics: Mode::Starting.metrics(false),
@@ -194,7 +198,7 @@ impl NodeStatus {
             // A liveness probe must not restart it while it hands over its hints, or rebuilds replicas.
             Mode::Joining | Mode::Leaving if !self.ready => Health::Degraded,
             // It has not heard of enough other nodes since its start, and does not count them as down yet.
-            Mode::Normal if !self.ready => Health::Starting,
+            Mode::Normal if !self.ready && !self.is_transport_disabled => Health::Starting,
             Mode::Joining | Mode::Normal | Mode::Leaving if self.problems.is_empty() => Health::Ok,
             Mode::Joining | Mode::Normal | Mode::Leaving => Health::Degraded,
         }

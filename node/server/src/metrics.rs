@@ -117,9 +117,10 @@ pub(crate) async fn node_status(
     // The problems so far keep the node from writing.
     let is_impaired = !problems.is_empty() || cluster.is_impaired() || is_outvoted;
     // With a full disk it still reads, and coordinates writes to other replicas.
+    let is_transport_disabled = *node.clients.is_transport_disabled.load();
     let serves = matches!(mode, Mode::Normal | Mode::Leaving)
         && !node.closes_clients.is_cancelled()
-        && !*node.clients.is_transport_disabled.load();
+        && !is_transport_disabled;
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(cluster.problems());
     problems.extend(replacement_notice(&state));
@@ -155,6 +156,7 @@ pub(crate) async fn node_status(
     NodeStatus {
         mode,
         is_impaired,
+        is_transport_disabled,
         ready,
         problems,
         metrics: parts.concat(),

@@ -201,9 +201,14 @@ fn machine() -> Machine {
     }
 }
 
-/// The caller may have stopped reading.
+/// Exits if the output is lost, unless the caller has stopped reading.
 fn print(text: &str) {
-    let _ = writeln!(io::stdout(), "{text}");
+    if let Err(error) = writeln!(io::stdout(), "{text}")
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        print_error(&format!("failed to write the output: {error}"));
+        std::process::exit(EXIT_REFUSED);
+    }
 }
 
 /// For what is wrong before there is a log.

@@ -535,6 +535,7 @@ pub(crate) fn status() -> NodeStatus {
         }],
         mode: Mode::Normal,
         is_impaired: false,
+        is_transport_disabled: false,
         ready: true,
         problems: Vec::new(),
         metrics,

@@ -113,7 +113,7 @@ pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -
             (
                 (record.keyspace, record.table),
                 format!(
-                    "has {:.1} MiB in {rows} rows",
+                    "has {rows} rows and {:.2} MiB",
                     record.bytes as f64 / f64::from(1 << 20)
                 ),
             )

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Internals, describe_table};
-use cql_types::ShardId;
+use cql_types::{ShardId, WriteTime};
 use futures_util::future::{join, join_all};
 use futures_util::stream::{StreamExt as _, poll_fn};
 use node_api::reports::{MonitorRequest, Report, Selection};
@@ -68,7 +68,7 @@ struct Monitor {
 impl Monitor {
     async fn take_samples(&self) {
         let (node, clock) = (&self.node, &self.node.env.clock);
-        let mut last = clock.monotonic();
+        let (mut last, mut warned) = (clock.monotonic(), WriteTime::MIN);
         loop {
             for _ in 0..SAMPLES_PER_CLEANUP {
                 // All nodes sample at the same times, so that their rates add up.
@@ -82,6 +82,7 @@ impl Monitor {
                     .add(next, elapsed, requests::by_class(node));
                 self.hot_keys.sample(node, elapsed);
                 self.moves.observe(node);
+                warned = statements::warn_of_tombstones(node, warned);
             }
             tables::forget_dropped(node);
         }

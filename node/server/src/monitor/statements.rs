@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use cql_types::WriteTime;
 use node_env::LatencyHistogram;
 use node_query::stats::{ErrorClass, SlowQuery, StatementStats};
 use serde_json::{Value, json};
@@ -66,6 +67,28 @@ pub(super) fn slow_queries(node: &NodeShared) -> Vec<SlowQuery> {
     all.sort_by_key(|query| Reverse(query.time));
     all.truncate(LISTED_MAX);
     all
+}
+
+/// Logs the worst read of tombstones after `since`, and returns the time of the last slow query.
+pub(super) fn warn_of_tombstones(node: &NodeShared, since: WriteTime) -> WriteTime {
+    let (queries, threshold) = (
+        slow_queries(node),
+        node.clients.limits.load().tombstone_warn,
+    );
+    let worst = queries
+        .iter()
+        .filter(|query| query.time > since)
+        .max_by_key(|query| query.tombstones);
+    if let Some(query) = worst.filter(|query| u64::from(query.tombstones) > threshold) {
+        let (keyspace, table) = table_name(&node.published.load(), query.table);
+        tracing::warn!(
+            client = %query.client,
+            statement = &*query.text,
+            "Read {} tombstone cells for a query on {keyspace}.{table} (see tombstone_warn_threshold)",
+            query.tombstones
+        );
+    }
+    queries.first().map_or(since, |query| query.time)
 }
 
 pub(super) fn slow(node: &NodeShared) -> Value {

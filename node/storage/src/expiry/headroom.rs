@@ -44,19 +44,28 @@ impl FlushRate {
 }
 
 /// About the bytes on disk that purging frees. The histograms count bytes before compression, so each space frees its share of
-/// its own files. `None` if the engine cannot tell those.
+/// its own files. If the engine cannot tell those, all data is taken to compress alike.
 pub(crate) fn freed_bytes(
     stored: &ExpiryHistogram,
     purgeable: &ExpiryHistogram,
+    all_disk_bytes: u64,
     disk_bytes: impl Fn(Space) -> Option<u64>,
-) -> Option<u64> {
-    let stored = BTreeMap::from_iter(stored.space_bytes());
-    let freed = purgeable.space_bytes().map(|(space, purgeable)| {
-        let disk = disk_bytes(space)?;
-        let all = disk.max(*stored.get(&space)?);
-        u64::try_from((u128::from(disk) * u128::from(purgeable)).checked_div(all.into())?).ok()
-    });
-    freed.sum()
+) -> u64 {
+    let share = |disk: u64, purgeable: u64, stored: u64| {
+        let freed = u128::from(disk) * u128::from(purgeable) / u128::from(disk.max(stored).max(1));
+        u64::try_from(freed).map_or(disk, |freed| freed.min(disk))
+    };
+    let spaces = BTreeMap::from_iter(stored.space_bytes());
+    let freed = purgeable
+        .space_bytes()
+        .map(|(space, bytes)| Some(share(disk_bytes(space)?, bytes, *spaces.get(&space)?)));
+    freed.sum::<Option<u64>>().unwrap_or_else(|| {
+        share(
+            all_disk_bytes,
+            purgeable.total_bytes(),
+            stored.total_bytes(),
+        )
+    })
 }
 
 #[cfg(test)]
@@ -99,7 +108,8 @@ mod tests {
             );
             histogram
         });
-        assert_eq!(freed_bytes(&stored, &purgeable, |_| Some(20)), Some(10));
-        assert_eq!(freed_bytes(&stored, &purgeable, |_| Some(900)), Some(50));
+        assert_eq!(freed_bytes(&stored, &purgeable, 999, |_| Some(20)), 10);
+        assert_eq!(freed_bytes(&stored, &purgeable, 999, |_| Some(900)), 50);
+        assert_eq!(freed_bytes(&stored, &purgeable, 40, |_| None), 20);
     }
 }

@@ -26,17 +26,18 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// `None` if nothing in the row has a TTL.
-    pub(crate) fn of_row(row: RowRef<'_>, key_bytes: usize) -> Option<Self> {
-        let (mut all, mut is_permanent, mut ttl) = (None::<Self>, false, 0);
+    /// Visits the parts of a row that have a TTL. Each value goes at its own expiry, and the rest with the last one.
+    pub(crate) fn of_row(row: RowRef<'_>, key_bytes: usize, mut visit: impl FnMut(Self)) {
+        let (mut all, mut is_permanent, mut earlier_bytes) = (None::<Self>, false, 0);
         let mut add = |cell: CellRef<'_>| {
             if cell.ttl == 0 {
                 is_permanent |= cell.is_non_expiring();
                 return;
             }
-            ttl = ttl.max(cell.ttl);
-            let one = Self {
-                expires_at: cell.expires_at,
+            let mut one = Self {
+                expires_at: Seconds(
+                    cell.expires_at.0 | ((1 << (cell.ttl / TTL_PARTS).max(1).ilog2()) - 1),
+                ),
                 written_at: cell.expires_at.before(cell.ttl),
                 timestamp: cell.timestamp,
                 value_bytes: match cell.value {
@@ -45,6 +46,15 @@ impl Bucket {
                 },
                 tombstone_bytes: 0,
             };
+            if let Some(all) = all.as_mut().filter(|all| all.expires_at != one.expires_at) {
+                let earlier = if all.expires_at < one.expires_at {
+                    all
+                } else {
+                    &mut one
+                };
+                visit(*earlier);
+                earlier_bytes += std::mem::take(&mut earlier.value_bytes);
+            }
             all = Some(all.map_or(one, |all| all.joined(one)));
         };
         if let Some(marker) = row.liveness() {
@@ -60,13 +70,12 @@ impl Bucket {
                 ColumnRef::Complex(complex) => complex.elements().for_each(|(_, cell)| add(cell)),
             }
         }
-        let mut all = all?;
+        let Some(mut all) = all else { return };
         if !is_permanent {
-            all.tombstone_bytes =
-                ((key_bytes + row.as_bytes().len()) as u64).saturating_sub(all.value_bytes);
+            all.tombstone_bytes = ((key_bytes + row.as_bytes().len()) as u64)
+                .saturating_sub(all.value_bytes + earlier_bytes);
         }
-        all.expires_at.0 |= (1 << (ttl / TTL_PARTS).max(1).ilog2()) - 1;
-        Some(all)
+        visit(all);
     }
 
     fn joined(self, other: Self) -> Self {

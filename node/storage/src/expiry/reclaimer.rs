@@ -86,23 +86,19 @@ impl Reclaimer {
         }
     }
 
-    /// If a major compaction pays now, about how many bytes it will write.
+    /// If a major compaction pays now, about how many bytes it will write. All sizes are on disk.
     pub(crate) fn output_if_due(
         &self,
         purgeable_bytes: u64,
         disk_bytes: u64,
         now: Duration,
     ) -> Option<u64> {
-        // The histogram counts bytes before compression.
-        let all_bytes = self.stored.total_bytes().max(disk_bytes).max(1);
-        let reaches = |share| purgeable_bytes >= PURGEABLE_MIN_BYTES.max(all_bytes / share);
+        let reaches = |share| purgeable_bytes >= PURGEABLE_MIN_BYTES.max(disk_bytes / share);
         let has_waited = now.saturating_sub(self.last_major_ended).as_secs()
             >= PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S);
         let pays =
             reaches(URGENT_SHARE) || has_waited && (self.has_dropped || reaches(PATIENT_SHARE));
-        let output = u128::from(disk_bytes) * u128::from(all_bytes.saturating_sub(purgeable_bytes))
-            / u128::from(all_bytes);
-        (pays && now >= self.paused_until).then(|| u64::try_from(output).unwrap_or(disk_bytes))
+        (pays && now >= self.paused_until).then(|| disk_bytes.saturating_sub(purgeable_bytes))
     }
 
     /// Whether time alone can make a compaction due.

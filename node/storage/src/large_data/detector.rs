@@ -4,7 +4,7 @@
 //! together have grown by about a sixteenth of a threshold, the one at hand is a candidate. The chance that a partition
 //! reaches the threshold unnoticed is about e^-16, and no state has to outlive the process.
 
-use cql_mutation::{ColumnRef, RowRef};
+use cql_mutation::{ColumnRef, RangeTombstones, RowRef};
 use node_env::{Rng as _, SeededRng};
 
 use super::record::{LargeThresholds, Size, THRESHOLD_WEIGHT};
@@ -138,7 +138,17 @@ impl Detector {
         let bytes = |value: Option<&[u8]>| {
             value.map_or(0, |value| ((key_bytes + value.len()) as u64).cast_signed())
         };
-        let rows = |value: Option<&[u8]>| i64::from(value.is_some() && kind == Kind::Row);
+        let rows = |value: Option<&[u8]>| match (kind, value) {
+            (Kind::Row, Some(_)) => 1,
+            (Kind::Chunk, Some(chunk)) => {
+                let mut ranges = RangeTombstones::new();
+                // Reads report a damaged one.
+                ranges
+                    .add_chunk(chunk)
+                    .map_or(0, |()| (ranges.iter().count() as u64).cast_signed())
+            }
+            (Kind::Header | Kind::Part, _) | (_, None) => 0,
+        };
         self.is_changed |= self.writer == Writer::Ingest || bytes(older) != bytes(newer);
         // A compaction adds up all that it keeps.
         let older = older.filter(|_| self.writer == Writer::Ingest);

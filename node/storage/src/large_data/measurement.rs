@@ -412,15 +412,47 @@ fn remainder<'a>(row: RowRef<'a>, purged: &'a Purged) -> Option<RowRef<'a>> {
     }
 }
 
+/// Different keys need different texts, which are the primary keys of the system tables.
 fn key_text<'a>(components: impl Iterator<Item = (&'a CqlType, &'a [u8])>) -> String {
     let texts =
         components.map(|(ty, value)| to_text(ty, value).unwrap_or_else(|| to_literal(ty, value)));
-    cut(Vec::from_iter(texts).join(":"))
+    let mut texts = Vec::from_iter(texts);
+    if texts.len() > 1 {
+        for text in &mut texts {
+            *text = text.replace('\\', r"\\").replace(':', r"\:");
+        }
+    }
+    cut(texts.join(":"))
 }
 
 fn cut(text: String) -> String {
     match text.char_indices().find(|(at, _)| *at >= KEY_TEXT_BYTES) {
-        Some((at, _)) => format!("{}...", text.split_at(at).0),
+        Some((at, _)) => format!(
+            "{}...{:08x}",
+            text.split_at(at).0,
+            crc32fast::hash(text.as_bytes())
+        ),
         None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn different_keys_have_different_texts() {
+        let text = |key: [&str; 2]| {
+            key_text(
+                key.into_iter()
+                    .map(|part| (&CqlType::Text, part.as_bytes())),
+            )
+        };
+        assert_eq!(
+            [text(["a:b", "c"]), text(["a", "b:c"])],
+            [r"a\:b:c", r"a:b\:c"]
+        );
+        let long = "é".repeat(200);
+        assert_ne!(text([&long, "a"]), text([&long, "b"]));
     }
 }

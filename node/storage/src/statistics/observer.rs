@@ -51,35 +51,24 @@ impl Observer {
         {
             detector.observe(change);
         }
-        let bucket = |value: Option<&[u8]>| {
-            let row = match change.kind {
-                Kind::Row | Kind::Part => RowRef::trusted(value?),
-                Kind::Header => PartitionHeader::decode(value?).ok()?.static_row?,
-                Kind::Chunk => return None,
-            };
-            Bucket::of_row(row, change.key_bytes)
-        };
-        match self.writer {
-            Writer::Ingest => {
-                for (histogram, value) in [(&mut self.added, newer), (&mut self.removed, older)] {
-                    if let Some(bucket) = bucket(value) {
-                        histogram.add_bucket(space, bucket);
-                    }
+        let is_ingest = self.writer == Writer::Ingest;
+        if !is_ingest && older.map(<[u8]>::len) == newer.map(<[u8]>::len) {
+            return;
+        }
+        let counts_tombstones = is_ingest || newer.is_none() && self.frees_keys;
+        for (histogram, value) in [(&mut self.added, newer), (&mut self.removed, older)] {
+            let row = value.and_then(|value| match change.kind {
+                Kind::Row | Kind::Part => Some(RowRef::trusted(value)),
+                Kind::Header => PartitionHeader::decode(value).ok()?.static_row,
+                Kind::Chunk => None,
+            });
+            let Some(row) = row else { continue };
+            Bucket::of_row(row, change.key_bytes, |mut bucket| {
+                if !counts_tombstones {
+                    bucket.tombstone_bytes = 0;
                 }
-            }
-            Writer::Compaction => {
-                if older.map(<[u8]>::len) != newer.map(<[u8]>::len)
-                    && let Some(mut gone) = bucket(older)
-                {
-                    gone.value_bytes = gone
-                        .value_bytes
-                        .saturating_sub(bucket(newer).map_or(0, |left| left.value_bytes));
-                    if newer.is_some() || !self.frees_keys {
-                        gone.tombstone_bytes = 0;
-                    }
-                    self.removed.add_bucket(space, gone);
-                }
-            }
+                histogram.add_bucket(space, bucket);
+            });
         }
     }
 
@@ -88,13 +77,16 @@ impl Observer {
         if let Some(detector) = self.detector.take() {
             self.statistics.large_data.lock().add_candidates(detector);
         }
-        let (added, removed) = (
+        let (added, mut removed) = (
             std::mem::take(&mut self.added),
             std::mem::take(&mut self.removed),
         );
         match self.writer {
             Writer::Ingest => self.statistics.reclaimer.lock().ingested(&added, &removed),
-            Writer::Compaction => self.statistics.reclaimer.lock().filtered(&removed),
+            Writer::Compaction => {
+                removed.subtract_all(&added);
+                self.statistics.reclaimer.lock().filtered(&removed);
+            }
         }
         self.statistics.wake_worker();
     }

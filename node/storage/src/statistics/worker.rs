@@ -8,7 +8,6 @@ use std::time::Duration;
 use backend::Engine;
 use cql_types::WriteTime;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
-use parking_lot::MutexGuard;
 
 use super::file::Saved;
 use super::shared::Statistics;
@@ -24,6 +23,9 @@ use crate::stats::NodeCounters;
 
 /// How often it wakes while anything depends on time alone, and saves at most.
 const TICK: Duration = Duration::from_secs(2);
+
+/// With thousands of tables, looking for expired data takes at most one such part of the time.
+const CHECK_PAUSE_FACTOR: u32 = 50;
 
 /// How often memtables are flushed for the sake of purging, at most.
 const FLUSH_EVERY: Duration = Duration::from_secs(60);
@@ -46,6 +48,7 @@ pub(crate) struct StatisticsWorker {
     measurement: Option<Measurement>,
     next_tick: Duration,
     next_flush: Duration,
+    next_expiry_check: Duration,
     wakes_compactor_until: Duration,
     reclaimed_filter_bytes: u64,
     lacks_space: bool,
@@ -67,6 +70,7 @@ impl StatisticsWorker {
             measurement: None,
             next_tick: Duration::ZERO,
             next_flush: Duration::ZERO,
+            next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
             reclaimed_filter_bytes: 0,
             lacks_space: false,
@@ -119,36 +123,38 @@ impl StatisticsWorker {
         self.flush_rate.observe(stats.ingests, now);
         let available = self.env.files.available_space(&self.directory);
         let statistics = &*self.statistics;
+        // Without the lock, which flushes take: it may wait for the disk.
+        let stored = statistics.reclaimer.lock().stored.clone();
+        let freed_under = |watermark: &dyn Fn(_) -> _| {
+            let purgeable = statistics.purgeable_of(&stored, watermark);
+            freed_bytes(&stored, &purgeable, disk_bytes, |space| {
+                estimate::disk_bytes(&*self.engine, space)
+            })
+        };
+        let freed = freed_under(&|space| statistics.watermarks.watermark(space));
+        let freed_after_flush = freed_under(&|_| WriteTime::MAX);
+        self.next_expiry_check =
+            now + self.env.clock.monotonic().saturating_sub(now) * CHECK_PAUSE_FACTOR;
         let mut reclaimer = statistics.reclaimer.lock();
+        if reclaimer.stored != stored {
+            // A compaction may just have purged it.
+            return;
+        }
         if !reclaimer.is_major_running() && self.flush_rate.outruns_major(&stats) {
             reclaimer.is_due = false;
         } else if !reclaimer.is_major_running() {
-            let output_under = |watermark: &dyn Fn(_) -> _| {
-                let purgeable = statistics.purgeable_of(&reclaimer.stored, watermark);
-                reclaimer.output_if_due(purgeable.total_bytes(), disk_bytes, now)
-            };
-            let output = output_under(&|space| statistics.watermarks.watermark(space));
+            let output = reclaimer.output_if_due(freed, disk_bytes, now);
             if output.is_none()
                 && now >= self.next_flush
-                && output_under(&|_| WriteTime::MAX).is_some()
+                && reclaimer
+                    .output_if_due(freed_after_flush, disk_bytes, now)
+                    .is_some()
             {
                 self.next_flush = now + FLUSH_EVERY;
                 statistics.flush_wanted.notify_waiters();
             }
             // A compaction that fills the disk makes the node reject writes.
-            let needed_bytes = output.map_or(0, |estimate| {
-                let stored = reclaimer.stored.clone();
-                // Flushes take the lock, and must not wait for the disk.
-                let freed = MutexGuard::unlocked(&mut reclaimer, || {
-                    let purgeable = statistics
-                        .purgeable_of(&stored, |space| statistics.watermarks.watermark(space));
-                    freed_bytes(&stored, &purgeable, |space| {
-                        estimate::disk_bytes(&*self.engine, space)
-                    })
-                });
-                let bytes = freed.map_or(estimate, |freed| disk_bytes.saturating_sub(freed));
-                bytes + bytes / 2
-            });
+            let needed_bytes = output.map_or(0, |bytes| bytes + bytes / 2);
             let lacks_space = available.is_ok_and(|bytes| bytes < needed_bytes);
             if lacks_space && !self.lacks_space {
                 tracing::warn!(
@@ -230,7 +236,7 @@ impl Loop for StatisticsWorker {
         let now = self.env.clock.monotonic();
         if now >= self.next_tick {
             self.next_tick = now + TICK;
-            if self.awaits_expiry(now) {
+            if now >= self.next_expiry_check && self.awaits_expiry(now) {
                 self.check_expiry(now);
             }
             self.save_changes();

@@ -189,3 +189,29 @@ fn a_steady_load_stays_below_twice_its_live_data() {
         }
     });
 }
+
+#[test]
+fn a_longer_ttl_in_a_row_does_not_keep_its_expired_values() {
+    run(async {
+        let (_world, instance) = filled(0, 200).await;
+        let (clock, mut update) = (&instance.env.clock, PartitionUpdateBuilder::new());
+        for ck in 0..ROWS {
+            let mut row = RowBuilder::new();
+            row.liveness(Liveness::expiring(
+                clock.write_time(),
+                100 * TTL_S,
+                clock.expiry_seconds().after(100 * TTL_S),
+            ));
+            update.row(ClusteringKey::new(&clustering(ck)), row.take());
+        }
+        let mutation = Mutation::new(&instance.table, key(0), update.finish());
+        instance
+            .storage
+            .import(vec![(SPACE, mutation)])
+            .await
+            .unwrap();
+        pass(TTL_S + 120).await;
+        assert!(has_rows(&instance));
+        assert!(instance.storage.engine().stats().disk_bytes < ROWS as u64 * 150);
+    });
+}

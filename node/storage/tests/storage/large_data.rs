@@ -325,3 +325,34 @@ fn a_large_partition_does_not_hide_in_a_larger_memtable(
         assert_eq!(records(&instance).await.is_empty(), seals == 0);
     });
 }
+
+#[test]
+fn range_tombstones_alone_make_a_large_partition() {
+    run(async {
+        let mut world = World::new(1);
+        let instance = boot(&mut world).await;
+        instance.storage.set_large_thresholds(LargeThresholds {
+            rows: 10,
+            ..THRESHOLDS
+        });
+        let clock = &instance.env.clock;
+        let writes = (0..30)
+            .map(|at| {
+                (
+                    1,
+                    Write::DeleteRange {
+                        from: at * 10,
+                        to: at * 10 + 3,
+                    },
+                )
+            })
+            .collect();
+        let batch = Batch {
+            time: clock.write_time().0,
+            writes,
+        };
+        let batch = write_batch(&instance.table, &batch, clock.expiry_seconds().0);
+        instance.storage.import(batch.mutations).await.unwrap();
+        assert_eq!(records(&instance).await, ["partition 1//"]);
+    });
+}
