@@ -126,18 +126,8 @@ pub(crate) async fn node_status(
     problems.extend(replacement_notice(&state));
     problems.extend(crate::maintenance::notices(node));
     let clocks = clock_metrics(node, &mut problems);
-    let now = metrics! {
-        /// Seconds since the process started.
-        Gauge "messina_uptime_seconds" = uptime.as_secs_f64(),
-        /// Free space on the disk of the data directory, in bytes.
-        Gauge "messina_disk_free_bytes" = free,
-        /// Queues with pending hints; there is one per shard and target node.
-        Gauge "messina_hint_queues" = node.hint_backlog.queues(),
-        /// Prepared statements in the cache.
-        Gauge "messina_prepared_statements" = node.clients.statements.len(),
-    };
     let parts = [
-        now,
+        node_metrics(node, uptime, free),
         clocks,
         mode.metrics(ready),
         cluster.metrics(),
@@ -162,6 +152,19 @@ pub(crate) async fn node_status(
         metrics: parts.concat(),
         shards,
         levels: levels(node, &state),
+    }
+}
+
+fn node_metrics(node: &NodeShared, uptime: Duration, free: Option<u64>) -> Vec<Metric> {
+    metrics! {
+        /// Seconds since the process started.
+        Gauge "messina_uptime_seconds" = uptime.as_secs_f64(),
+        /// Free space on the disk of the data directory, in bytes.
+        Gauge "messina_disk_free_bytes" = free,
+        /// Queues with pending hints; there is one per shard and target node.
+        Gauge "messina_hint_queues" = node.hint_backlog.queues(),
+        /// Prepared statements in the cache.
+        Gauge "messina_prepared_statements" = node.clients.statements.len(),
     }
 }
 

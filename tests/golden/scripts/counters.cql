@@ -136,7 +136,7 @@ SELECT counter_as_blob(a), blob_as_counter(0x0000000000000001) FROM t WHERE k = 
 -- system.counter_as_blob(a) blob | system.blob_as_counter(0x0000000000000001) counter
 -- 0x000000000000000b             | 1
 SELECT bigint_as_blob(a) FROM t WHERE k = 1 AND c = 1;
--- error INVALID: Invalid call to function bigint_as_blob: no overload accepts a of type counter (line 1:7 'bigint_as_blob(a)') [errors#function]
+-- error INVALID: Invalid call to function bigint_as_blob: no overload accepts a of type counter (line 1:7 'bigint_as_blob(a)'); known type signatures: system.bigint_as_blob : (bigint) -> blob [errors#function]
 SELECT mask_default(a), mask_null(a), mask_replace(a, 1) FROM t WHERE k = 1 AND c = 1;
 -- system.mask_default(a) counter | system.mask_null(a) counter | system.mask_replace(a, 1) counter
 -- 0                              | null                        | 1

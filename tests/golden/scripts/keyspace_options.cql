@@ -104,6 +104,7 @@ CREATE KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy', 'replica
 ALTER KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy'} AND durable_writes = false;
 -- updated keyspace $KS_kept
 -- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; its tables get the missing replicas when nodes join
+-- warning: the property 'durable_writes' is accepted but has no effect: all writes go to the commit log
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_kept';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '2'}

@@ -10,6 +10,7 @@ SELECT keyspace_name, durable_writes FROM system_schema.keyspaces WHERE keyspace
 -- '$KS_a'            | true
 ALTER KEYSPACE $KS_a WITH durable_writes = false;
 -- updated keyspace $KS_a
+-- warning: the property 'durable_writes' is accepted but has no effect: all writes go to the commit log
 SELECT durable_writes FROM system_schema.keyspaces WHERE keyspace_name = '$KS_a';
 -- durable_writes boolean
 -- false

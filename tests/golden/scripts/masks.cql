@@ -72,7 +72,7 @@ SELECT mask_replace(t, null) FROM v;
 -- null
 -- null
 SELECT mask_replace(i, 'x') FROM v;
--- error INVALID: Invalid call to function mask_replace: no overload accepts i of type int, 'x' (line 1:7 'mask_replace(i, 'x')') [errors#function]
+-- error INVALID: Invalid call to function mask_replace: no overload accepts i of type int, 'x' (line 1:7 'mask_replace(i, 'x')'); known type signatures: system.mask_replace : (T: any, T) -> T [errors#function]
 SELECT mask_replace(l, [9]) FROM v;
 -- system.mask_replace(l, [9]) list<int>
 -- [9]
@@ -84,7 +84,7 @@ SELECT mask_replace(t, a) FROM v;
 -- ''
 -- null
 SELECT mask_replace(t) FROM v;
--- error INVALID: Invalid number of arguments in call to function mask_replace: 2 required but 1 provided (line 1:7 'mask_replace(t)') [errors#function]
+-- error INVALID: Invalid number of arguments in call to function mask_replace: 2 required but 1 provided (line 1:7 'mask_replace(t)'); known type signatures: system.mask_replace : (T: any, T) -> T [errors#function]
 SELECT mask_inner(a, 1, 2), mask_outer(a, 1, 2) FROM v;
 -- system.mask_inner(a, 1, 2) ascii | system.mask_outer(a, 1, 2) ascii
 -- 'a***ef'                         | '*bcd**'
@@ -130,9 +130,9 @@ SELECT mask_inner(a, i, 0) FROM v;
 -- ''
 -- null
 SELECT mask_inner(i, 1, 1) FROM v;
--- error INVALID: Invalid call to function mask_inner: no overload accepts i of type int, 1, 1 (line 1:7 'mask_inner(i, 1, 1)') [errors#function]
+-- error INVALID: Invalid call to function mask_inner: no overload accepts i of type int, 1, 1 (line 1:7 'mask_inner(i, 1, 1)'); known type signatures: system.mask_inner : (T: text or ascii, int, int) -> T [errors#function]
 SELECT mask_inner(a, 1) FROM v;
--- error INVALID: Invalid number of arguments in call to function mask_inner: 3 or 4 required but 2 provided (line 1:7 'mask_inner(a, 1)') [errors#function]
+-- error INVALID: Invalid number of arguments in call to function mask_inner: 3 or 4 required but 2 provided (line 1:7 'mask_inner(a, 1)'); known type signatures: system.mask_inner : (T: text or ascii, int, int) -> T, system.mask_inner : (T: text or ascii, int, int, text) -> T [errors#function]
 SELECT mask_hash(a) FROM v;
 -- system.mask_hash(a) blob
 -- 0xbef57ec7f53a6d40beb640a780a639c83bc29ac8a9816f1fc6c5c6dcd93c4721
@@ -170,14 +170,14 @@ SELECT mask_hash(a, null) FROM v;
 SELECT mask_hash(a, 'nosuch') FROM v;
 -- error INVALID: Hash algorithm not found: nosuch; use MD5, SHA-1, SHA-256 or another SHA-2 or SHA-3 algorithm [errors#function]
 SELECT mask_default() FROM v;
--- error INVALID: Invalid number of arguments in call to function mask_default: 1 required but 0 provided (line 1:7 'mask_default()') [errors#function]
+-- error INVALID: Invalid number of arguments in call to function mask_default: 1 required but 0 provided (line 1:7 'mask_default()'); known type signatures: system.mask_default : (T: any) -> T [errors#function]
 SELECT mask_default(1) FROM v;
 -- system.mask_default(1) int
 -- 0
 -- 0
 -- 0
 SELECT mask_null(null) FROM v;
--- error INVALID: Invalid call to function mask_null: no overload accepts NULL (line 1:7 'mask_null(null)') [errors#function]
+-- error INVALID: Invalid call to function mask_null: no overload accepts NULL (line 1:7 'mask_null(null)'); known type signatures: system.mask_null : (T: any) -> T [errors#function]
 SELECT system.mask_default((int) 1) FROM v;
 -- system.mask_default((int)1) int
 -- 0

@@ -23,7 +23,7 @@ SELECT blob_as_int(0x00) FROM t;
 SELECT blob_as_text(bl) FROM t;
 -- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8 [errors#function]
 SELECT int_as_blob(b) FROM t;
--- error INVALID: Invalid call to function int_as_blob: no overload accepts b of type bigint (line 1:7 'int_as_blob(b)') [errors#function]
+-- error INVALID: Invalid call to function int_as_blob: no overload accepts b of type bigint (line 1:7 'int_as_blob(b)'); known type signatures: system.int_as_blob : (int) -> blob [errors#function]
 SELECT text_as_blob(blob_as_text(0xc080)), text_as_blob(blob_as_text(0xeda080)), text_as_blob(blob_as_text(0xf4908080)) FROM t;
 -- each row:
 --   system.text_as_blob(system.blob_as_text(0xc080)) blob
@@ -93,7 +93,7 @@ SELECT round(f), round(d), round(de), round(i), round((double) -2.5), round((dec
 --   0
 --   2.1474836E9
 SELECT abs(x) FROM t;
--- error INVALID: Invalid call to function abs: no overload accepts x of type text (line 1:7 'abs(x)') [errors#function]
+-- error INVALID: Invalid call to function abs: no overload accepts x of type text (line 1:7 'abs(x)'); known type signatures: system.abs : (T: number) -> T [errors#function]
 SELECT map_keys(m), map_values(m), collection_count(m), collection_count(l), collection_sum(l), collection_avg(l), collection_min(l), collection_max(se) FROM t;
 -- each row:
 --   system.map_keys(m) set<text>
@@ -138,9 +138,9 @@ SELECT collection_sum([1, 2]), collection_sum((list<int>) []), collection_min((l
 --   0
 --   null
 SELECT map_keys(se) FROM t;
--- error INVALID: Invalid call to function map_keys: no overload accepts se of type set<int> (line 1:7 'map_keys(se)') [errors#function]
+-- error INVALID: Invalid call to function map_keys: no overload accepts se of type set<int> (line 1:7 'map_keys(se)'); known type signatures: system.map_keys : (T: map) -> set<key of T> [errors#function]
 SELECT collection_sum(x) FROM t;
--- error INVALID: Invalid call to function collection_sum: no overload accepts x of type text (line 1:7 'collection_sum(x)') [errors#function]
+-- error INVALID: Invalid call to function collection_sum: no overload accepts x of type text (line 1:7 'collection_sum(x)'); known type signatures: system.collection_sum : (T: list or set of numbers) -> element of T [errors#function]
 SELECT similarity_cosine(ve, ve), similarity_euclidean(ve, [1, 2, 4]), similarity_dot_product(ve, ve), similarity_cosine([1, 2], [3, 4]) FROM t;
 -- each row:
 --   system.similarity_cosine(ve, ve) float
@@ -263,7 +263,7 @@ SELECT to_date(b), to_date('2020-01-01'), to_timestamp('2020-01-01'), min_timeuu
 --   5cd7905f-463a-11ea-7f7f-7f7f7f7f7f7f
 --   1580688000000
 SELECT to_date(dt) FROM t;
--- error INVALID: Invalid call to function to_date: no overload accepts dt of type date (line 1:7 'to_date(dt)') [errors#function]
+-- error INVALID: Invalid call to function to_date: no overload accepts dt of type date (line 1:7 'to_date(dt)'); known type signatures: system.to_date : (timeuuid) -> date, system.to_date : (timestamp) -> date [errors#function]
 SELECT system.abs(i), system.count(i) FROM t;
 -- system.abs(i) int | system.count(i) bigint
 -- 7                 | 1
@@ -278,9 +278,9 @@ SELECT token(k), token(1), token(i) FROM t;
 -- system.token(k) bigint | system.token(1) bigint | system.token(i) bigint
 -- -4069959284402364209   | -4069959284402364209   | 4646288613654219998
 SELECT token(k, 2) FROM t;
--- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:7 'token(k, 2)') [errors#selection]
+-- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:7 'token(k, 2)'); known type signatures: system.token : (int) -> bigint [errors#selection]
 SELECT abs(i, i) FROM t;
--- error INVALID: Invalid number of arguments in call to function abs: 1 required but 2 provided (line 1:7 'abs(i, i)') [errors#function]
+-- error INVALID: Invalid number of arguments in call to function abs: 1 required but 2 provided (line 1:7 'abs(i, i)'); known type signatures: system.abs : (T: number) -> T [errors#function]
 CREATE TABLE c (k int, c timeuuid, PRIMARY KEY (k, c));
 -- created table $KS.c
 INSERT INTO c (k, c) VALUES (1, maxTimeuuid('2013-01-01 00:05+0000'));

@@ -211,7 +211,7 @@ SELECT a, b FROM cc WHERE token(b, a) > 0;
 SELECT a, b FROM cc WHERE token(a) > 0;
 -- error INVALID: The token function arguments must be in the partition key order: a, b (line 1:26 'token(a) > 0') [errors#where]
 SELECT p, c FROM t WHERE token(p) > token(1, 2);
--- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)') [errors#where]
+-- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)'); known type signatures: system.token : (int) -> bigint [errors#where]
 SELECT p, c FROM t WHERE token(p) IN (1);
 -- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); SELECT * FROM system.unsupported_features lists what is missing [errors#unsupported]
 SELECT p, c FROM t WHERE token(p) = 1 AND token(p) = 1;

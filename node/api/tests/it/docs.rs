@@ -23,7 +23,10 @@ fn alerts_name_metrics_that_exist() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let table = std::fs::read_to_string(docs.join("reference/metrics.md")).unwrap();
     let pages = std::fs::read_dir(docs.join("operations")).unwrap();
-    let pages = pages.map(|page| std::fs::read_to_string(page.unwrap().path()).unwrap());
+    let pages = pages
+        .map(|page| page.unwrap().path())
+        .filter(|path| path.extension().is_some_and(|end| end == "md"))
+        .map(|path| std::fs::read_to_string(path).unwrap());
     let text = Vec::from_iter(pages).join("\n");
     // With the dot, so that `system.messina_hints` is not taken for a metric.
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"_.".contains(c));
