@@ -1,6 +1,6 @@
 //! `messina nodetool`: asks a node's REST interface, and prints the answers for people or as JSON.
 //!
-//! A file of commands has `commands`, which declares them, and `run`, which turns one into an [`Output`].
+//! A file of commands has `commands`, which declares them, and `run`, which turns one into an `Output`.
 
 mod arguments;
 mod client;
