@@ -20,6 +20,9 @@ use crate::table_storage::TableSize;
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(50);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// More tables are not measured within a report's timeout, so it waits no longer than a scrape.
+const TABLES_AWAITED_MAX: usize = 2_000;
+
 /// By keyspace and name.
 pub(crate) fn user_tables<'s>(
     state: &'s ClusterState,
@@ -147,7 +150,13 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
             local_writes,
         }
     };
-    let (total, tables) = select(node, selection, REPORT_TIMEOUT, row).await;
+    let has_many = node.published.load().schema.tables().len() > TABLES_AWAITED_MAX;
+    let timeout = if has_many {
+        SCRAPE_TIMEOUT
+    } else {
+        REPORT_TIMEOUT
+    };
+    let (total, tables) = select(node, selection, timeout, row).await;
     TableList { total, tables }
 }
 
