@@ -287,9 +287,24 @@ impl<'c> Candidates<'c> {
         })
     }
 
-    /// Where the command continues after `parts`, the whole answer to [`Candidates::read`]; `None` if nothing is left.
+    /// Where the command continues after `parts`, the answer to [`Candidates::read`] up to the `end` of its page; `None` if nothing is left.
     #[must_use]
-    pub fn continuation(self, parts: &[ReadResult]) -> Option<Box<Position>> {
+    pub fn continuation(
+        self,
+        end: Option<Box<Position>>,
+        parts: &[ReadResult],
+    ) -> Option<Box<Position>> {
+        // That read calls a partition done after its last named row, although the sources may have stopped inside it.
+        let is_past_reach = |end: &Position| {
+            end.clustering.is_none()
+                && self
+                    .reach
+                    .as_ref()
+                    .is_some_and(|(rank, _)| rank.2 == end.key)
+        };
+        if end.as_deref().is_some_and(|end| !is_past_reach(end)) {
+            return end;
+        }
         let (rank, last) = self.reach?;
         let rows_left = self
             .command

@@ -70,10 +70,7 @@ impl IndexLookup {
             if let Some(named) = candidates.read() {
                 (rows, permit) = split(reader.read(table, named, permit).await?);
             }
-            page.more = rows
-                .more
-                .take()
-                .or_else(|| candidates.continuation(&rows.parts));
+            page.more = candidates.continuation(rows.more.take(), &rows.parts);
             page.append(rows);
             check_tombstones(&page.stats, &limit)?;
             let left = |limit: u64, used: u64| limit.saturating_sub(used);

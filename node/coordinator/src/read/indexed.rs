@@ -54,9 +54,7 @@ impl ReplicatedReader {
             Some(named) => self.read_and_repair(read, &named).await?,
             None => ReadResult::default(),
         };
-        if rows.more.is_none() {
-            rows.more = candidates.continuation(std::slice::from_ref(&rows));
-        }
+        rows.more = candidates.continuation(rows.more.take(), std::slice::from_ref(&rows));
         Ok(rows)
     }
 }

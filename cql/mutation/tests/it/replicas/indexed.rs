@@ -187,9 +187,8 @@ fn read_page(
         || vec![ReadResult::default()],
         |named| compare_rows(replicas, &named, usize::MAX),
     );
-    if parts.last().unwrap().more.is_none() {
-        parts.last_mut().unwrap().more = candidates.continuation(&parts);
-    }
+    parts.last_mut().unwrap().more =
+        candidates.continuation(parts.last_mut().unwrap().more.take(), &parts);
     parts
 }
 
