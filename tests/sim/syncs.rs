@@ -2,7 +2,7 @@
 //!
 //! The storage's own tests show the same for its parts; here the whole node is booted, and written by clients.
 //! The others are shown there only, because they need a cut at one certain step, a full disk, or logs in a place of their own:
-//! those of the names of data directory and format file, of removed and of replayed logs, and of the space of segments.
+//! those of the names of data directory and format file, of removed and of replayed logs, of the space of segments, and of statistics.
 
 use std::collections::BTreeSet;
 
@@ -68,6 +68,7 @@ fn every_sync_of_a_node_is_known() {
         SYNC_LOG_REMOVALS,
         SYNC_LOG_REPLAY,
         SYNC_LOG_SEGMENT,
+        SyncPoint("storage.statistics"),
     ];
     let known: BTreeSet<&str> = known.iter().map(|point| point.0).collect();
     let used: BTreeSet<&str> = (0..4)
