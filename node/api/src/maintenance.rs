@@ -1,4 +1,4 @@
-//! Compactions and the other upkeep of one node.
+//! Compactions and the other maintenance of one node.
 
 use serde::{Deserialize, Serialize};
 

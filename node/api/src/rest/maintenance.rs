@@ -1,4 +1,4 @@
-//! Compactions, the CQL ports, stream throughput, and the other upkeep of one node.
+//! Compactions, the CQL ports, stream throughput, and the other maintenance of one node.
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
