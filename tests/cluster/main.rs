@@ -13,6 +13,7 @@ mod migration;
 mod monitoring;
 mod nodetool;
 mod released;
+mod repair;
 mod rest;
 mod ring;
 mod storage;

@@ -68,7 +68,7 @@ async fn stale_streams_bring_no_rows_back(nodes: &[Node]) {
     const REQUEST: &str = "rpc_receive_stream";
     for statement in [
         "CREATE KEYSPACE single WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}",
-        "CREATE TABLE single.t (p int, c int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0",
+        "CREATE TABLE single.t (p int, c int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 AND tombstone_gc = {'mode': 'timeout'}",
         "INSERT INTO single.t (p, c) VALUES (0, 1)",
         "INSERT INTO single.t (p, c) VALUES (0, 2)",
         "INSERT INTO single.t (p, c) VALUES (0, 3)",

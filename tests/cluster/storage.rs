@@ -64,7 +64,7 @@ async fn set_option(node: &Node, name: &str, value: &str) {
     .await;
 }
 
-async fn metric(node: &Node, name: &str) -> u64 {
+pub(crate) async fn metric(node: &Node, name: &str) -> u64 {
     let metrics = node.metrics().await.unwrap();
     let line = metrics
         .lines()
@@ -72,7 +72,7 @@ async fn metric(node: &Node, name: &str) -> u64 {
     line.unwrap().rsplit(' ').next().unwrap().parse().unwrap()
 }
 
-async fn until(mut is_so: impl AsyncFnMut() -> bool) {
+pub(crate) async fn until(mut is_so: impl AsyncFnMut() -> bool) {
     let waiting = async {
         while !is_so().await {
             sleep(Duration::from_millis(20)).await;

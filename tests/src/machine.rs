@@ -203,6 +203,8 @@ impl Machine {
         let config = Config::with(size, |options| {
             options.listen_address = Host::Address(address);
             options.rpc_address = Host::Address(address);
+            // It would hide what a scenario expects of hints and read repair.
+            options.auto_repair_enabled = false;
             options.seeds = Seeds(vec![Seed {
                 host: Host::Address(Ipv4Addr::LOCALHOST.into()),
                 port: None,

@@ -3,7 +3,7 @@
 //! Every method may be called from any thread at any time (C17) and may block for the disk.
 //! The clause numbers refer to [`contract`](crate::contract).
 
-use std::ops::{Bound, ControlFlow};
+use std::ops::{Bound, ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,6 +40,23 @@ pub trait Engine: Send + Sync {
     /// that a flush can overwrite them (C31).
     fn survivors(&self) -> Arc<dyn Snapshot> {
         self.snapshot()
+    }
+
+    /// The damage that the engine knows of. Cheap; an engine that cannot isolate damage reports none.
+    fn damage(&self) -> Damage {
+        Damage::default()
+    }
+
+    /// Declares that the keys `restored` of `lost`, one of [`Damage::lost`], are complete again. Durable when it returns.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::Closed`].
+    fn mark_restored(
+        &self,
+        _lost: &Range<Vec<u8>>,
+        _restored: &Range<Vec<u8>>,
+    ) -> Result<(), Error> {
+        Ok(())
     }
 
     /// Begins the only write there is: a sorted batch, installed whole by [`Ingest::finish`].
@@ -392,4 +409,13 @@ pub enum Health {
         /// What failed, for the log and the operator.
         reason: String,
     },
+}
+
+/// What [`Engine::damage`] reports.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Damage {
+    /// A damaged block was met; the next [`Engine::compact`] finds out which keys it had.
+    pub awaits_compaction: bool,
+    /// The keys whose reads may fail with [`Error::Lost`].
+    pub lost: Vec<Range<Vec<u8>>>,
 }

@@ -29,8 +29,8 @@ mod open;
 pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{
-    CacheLookups, CompactionGoal, Direction, Engine, Entry, FilterMemory, Health, Ingest, Ingested,
-    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport, Visitor,
+    CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health, Ingest,
+    Ingested, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport, Visitor,
 };
 pub use entries::Entries;
 pub use error::Error;

@@ -1,17 +1,19 @@
 //! The engine: the storage trait over what [`state`](crate::state) keeps.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Direction, Engine, Error, FilterMemory, Health, Ingest,
-    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
+    Ingest, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
 use crate::discards::KeyRange;
 use crate::ingest::LsmIngest;
+use crate::losses::Loss;
 use crate::scan::ViewScan;
 use crate::state::LsmState;
 use crate::verify;
@@ -97,6 +99,27 @@ impl Engine for LsmEngine {
         Arc::new(self.new_snapshot(OnLoss::IsAbsent))
     }
 
+    fn damage(&self) -> Damage {
+        Damage {
+            awaits_compaction: self.state.opener.losses.damaged.load(Ordering::Acquire),
+            lost: self
+                .state
+                .view()
+                .iter()
+                .flat_map(|view| view.losses())
+                .map(Loss::range)
+                .collect(),
+        }
+    }
+
+    fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        self.state.open()?;
+        let losses = &self.state.opener.losses;
+        losses.remove(lost, restored)?;
+        self.state.republish(|view| view.with_losses(losses.list()));
+        Ok(())
+    }
+
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
         self.limit_runs()?;
         let open = self.state.begin_ingest()?;
@@ -128,7 +151,14 @@ impl Engine for LsmEngine {
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
         let directory = self.state.open()?.directory.clone();
-        verify::verify(&directory, &*self.state.view()?, cancel)
+        let report = verify::verify(&directory, &*self.state.view()?, cancel)?;
+        // So that the next compaction isolates it, and repair can restore it.
+        self.state
+            .opener
+            .losses
+            .damaged
+            .fetch_or(!report.damage.is_empty(), Ordering::Release);
+        Ok(report)
     }
 
     fn stats(&self) -> Stats {

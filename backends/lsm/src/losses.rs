@@ -3,10 +3,12 @@
 //! A table with a damaged block is replaced by one with what can be read of it, so that compactions go on; see
 //! [`salvage`](crate::salvage). What was in the block is gone, and nobody may be told that it never was. So the ranges are kept
 //! in a file, `lost`, one a line: the newest sequence number that is concerned, the table, first key, and the key behind the last.
+//! Repair removes the ranges that it has restored from other replicas.
 //! An operator who has restored the rows, or does without them, removes the file while the node is stopped.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -37,6 +39,10 @@ impl Loss {
             what: self.to_string(),
             keys: Box::new((self.keys.start.to_vec(), end.to_vec())),
         }
+    }
+
+    pub(crate) fn range(&self) -> Range<Vec<u8>> {
+        self.keys.start.clone()..self.keys.end.clone().unwrap_or_default()
     }
 
     fn to_line(&self) -> String {
@@ -111,16 +117,45 @@ impl Losses {
     }
 
     /// Adds losses, durably.
+    pub(crate) fn add(&self, new: Vec<Loss>) -> Result<(), Error> {
+        // A salvage that was cut short finds the same once more.
+        self.replace(|list| {
+            list.iter()
+                .cloned()
+                .chain(new.into_iter().filter(|loss| !list.contains(loss)))
+                .collect()
+        })
+    }
+
+    /// Takes the keys `restored` out of the losses of the keys `lost`, durably.
+    pub(crate) fn remove(
+        &self,
+        lost: &Range<Vec<u8>>,
+        restored: &Range<Vec<u8>>,
+    ) -> Result<(), Error> {
+        let rest = |loss: &Loss| {
+            if loss.range() != *lost {
+                return vec![loss.clone()];
+            }
+            let before = KeyRange::new(&lost.start, Some(lost.end.as_slice().min(&restored.start)));
+            let after = KeyRange::new(lost.start.as_slice().max(&restored.end), Some(&lost.end));
+            [before, after]
+                .into_iter()
+                .filter(|keys| !keys.is_empty())
+                .map(|keys| Loss { keys, ..*loss })
+                .collect()
+        };
+        self.replace(|list| list.iter().flat_map(rest).collect())
+    }
+
     #[expect(
         clippy::disallowed_methods,
         reason = "an engine owns the files of its directory"
     )]
-    pub(crate) fn add(&self, new: Vec<Loss>) -> Result<(), Error> {
+    fn replace(&self, change: impl FnOnce(&[Loss]) -> Vec<Loss>) -> Result<(), Error> {
         let writing = |error| Error::io("write the list of lost keys", error);
         let mut list = self.list.lock();
-        let mut all = list.to_vec();
-        // A salvage that was cut short finds the same once more.
-        all.extend(new.into_iter().filter(|loss| !list.contains(loss)));
+        let all = change(&list);
         let lines: String = all.iter().map(Loss::to_line).collect();
         let temporary = self.file.with_file_name(".tmp-lost");
         let mut file = File::create(&temporary).map_err(writing)?;

@@ -121,11 +121,13 @@ impl LsmState {
 
     /// Publishes the same tables under another limit for their filters.
     pub(crate) fn limit_filter_memory(&self, bytes: u64) {
+        self.republish(|view| view.with_filter_limit(bytes));
+    }
+
+    /// Publishes a changed view of the same tables.
+    pub(crate) fn republish(&self, change: impl FnOnce(View) -> View) {
         let _publishing = self.publishing.lock();
-        let Ok(view) = self
-            .view()
-            .map(|view| View::clone(&view).with_filter_limit(bytes))
-        else {
+        let Ok(view) = self.view().map(|view| change(View::clone(&view))) else {
             return;
         };
         // The engine may have closed meanwhile.

@@ -93,6 +93,10 @@ impl View {
         self
     }
 
+    pub(crate) fn with_losses(self, losses: Arc<[Loss]>) -> Self {
+        Self { losses, ..self }
+    }
+
     pub(crate) fn losses(&self) -> &[Loss] {
         &self.losses
     }

@@ -3,6 +3,10 @@
 //! A counter is stored like a map from a writer id to the total of that writer's increments, and reads add the totals up. Only
 //! its writer changes an element, and always with a later write time, so totals merge like any cell and can be sent twice.
 
+mod fold;
+
+pub use fold::CounterFold;
+
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{Seconds, WriteTime};
 

@@ -36,7 +36,7 @@ pub(crate) use deletions::Deletions;
 pub use deletions::shadow_part;
 pub use generation::{generation_of_parts, liveness_of_parts};
 pub(crate) use head::liveness_of;
-pub use head::{head_of, merge_heads, purge, row_of_head, shadow};
+pub use head::{head_of, merge_heads, purge, row_of_head, shadow, single_cells};
 pub(crate) use long_value::{long_value, take_long};
 pub use pieces::LongValue;
 pub(crate) use position::compare as compare_position;

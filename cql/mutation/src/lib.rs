@@ -65,7 +65,7 @@ pub use conditional::{
     ColumnCondition, Condition, ConditionError, ConditionalResult, ConditionalUpdate, ListChange,
     ListOperation, RowTest, ValueTest,
 };
-pub use counter::{CounterUpdate, CounterWriter};
+pub use counter::{CounterFold, CounterUpdate, CounterWriter};
 pub use digest::digest_128;
 pub use fragments::{FragmentPage, fragments_table};
 pub use global_index::{IndexEntry, index_partition};
@@ -73,7 +73,7 @@ pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
     CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, RowPart, RowParts,
     WHOLE_ROW_PARTS_MAX, cell_position, generation_of_parts, head_of, liveness_of_parts,
-    merge_heads, merge_window, purge, row_of_head, shadow, shadow_part,
+    merge_heads, merge_window, purge, row_of_head, shadow, shadow_part, single_cells,
 };
 pub use list_equality::ListEquality;
 pub use merge::{Shadowed, merge};

@@ -5,7 +5,7 @@ use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_literal, to_text};
 use crate::column::{Column, ColumnKind};
 use crate::index::{CLASS_NAME, Index, IndexClass, TARGET};
 use crate::keyspace::{Keyspace, KeyspaceKind};
-use crate::options::{OptionMap, RateLimit, TabletOptions};
+use crate::options::{OptionMap, RateLimit, TabletOptions, TombstoneGc};
 use crate::table::Table;
 use crate::types;
 use crate::view::MaterializedView;
@@ -148,6 +148,13 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
     let tablets = table.options.tablets.to_map();
     if !tablets.is_empty() {
         options.push(format!("{} = {}", TabletOptions::NAME, map(&tablets)));
+    }
+    if table.options.tombstone_gc != TombstoneGc::default() {
+        options.push(format!(
+            "{} = {}",
+            TombstoneGc::NAME,
+            map(&table.options.tombstone_gc.to_map())
+        ));
     }
     if !table.clustering().is_empty() {
         options.insert(0, clustering_order(table));

@@ -64,7 +64,8 @@ pub use index_choice::{Lookup, choose_index};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
 pub use options::{
-    MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, speculation_delay,
+    MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, TombstoneGc,
+    TombstoneGcMode, speculation_delay,
 };
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;

@@ -11,6 +11,7 @@ mod rule;
 mod speculative;
 mod tablets;
 
+mod tombstone_gc;
 mod with;
 
 pub use map::OptionMap;
@@ -18,6 +19,7 @@ pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
 pub use speculative::speculation_delay;
 pub use tablets::TabletOptions;
+pub use tombstone_gc::{TombstoneGc, TombstoneGcMode};
 pub(crate) use with::AlteredOptions;
 
 /// The options of `CREATE TABLE ... WITH`.
@@ -29,6 +31,8 @@ pub struct TableOptions {
     pub default_time_to_live: u32,
     /// Seconds for which tombstones are kept at least.
     pub gc_grace_seconds: u32,
+    /// What else they wait for.
+    pub tombstone_gc: TombstoneGc,
     /// Wanted share of false positives of the engine's filters, 0 to 1.
     pub bloom_filter_fp_chance: f64,
     /// `keys` and `rows_per_partition`.
@@ -72,6 +76,7 @@ impl Default for TableOptions {
             comment: String::new(),
             default_time_to_live: 0,
             gc_grace_seconds: 864_000,
+            tombstone_gc: TombstoneGc::default(),
             bloom_filter_fp_chance: 0.01,
             caching: map([("keys", "ALL"), ("rows_per_partition", "NONE")]),
             compaction: map([

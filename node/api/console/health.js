@@ -25,6 +25,11 @@ const FINDINGS = {
     action: "Show the query",
     remedy: "Restrict the query to the range that holds live rows, or delete ranges instead of single rows.",
   },
+  overdue_repair: {
+    page: "table",
+    action: "Show the table",
+    remedy: "Its tombstones are kept meanwhile. Start or replace nodes that are down, and check auto_repair_enabled.",
+  },
   stalled_move: {
     page: "tablets",
     action: "Show the move",

@@ -29,6 +29,8 @@ function merged(nodes) {
     writeP99: max(nodes, ({ writes }) => (writes.count ? writes.p99 : null)),
     errors: sum(nodes, (node) => node.errors),
     tombstones: sum(nodes, (node) => node.tombstones_read),
+    repairAge: max(nodes, (node) => node.repair_age_seconds),
+    repairBlockedBy: [...new Set(nodes.flatMap((node) => node.repair_blocked_by ?? []))].join(", "),
     hitRate: ratio(
       sum(nodes, (node) => node.cache_hits),
       sum(nodes, (node) => (node.cache_hits ?? 0) + (node.cache_misses ?? 0)),
@@ -49,6 +51,7 @@ const FIGURES = [
   numeric("Errors", (row) => row.errors),
   numeric("Tombstones read", (row) => row.tombstones),
   numeric("Cache hits", (row) => row.hitRate, format.percent),
+  numeric("Repair age", (row) => row.repairAge, format.seconds),
 ];
 
 /** By the API's `sort`; ties are ordered by name. @type {Record<string, (row: Totals) => number>} */
@@ -120,6 +123,8 @@ function summary(cluster, grid) {
         Reads: format.count(total.reads),
         Writes: format.count(total.writes),
         Errors: format.count(total.errors),
+        "Repair age": format.seconds(total.repairAge),
+        ...(total.repairBlockedBy && { "Repair held back by": total.repairBlockedBy }),
       }),
     grid.render(
       nodes.map((stats) => ({ ...merged([stats]), node: stats.node })),

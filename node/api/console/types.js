@@ -27,7 +27,8 @@
  * @typedef {{time: number} & Record<Metric, Figure>} Sample
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency
  * @typedef {TableName & {disk_bytes: Figure, partitions: Figure, tablets: Figure, tombstones_read: Figure,
- *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency}} TableStats
+ *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency,
+ *   repair_age_seconds?: Figure, repair_blocked_by?: string[]}} TableStats
  * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey
  * @typedef {TableName & {kind: string, partition_key: string, clustering_key: string | null, column: string | null,
  *   bytes: Figure, rows: Figure, elements: Figure}} LargeData

@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
+use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
@@ -187,6 +188,12 @@ pub trait AdminApi: Send + Sync + 'static {
         view: &str,
         repair: bool,
     ) -> BoxFuture<'static, Result<ViewCheckResult, AdminError>>;
+
+    /// Queues a repair, which is then a task of [`TaskModule::Repair`].
+    ///
+    /// # Errors
+    /// It names something unknown, some node is not upgraded, or too many repairs wait.
+    fn repair(&self, request: &RepairRequest) -> Result<RepairId, AdminError>;
 
     /// The running and the latest finished tasks of a module, oldest first.
     fn tasks(&self, module: TaskModule) -> Vec<Task>;

@@ -26,6 +26,7 @@ mod metrics;
 pub mod nodetool;
 mod operations;
 mod probes;
+mod repair;
 pub mod reports;
 mod rest;
 mod serve;
@@ -43,6 +44,7 @@ pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text}
 pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
+pub use repair::{RepairId, RepairRequest, RepairTablets};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};

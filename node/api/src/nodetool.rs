@@ -13,6 +13,7 @@ mod operations;
 mod output;
 mod placement;
 mod progress;
+mod repair;
 mod settings;
 mod table_stats;
 mod top_partitions;
@@ -87,6 +88,10 @@ pub fn command() -> Command {
         .subcommands(logging::commands())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
+        .subcommand(repair::command())
+        .mut_subcommand("cluster", |cluster| {
+            cluster.subcommand(repair::cluster_command())
+        })
         .subcommands(views::commands())
 }
 
@@ -129,7 +134,11 @@ async fn dispatch(
     console: Console<'_>,
 ) -> Result<Output, String> {
     let is_in = |commands: &[Command]| commands.iter().any(|one| one.get_name() == name);
+    if let ("cluster", Some(("repair", given))) = (name, given.subcommand()) {
+        return repair::run(node, given, true, console).await;
+    }
     match name {
+        "repair" => repair::run(node, given, false, console).await,
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,

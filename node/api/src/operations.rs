@@ -48,15 +48,18 @@ pub enum TaskModule {
     Streaming,
     /// The view checks that this node runs.
     ViewCheck,
+    /// The repairs that this node coordinates.
+    Repair,
 }
 
 impl TaskModule {
     /// All of them.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::NodeOps,
         Self::Tablets,
         Self::Streaming,
         Self::ViewCheck,
+        Self::Repair,
     ];
 
     /// The name that tools know.
@@ -67,6 +70,7 @@ impl TaskModule {
             Self::Tablets => "tablets",
             Self::Streaming => "streaming",
             Self::ViewCheck => "view_check",
+            Self::Repair => "repair",
         }
     }
 }

@@ -164,6 +164,11 @@ pub struct TableReport {
     pub disk_bytes: Option<u64>,
     /// Partitions.
     pub partitions: Option<u64>,
+    /// Seconds since all its tablets were repaired, or it was empty; `None` with one replica.
+    pub repair_age_seconds: Option<u64>,
+    /// The addresses of the nodes that keep it from being repaired.
+    #[serde(default)]
+    pub repair_blocked_by: Vec<String>,
     /// Tablet replicas.
     pub tablets: usize,
     /// Data blocks that were in the block cache; unknown if the engine does not count them.

@@ -27,6 +27,7 @@ mod monitoring;
 mod not_found;
 mod openapi;
 mod raft;
+mod repair;
 pub(crate) mod ring;
 mod router;
 mod services;

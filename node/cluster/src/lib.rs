@@ -18,6 +18,7 @@ mod load_table;
 mod load_topology;
 mod node_load;
 mod reload;
+mod repair;
 mod requests;
 mod ring;
 mod schema_events;
@@ -40,6 +41,7 @@ pub use load_error::LoadError;
 pub use load_topology::FORCED;
 pub use node_load::NodeLoad;
 pub use reload::{Reloaded, reload};
+pub use repair::{REPAIR_FEATURE, RepairRecord};
 pub use requests::{LocalProgress, TopologyRequest};
 pub use ring::Ring;
 pub use schema_events::schema_events;
@@ -50,7 +52,8 @@ pub use system_keyspaces::{
     cached_columns, group0_tables, missing_option_defaults, stored_tables, system_keyspace_rows,
 };
 pub use tablet::{
-    Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens, shard_for_tablet,
+    RepairTimes, Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens,
+    shard_for_tablet,
 };
 pub use token_ranges::TokenRanges;
 pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cql_mutation::RowSelection;
 use cql_schema::{
     Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts, RateLimit,
-    Table, TableOptions, TableParts, TabletOptions, ViewParts, index_table,
+    Table, TableOptions, TableParts, TabletOptions, TombstoneGc, ViewParts, index_table,
 };
 use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
 use system_tables::types::{ClusteringOrder, ColumnRole};
@@ -211,6 +211,11 @@ fn load_properties(
             .ok_or_else(|| invalid(full.clone(), format!("unknown partitioner {class}")))?,
     };
     let default = TableOptions::default();
+    let tombstone_gc = match row.extensions.get(TombstoneGc::NAME) {
+        None => default.tombstone_gc,
+        Some(bytes) => TombstoneGc::from_bytes(bytes)
+            .ok_or_else(|| invalid(full.clone(), "unknown tombstone_gc"))?,
+    };
     let option = |name: &str, value: i32| non_negative(value, || format!("{name} of {full}"));
     Ok(Properties {
         version: version.unwrap_or(row.id),
@@ -219,6 +224,7 @@ fn load_properties(
             comment: row.comment,
             default_time_to_live: option("default_time_to_live", row.default_time_to_live)?,
             gc_grace_seconds: option("gc_grace_seconds", row.gc_grace_seconds)?,
+            tombstone_gc,
             bloom_filter_fp_chance: row.bloom_filter_fp_chance,
             caching: row.caching,
             compaction: row.compaction,

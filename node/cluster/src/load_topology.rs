@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use cql_schema::{Replication, Table};
-use cql_types::{HostId, ShardId, Space, Token, Uuid, WriteTime};
+use cql_types::{HostId, Seconds, ShardId, Space, Token, Uuid, WriteTime};
 use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::state::SpaceAssignment;
 use crate::system_cache::SystemTableCache;
-use crate::tablet::{Tablet, TabletMap, TabletReplica};
+use crate::tablet::{RepairTimes, Tablet, TabletMap, TabletReplica};
 use crate::topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
 use crate::transition::Transition;
 
@@ -35,6 +35,14 @@ pub(crate) fn load_tablets(
             })?),
         })
     };
+    let repair_times = Vec::from_iter(rows.iter().map(|row| {
+        RepairTimes {
+            repaired: row
+                .repair_time
+                .map(|time| Seconds(time.0.div_euclid(1_000))),
+            paxos_settled_before: row.paxos_settled_before.map(WriteTime),
+        }
+    }));
     let tablets = rows.into_iter().map(|row| {
         let replicas = |rows: Vec<TabletReplicaRow>| {
             rows.into_iter()
@@ -67,7 +75,9 @@ pub(crate) fn load_tablets(
     });
     let tablets = tablets.collect::<Result<_, LoadError>>()?;
     let map = TabletMap::new(tablets).map_err(|error| invalid(name(), error))?;
-    Ok(map.with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime)))
+    Ok(map
+        .with_repair_times(repair_times)
+        .with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime)))
 }
 
 pub(crate) fn load_spaces(

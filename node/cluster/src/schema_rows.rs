@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table};
+use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table, TombstoneGc};
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
@@ -290,10 +290,12 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
         dclocal_read_repair_chance: Some(0.0),
         default_time_to_live: int(options.default_time_to_live),
         extensions: BTreeMap::from_iter(
-            options
-                .rate_limit
-                .to_bytes()
-                .map(|bytes| (RateLimit::NAME.to_owned(), bytes)),
+            [
+                (RateLimit::NAME, options.rate_limit.to_bytes()),
+                (TombstoneGc::NAME, options.tombstone_gc.to_bytes()),
+            ]
+            .into_iter()
+            .filter_map(|(name, bytes)| Some((name.to_owned(), bytes?))),
         ),
         flags: ["compound"]
             .into_iter()

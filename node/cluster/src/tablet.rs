@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_types::{HostId, Partitioner, ShardId, TableId, Token, WriteTime, length_usize};
+use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, WriteTime, length_usize};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
 use crate::transition::Transition;
@@ -68,6 +68,28 @@ impl Tablet {
 pub struct TabletMap {
     tablets: Arc<[Tablet]>,
     ballot_floor: WriteTime,
+    /// One for each tablet, once any was repaired.
+    repair_times: Option<Arc<[RepairTimes]>>,
+}
+
+/// What repairs have established about a tablet. It holds through moves and splits; a merge keeps the earlier times.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RepairTimes {
+    /// All replicas have what any of them had at this second.
+    pub repaired: Option<Seconds>,
+    /// No value below this ballot is undecided, or can still be proposed.
+    pub paxos_settled_before: Option<WriteTime>,
+}
+
+impl RepairTimes {
+    /// What holds for both.
+    #[must_use]
+    pub fn earliest(self, other: Self) -> Self {
+        Self {
+            repaired: self.repaired.min(other.repaired),
+            paxos_settled_before: self.paxos_settled_before.min(other.paxos_settled_before),
+        }
+    }
 }
 
 /// Why a list of tablets is not a valid tablet map.
@@ -116,6 +138,7 @@ impl TabletMap {
         Ok(Self {
             tablets: tablets.into(),
             ballot_floor: WriteTime::MIN,
+            repair_times: None,
         })
     }
 
@@ -128,6 +151,36 @@ impl TabletMap {
         }
     }
 
+    pub(crate) fn with_repair_times(self, times: Vec<RepairTimes>) -> Self {
+        assert_eq!(
+            times.len(),
+            self.tablets.len(),
+            "each tablet has its repair times"
+        );
+        let any = times.iter().any(|one| *one != RepairTimes::default());
+        Self {
+            repair_times: any.then(|| times.into()),
+            ..self
+        }
+    }
+
+    /// Those of the tablet that owns a token.
+    #[must_use]
+    pub fn repair_times(&self, token: Token) -> RepairTimes {
+        let all = self.repair_times.as_ref();
+        all.and_then(|all| all.get(self.index(token)).copied())
+            .unwrap_or_default()
+    }
+
+    /// The tablets that own some of these tokens.
+    pub fn overlapping(&self, first: Token, last: Token) -> impl Iterator<Item = &Tablet> {
+        self.tablets
+            .iter()
+            .take(self.index(last) + 1)
+            .skip(self.index(first))
+    }
+
+    /// Acceptors reject ballots up to this time, so that older Paxos state can be purged.
     /// No node that was the only replica of a tablet, and no longer is, has applied a conditional update at a later time.
     #[must_use]
     pub const fn ballot_floor(&self) -> WriteTime {
@@ -152,6 +205,7 @@ impl TabletMap {
         Self {
             tablets: tablets.collect(),
             ballot_floor: WriteTime::MIN,
+            repair_times: None,
         }
     }
 
@@ -181,6 +235,7 @@ impl TabletMap {
         Self {
             tablets: tablets.collect(),
             ballot_floor: WriteTime::MIN,
+            repair_times: None,
         }
     }
 

@@ -451,6 +451,13 @@ options! {
         /// Number of batchlog replay rounds, one per minute, between batchlog cleanups.
         batchlog_replay_cleanup_after_replays: u32 = 1, Yes, in 1..=1_000_000;
     }
+    "Repair" {
+        /// Repairs tablets periodically, after lost hints, and after damage to a data file.
+        /// Without it, replicated tables keep their tombstones until `nodetool repair` has run.
+        auto_repair_enabled: bool = true, Yes;
+        /// Time between automatic repairs of a tablet; 0 means half of its `gc_grace_seconds`, from one hour to five days.
+        auto_repair_interval_in_seconds: u32 = 0, Yes, in 0..=31_536_000;
+    }
     "Data placement" {
         /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.
         /// Cannot be changed once the node has data.

@@ -288,6 +288,12 @@ impl Coordinator {
         }
     }
 
+    /// This node as a replica.
+    #[must_use]
+    pub fn local_shards(&self) -> &LocalShards {
+        &self.local
+    }
+
     /// Hinted handoff.
     #[must_use]
     pub fn hints(&self) -> &Rc<HintManager> {

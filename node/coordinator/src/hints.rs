@@ -13,7 +13,7 @@
 //! where the last one ended. Without hints there is no timer and no read.
 //!
 //! # What can go wrong
-//! * The node dies before a hint is stored, or its disk is full: the replica lags until a read repairs it. Only a write
+//! * The node dies before a hint is stored, or its disk is full: the replica lags until it is repaired. Only a write
 //!   at ANY that no replica took waits for its hint.
 //! * It dies before the tombstone is durable: the page is sent again, which changes nothing.
 //! * A hint could bring back a row whose tombstone is gone. So it expires before the grace of its table is over, counted from
@@ -22,6 +22,7 @@
 
 mod backlog;
 mod manager;
+mod missed_writes;
 mod replay;
 mod store;
 
@@ -30,6 +31,7 @@ use std::rc::Rc;
 pub use backlog::HintBacklog;
 pub use manager::HintManager;
 pub(crate) use manager::{HintQueues, HintReceipt, lifetime_s};
+pub use missed_writes::{Missed, MissedWrites};
 
 impl HintManager {
     /// Stores and replays the hints of this shard; never ends.

@@ -103,6 +103,16 @@ pub enum InjectedBug {
     SplitInTransition,
     /// While a replication factor changes, consistency levels count from the new one.
     CountFromNewFactor,
+    /// The repair time advances although hints or logged batches were not flushed.
+    RepairTimeAfterFailedFlush,
+    /// The repair time advances although a replica was left out.
+    RepairTimeWithoutReplica,
+    /// The repair time is the end of the repair.
+    RepairTimeAtEnd,
+    /// Tombstones are purged that no repair has covered.
+    IgnoreRepairTime,
+    /// Tombstones are purged between a repair's read and its write.
+    PurgeDuringRepair,
     /// Pending view updates are not in the commit log frame of their base write.
     ViewUpdatesOutsideFrame,
     /// View updates are sent before their base write is durable.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid};
 use node_auth::{AccessChange, Login};
-use node_cluster::{ClusterState, Drain, TokenRanges};
+use node_cluster::{ClusterState, Drain, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use tokio::sync::{mpsc, oneshot};
@@ -222,6 +222,23 @@ impl Group0Handle {
     ) -> Result<(), Group0Error> {
         let (description, timeout) = (format!("build view {view}"), self.timeouts.load().change);
         self.request(ChangeKind::ViewBuild(view, built), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Advances the repair times of tablets.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::report_view_build`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn record_repair(&self, record: RepairRecord) -> Result<(), Group0Error> {
+        let (description, timeout) = (
+            format!("repair table {}", record.table),
+            self.timeouts.load().change,
+        );
+        self.request(ChangeKind::Repair(record), &description, timeout)
             .await
             .map(drop)
     }

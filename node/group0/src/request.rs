@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
-use node_cluster::TokenRanges;
+use node_cluster::{RepairRecord, TokenRanges};
 use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
 
 use crate::versions::Versions;
@@ -44,6 +44,8 @@ pub(crate) enum ChangeKind {
     Truncate(TableId),
     /// Reports the base tokens from which this node has built a view.
     ViewBuild(TableId, TokenRanges),
+    /// Records a repair.
+    Repair(RepairRecord),
     /// Updates the addresses, shard count and features of this node in the topology.
     UpdateNode(Versions),
     /// Balances the tablets of this node over its current shards.

@@ -1,11 +1,12 @@
 //! Spaces of user tables: created before a state names them, discarded after no state does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use cql_types::{Space, TableId, Token};
-use node_cluster::ClusterState;
+use cql_schema::Table;
+use cql_types::{Space, TableId, Token, WriteTime};
+use node_cluster::{ClusterState, SpaceAssignment};
 use node_env::{InjectedBugs, injected_bug};
 use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
 
@@ -68,21 +69,53 @@ impl SpaceAllocator {
             places.iter().map(|place| (place.space, Arc::clone(table)))
         });
         self.storage.set_indexes(indexed);
-        let options = tables.flat_map(|(places, table)| {
-            let dropped = table
-                .dropped
-                .iter()
-                .map(|column| (column.number, column.dropped_at));
-            let options = SpaceOptions {
-                gc_grace_s: table.options.gc_grace_seconds,
-                dropped: dropped.collect(),
-            };
-            let complete = places
-                .iter()
-                .filter(move |place| !place.is_pending || injected_bug!(bugs, PurgePendingSpace));
-            let spaces = complete.map(|place| place.space);
-            spaces.map(move |space| (space, options.clone()))
-        });
+        let options = tables.flat_map(|(places, table)| space_options(state, table, places, bugs));
         self.storage.set_space_options(options);
     }
+}
+
+/// A space purges what the least recently repaired of its tablets allows.
+fn space_options(
+    state: &ClusterState,
+    table: &Table,
+    places: &[SpaceAssignment],
+    bugs: InjectedBugs,
+) -> BTreeMap<Space, SpaceOptions> {
+    let (mut all, gc) = (BTreeMap::new(), table.options.tombstone_gc);
+    let awaits_repair = gc.awaits_repair() && !injected_bug!(bugs, IgnoreRepairTime);
+    for place in places
+        .iter()
+        .filter(|place| !place.is_pending || injected_bug!(bugs, PurgePendingSpace))
+    {
+        let options = all.entry(place.space).or_insert_with(|| SpaceOptions {
+            dropped: table
+                .dropped
+                .iter()
+                .map(|column| (column.number, column.dropped_at))
+                .collect(),
+            paxos_settled_before: WriteTime::MAX,
+            ..SpaceOptions::with_grace(gc.grace_s(table.options.gc_grace_seconds))
+        });
+        let Some(map) = state.tablets.get(table.id) else {
+            unreachable!("table {} has spaces and no tablets", table.name)
+        };
+        for tablet in map
+            .overlapping(place.first, place.last)
+            .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
+        {
+            let times = map.repair_times(tablet.last_token);
+            options.paxos_settled_before = options
+                .paxos_settled_before
+                .min(times.paxos_settled_before.unwrap_or(WriteTime::MIN));
+            if awaits_repair && !tablet.replica_sets().is_single {
+                options.repaired_before = options.repaired_before.min(times.repaired_before(table));
+            } else if awaits_repair {
+                // One replica is never repaired, so only their age rules out the hints and batches of other nodes.
+                options.gc_grace_s = options.gc_grace_s.max(table.options.gc_grace_seconds);
+            }
+        }
+        // Also if the space has no tablet here.
+        options.paxos_settled_before = options.paxos_settled_before.min(map.ballot_floor());
+    }
+    all
 }

@@ -103,6 +103,8 @@ pub(crate) struct ReplicaContext<'c> {
     pub(crate) now: Seconds,
     /// No conditional update of the partition that stored no ballot is later than this.
     pub(crate) floor: Ballot,
+    /// No proposal up to this ballot is accepted: the promise that rules it out may have been purged.
+    pub(crate) table_floor: Ballot,
     /// A new write time of the node's clock; `None` if the other nodes have outvoted that.
     pub(crate) write_time: &'c dyn Fn() -> Option<WriteTime>,
 }
@@ -149,7 +151,7 @@ impl Operation {
         replica: &ReplicaContext<'_>,
     ) -> Result<(Updated, Option<Change>), WriteError> {
         let Found { mut state, rows } = found;
-        let highest = state.highest().max(replica.floor);
+        let highest = state.highest().max(replica.floor).max(replica.table_floor);
         let rejected = (Updated::Vote(Vote::Rejected(highest)), None);
         Ok(match self {
             Self::Prepare {
@@ -166,7 +168,11 @@ impl Operation {
                     ballot.map(|ballot| state_row::promise(ballot).into()),
                 )
             }
-            Self::Propose(proposal) if !state.may_accept(proposal.ballot) => rejected,
+            Self::Propose(proposal)
+                if !state.may_accept(proposal.ballot) || proposal.ballot <= replica.table_floor =>
+            {
+                rejected
+            }
             Self::Propose(proposal) => (
                 Updated::Vote(Vote::Accepted),
                 Some(state_row::accept(proposal).into()),

@@ -143,6 +143,8 @@ verbs! {
     STREAM = 18 "stream" { class: Background, mutates: false, fencing: Token, idempotent: true, feature: Some("tablet_migration") }
     /// Asks for a monitoring report. A release without it says so, and the console shows that.
     REPORT = 19 "report" { class: Background, mutates: false, fencing: None, idempotent: true, feature: None }
+    /// A step of a repair session.
+    REPAIR = 20 "repair" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("repair") }
 }
 
 /// The verb with that number.

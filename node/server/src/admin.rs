@@ -275,6 +275,7 @@ impl AdminApi for NodeAdmin {
         Box::pin(async move {
             let mut series = requests::series(&node);
             series.extend(tables::series(&node).await);
+            series.extend(crate::monitor::repairs::series(&node));
             series
         })
     }
@@ -339,7 +340,9 @@ impl AdminApi for NodeAdmin {
             let is_stopping = *node.phase.load() == Phase::Stopping;
             match operation {
                 Operation::Drain => drainer.drain().await,
-                Operation::Abort(id) if node.view_checks.abort(id) => Ok(()),
+                Operation::Abort(id) if node.view_checks.abort(id) || node.repairs.abort(id) => {
+                    Ok(())
+                }
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => operations::decommission(&node, force).await,
@@ -379,6 +382,10 @@ impl AdminApi for NodeAdmin {
     ) -> BoxedFuture<Result<ViewCheckResult, AdminError>> {
         let (node, keyspace, view) = (self.node.clone(), keyspace.to_owned(), view.to_owned());
         Box::pin(async move { check_view(&node, &keyspace, &view, repair).await })
+    }
+
+    fn repair(&self, request: &node_api::RepairRequest) -> Result<node_api::RepairId, AdminError> {
+        crate::repair::request_repair(&self.node, request)
     }
 
     fn tasks(&self, module: TaskModule) -> Vec<Task> {

@@ -25,6 +25,7 @@ mod membership;
 mod open;
 mod options;
 mod peers;
+mod repair;
 mod rollbacks;
 mod shards;
 mod shared;
@@ -155,6 +156,7 @@ pub(crate) async fn boot_with(
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
+        repairs: Arc::new(node_repair::Repairs::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         monitor: Default::default(),
         table_storage: Arc::default(),

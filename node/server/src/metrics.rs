@@ -134,6 +134,7 @@ pub(crate) async fn node_status(
         state_metrics(&state),
         topology_metrics(&state, stalled_moves),
         node.streams.metrics(),
+        node.repairs.counters.counts(),
         node.view_checks.metrics(),
         local.metrics.clone(),
         node.storage.metrics(),
@@ -372,6 +373,7 @@ mod tests {
         .await;
         let mut series = requests::series(&control.shared);
         series.push(TableStats::default().series("", ""));
+        series.push(crate::monitor::repairs::overdue_series("", "", "", 0));
         (status, series)
     }
 

@@ -12,6 +12,7 @@ mod history;
 mod hot_keys;
 mod large_data;
 mod moves;
+pub(crate) mod repairs;
 pub(crate) mod requests;
 mod service;
 mod statements;

@@ -170,11 +170,14 @@ impl TaskLog {
                 .filter_map(|one| self.stream_task(&state, one))
                 .collect(),
             TaskModule::ViewCheck => self.node.view_checks.list(),
+            TaskModule::Repair => crate::repair::tasks(&self.node),
         };
         tasks.sort_by_key(|task| task.started);
         let options = &self.node.config.load().options;
         let ttl = match module {
-            TaskModule::NodeOps | TaskModule::ViewCheck => options.user_task_ttl_in_seconds,
+            TaskModule::NodeOps | TaskModule::ViewCheck | TaskModule::Repair => {
+                options.user_task_ttl_in_seconds
+            }
             TaskModule::Tablets | TaskModule::Streaming => options.task_ttl_in_seconds,
         };
         let expiry = self.node.env.clock.request_time().millis() - i64::from(ttl) * 1_000;

@@ -161,7 +161,7 @@ fn is_small_row(key: &[u8], value: &[u8]) -> bool {
     kind == Some(&Kind::Row.byte()) && !RowRef::trusted(value).is_head()
 }
 
-fn entry_key(space: Space, cursor: &ExportCursor) -> Vec<u8> {
+pub(crate) fn entry_key(space: Space, cursor: &ExportCursor) -> Vec<u8> {
     [
         &first_key(SpaceToken::new(space, cursor.token))[..],
         &cursor.key,
@@ -182,7 +182,7 @@ impl Partition {
     }
 }
 
-fn owned_row(bytes: &[u8]) -> Result<RowBuf, StorageError> {
+pub(crate) fn owned_row(bytes: &[u8]) -> Result<RowBuf, StorageError> {
     RowBuf::parse(bytes).map_err(|why| StorageError::undecodable("a row", why))
 }
 

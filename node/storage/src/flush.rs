@@ -20,6 +20,7 @@
 //! A step handles a few hundred rows, so that other work gets its share.
 
 mod copy;
+mod erase;
 mod index_build;
 mod large_row;
 mod memtable;

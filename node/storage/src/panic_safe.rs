@@ -7,15 +7,15 @@
 //! [`catch_panic`] itself.
 
 use std::io;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Direction, Engine, Error, FilterMemory, Health, Ingest,
-    Ingested, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
+    Ingest, Ingested, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 
@@ -52,6 +52,14 @@ impl Engine for PanicSafeEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         snapshot(|| self.0.survivors())
+    }
+
+    fn damage(&self) -> Damage {
+        catch_panic(|| Ok(self.0.damage())).unwrap_or_default()
+    }
+
+    fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        catch_panic(|| self.0.mark_restored(lost, restored))
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {

@@ -22,6 +22,7 @@ use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::purge::rules::SpaceOptions;
 use crate::purge::watermark::PurgeWatermarks;
+use crate::repair::RepairStorage;
 use crate::replay::{Owner, ReplayReport, Replayed, replay};
 use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
@@ -286,6 +287,12 @@ impl Storage {
         small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
         export(&*self.node.engine, table, range, from, bytes, small_rows)
+    }
+
+    /// What repair needs of it.
+    #[must_use]
+    pub fn for_repair(&self) -> RepairStorage {
+        RepairStorage(Arc::clone(&self.node))
     }
 
     /// Whether compactions are so far behind that writes are about to be delayed.

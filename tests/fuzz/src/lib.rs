@@ -21,6 +21,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
         "stream" => node_streaming::fuzz::stream(bytes),
+        "repair" => node_repair::fuzz::repair(bytes),
         "requests" => clients::requests(bytes),
         "segments" => clients::segments(bytes),
         "cql" => clients::cql(bytes),

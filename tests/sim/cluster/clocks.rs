@@ -15,7 +15,7 @@ use crate::machine::{Machine, run};
 
 const DAY: i64 = 86_400_000_000;
 
-const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY, v int) WITH gc_grace_seconds = 0";
+const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY, v int) WITH gc_grace_seconds = 0 AND tombstone_gc = {'mode': 'timeout'}";
 const LIVING: &str = "INSERT INTO k.t (p) VALUES (1) USING TTL 3600";
 
 /// Two rounds of replays of the batch log.

@@ -3,6 +3,7 @@
 mod injected_bugs;
 mod moves;
 mod nodes;
+mod repair;
 mod view_check;
 mod views;
 

@@ -1,6 +1,7 @@
 //! Heads of large rows: making them, and what is done to whole rows and to heads alike.
 
-use super::split::CellWriter;
+use super::position::{CellPosition, cell_position};
+use super::split::{CellWriter, cells};
 use crate::merge::{Shadowed, merge, shadow_whole};
 use crate::purge::{PurgePolicy, Purged, purge_whole};
 use crate::row::{Deletion, HEAD_FORMAT, Header, Liveness, RowBuf, RowRef, RowWriter};
@@ -27,6 +28,20 @@ pub(crate) fn liveness_of(row: RowRef<'_>) -> Option<RowBuf> {
         column.put(Header::default(), (LIVENESS, Some(path), cell));
     }
     Some(RowBuf::from_written(column.finish(Header::default())))
+}
+
+/// Each cell of a row as a row that can travel alone, in the order of their positions.
+pub fn single_cells(row: RowRef<'_>) -> impl Iterator<Item = (CellPosition, RowBuf)> {
+    let liveness = liveness_of(row);
+    cells(row).map(move |cell| {
+        let mut writer = CellWriter::default();
+        writer.put(Header::default(), cell);
+        let mut alone = RowBuf::from_written(writer.finish(Header::default()));
+        if let Some(liveness) = &liveness {
+            alone = alone.merged(liveness);
+        }
+        (cell_position(cell.0, cell.1.unwrap_or_default()), alone)
+    })
 }
 
 /// The head of two versions of a row together; each may be a head or a whole row.

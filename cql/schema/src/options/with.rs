@@ -10,7 +10,9 @@ use crate::options::compression::compression;
 use crate::options::property::{Reader, parse_boolean};
 use crate::options::rate_limit::{KEYS, RateLimit};
 use crate::options::rule::{Rule, check_all};
-use crate::options::{MAX_TTL_SECONDS, TableOptions, TabletOptions, ignored, speculative};
+use crate::options::{
+    MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, ignored, speculative,
+};
 
 /// Options after a statement's properties were applied.
 #[derive(Debug)]
@@ -126,6 +128,9 @@ impl AlteredOptions {
             "additional_write_policy" => {
                 options.additional_write_policy = speculative_retry(property)?;
             }
+            TombstoneGc::NAME => {
+                options.tombstone_gc = TombstoneGc::parse(property, &mut self.warnings)?
+            }
             RateLimit::NAME => options.rate_limit = rate_limit(property)?,
             TabletOptions::NAME => {
                 options.tablets = TabletOptions::from_map(&property.map()?, &mut self.warnings);
@@ -207,15 +212,6 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         "paxos_grace_seconds" => property.integer(0, MAX_INT)? == 864_000,
         "dclocal_read_repair_chance" | "read_repair_chance" => share(property)? == 0.0,
         "cdc" => return reject_unless_off(property, "cdc is not supported yet"),
-        "tombstone_gc" => {
-            let map = property.map()?;
-            return match map.get("mode").map(String::as_str) {
-                Some("timeout") => Ok(None),
-                Some(_) | None => Err(property
-                    .invalid("this mode of tombstone_gc is not supported yet".to_owned())
-                    .help("tombstones are kept for gc_grace_seconds: write {'mode': 'timeout'}")),
-            };
-        }
         unknown => {
             return Err(property
                 .syntax(format!("Unknown property '{unknown}'"))

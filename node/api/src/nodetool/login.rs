@@ -39,6 +39,13 @@ pub(super) fn with_long_flags(arguments: impl IntoIterator<Item = OsString>) -> 
         spelled.push(match flag {
             "-pw" => format!("--password{value}").into(),
             "-pwf" => format!("--password-file{value}").into(),
+            "-pr" => format!("--partitioner-range{value}").into(),
+            "-st" => format!("--start-token{value}").into(),
+            "-et" => format!("--end-token{value}").into(),
+            "-hosts" => format!("--in-hosts{value}").into(),
+            "-dc" => format!("--in-dc{value}").into(),
+            "-local" => format!("--in-local-dc{value}").into(),
+            "-full" => format!("--full{value}").into(),
             _ => argument,
         });
     }

@@ -60,7 +60,7 @@ pub(super) fn commands() -> [Command; 9] {
         Command::new("drain").about("Stop serving clients and flush; the node must be restarted to serve again"),
         Command::new("netstats").about("Print this node's streams, and what moving tablets wait for"),
         Command::new("tasks")
-            .about("List, inspect, wait for or abort topology requests, tablet transitions, streams and view checks")
+            .about("List, inspect, wait for or abort topology requests, tablet transitions, streams, view checks and repairs")
             .subcommands([
                 Command::new("modules").about("Print the modules that have tasks"),
                 Command::new("list")
@@ -343,7 +343,7 @@ async fn netstats(node: &Client<'_>) -> Result<Output, String> {
     Ok(Output::new(lines, json))
 }
 
-async fn list(node: &Client<'_>, module: &str) -> Result<Vec<TaskStatus>, String> {
+pub(super) async fn list(node: &Client<'_>, module: &str) -> Result<Vec<TaskStatus>, String> {
     node.get(&format!("/task_manager/list_module_tasks/{module}"))
         .await
 }

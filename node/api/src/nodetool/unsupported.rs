@@ -5,8 +5,8 @@ use clap::error::ContextKind;
 /// Commands, separated by spaces, and their reason.
 const REASONS: &[(&str, &str)] = &[
     (
-        "repair repair_admin autorepairstatus getautorepairconfig setautorepairconfig sstablerepairedset",
-        "there is no anti-entropy repair; hints and read repair heal replicas",
+        "repair_admin autorepairstatus getautorepairconfig setautorepairconfig sstablerepairedset",
+        "repairs are always full, and the live options `auto_repair_*` schedule them; see `tasks list repair` and docs/operations/repair.md",
     ),
     (
         "snapshot clearsnapshot listsnapshots backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",

@@ -5,7 +5,8 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, ring, status_page, storage_service, system, tasks, topology, traces, views,
+    openapi, raft, repair, ring, status_page, storage_service, system, tasks, topology, traces,
+    views,
 };
 
 /// The listing itself.
@@ -37,6 +38,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         maintenance::ENDPOINTS,
         topology::ENDPOINTS,
         views::ENDPOINTS,
+        repair::ENDPOINTS,
         tasks::ENDPOINTS,
         ring::ENDPOINTS,
         gossip::ENDPOINTS,

@@ -147,6 +147,7 @@ impl TaskStatus {
             TaskModule::Tablets => ("cluster", "tablet"),
             TaskModule::Streaming => ("node", "tablet"),
             TaskModule::ViewCheck => ("node", "table"),
+            TaskModule::Repair => ("node", "keyspace"),
         };
         let (state, error) = match task.state {
             TaskState::Running => ("running", String::new()),

@@ -396,6 +396,15 @@ impl AdminApi for FakeNode {
         work.map(move |done| done.map(|()| result)).boxed()
     }
 
+    fn repair(&self, request: &node_api::RepairRequest) -> Result<node_api::RepairId, AdminError> {
+        self.operations.lock().unwrap().push(format!("{request:?}"));
+        let number = if request.tables == ["stock"] { 2 } else { 1 };
+        Ok(node_api::RepairId {
+            number,
+            task: Uuid::from_u128(0x10 + u128::from(number)),
+        })
+    }
+
     fn drain_tasks(&self, module: TaskModule) {
         let operation = format!("drain {}", module.as_str());
         self.operations.lock().unwrap().push(operation);
@@ -417,6 +426,17 @@ impl AdminApi for FakeNode {
         };
         let ended = Some(1_700_000_060_000);
         match module {
+            TaskModule::Repair => [
+                (1, TaskState::Done),
+                (2, TaskState::Failed("127.0.0.2 is down".to_owned())),
+            ]
+            .map(|(number, state)| Task {
+                state,
+                ended,
+                entity: number.to_string(),
+                ..task(0x10 + number, "repair", "8 tablets")
+            })
+            .into(),
             _ if self.behavior != Behavior::Leaves => Vec::new(),
             TaskModule::NodeOps => vec![
                 Task {

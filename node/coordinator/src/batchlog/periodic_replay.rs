@@ -8,11 +8,15 @@
 //! # Cost
 //! A round reads what came since the one before, however many batches there were earlier. Without batches it writes nothing.
 
+use std::time::Duration;
+
 use cql_mutation::{Mutation, Partitions, Slices};
-use cql_types::ShardId;
+use cql_schema::TombstoneGcMode;
+use cql_types::{ShardId, TableId};
 use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_replica::batchlog_entry::{age, keys};
+use node_replica::truncation::tables_of;
 use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
 use system_tables::{TableError, Timestamp};
@@ -90,6 +94,39 @@ impl BatchlogManager {
         let _early_or_not = Deadline::after(PERIOD).run(excluded).await;
     }
 
+    /// The coordinator of a younger batch may still be at it. But a repair counts on those older than its propagation delay.
+    fn replay_age(&self, mutations: &[Mutation]) -> Duration {
+        let state = self.local.state();
+        let options = tables_of(mutations)
+            .filter_map(|id| Some(state.schema.table_by_id(id)?.options.tombstone_gc));
+        let delays = options
+            .filter(|gc| gc.mode == TombstoneGcMode::Repair)
+            .map(|gc| Duration::from_secs(gc.propagation_delay_s.into()));
+        delays.fold(2 * self.options.get().write_timeout, Ord::min)
+    }
+
+    /// Replays the entries that are due and write to a table, before its repair.
+    ///
+    /// # Errors
+    /// Why some are left.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn flush(&self, table: TableId) -> Result<(), String> {
+        let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
+            tables_of(mutations).any(|one| one == table)
+                && age(&self.clock, row.written_at)
+                    .is_none_or(|age| age >= self.replay_age(mutations))
+        };
+        let stats = self
+            .replay_entries(entries_in(ALL_PARTITIONS), is_due)
+            .await;
+        stats
+            .and_then(ReplayStats::into_result)
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
     /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.
     ///
     /// # Cancel safety
@@ -113,12 +150,10 @@ impl BatchlogManager {
         cleanup: bool,
     ) -> Result<u64, ReplayError> {
         let horizon = Timestamp(self.clock.newest_time().millis() - CLEANED_MILLIS);
-        // The coordinator of a younger one may still be at it.
-        let min_age = 2 * self.options.get().write_timeout;
         let is_due =
             |row: &batchlog_v2::Row, mutations: &[Mutation]| match age(&self.clock, row.written_at)
             {
-                Some(age) => age > min_age,
+                Some(age) => age > self.replay_age(mutations),
                 // Too early does no harm, but a batch of this node alone is left to the shard that began it.
                 None => mutations.is_empty() || is_replicated(&self.local.state(), mutations),
             };

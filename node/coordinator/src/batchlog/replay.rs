@@ -233,7 +233,9 @@ impl BatchlogManager {
                 .table_by_id(mutation.table)
                 .zip(state.route(mutation.table));
             let (table, route) = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
-            if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into() {
+            if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into()
+                && !state.predates_repair(table, mutation.token, Seconds(written_at.0 / 1_000))
+            {
                 let sets = route.replica_sets(mutation.token);
                 let pending = sets
                     .pending

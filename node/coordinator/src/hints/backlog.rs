@@ -10,6 +10,8 @@ use cql_types::{HostId, ShardId, WriteTime};
 use node_env::{Deadline, Published};
 use system_tables::system::messina_hints;
 
+use super::missed_writes::MissedWrites;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The hints that one shard has written for one node.
@@ -34,6 +36,7 @@ impl Queue {
 pub struct HintBacklog {
     backlog: Published<Backlog>,
     stragglers: Arc<[StragglerBytes]>,
+    missed_writes: Arc<MissedWrites>,
 }
 
 /// Of one shard, in a cache line of their own: every write changes them.
@@ -72,12 +75,19 @@ impl HintBacklog {
     #[must_use]
     pub fn new(shards: u32) -> Self {
         Self {
+            missed_writes: Arc::default(),
             stragglers: (0..shards).map(|_| StragglerBytes::default()).collect(),
             backlog: Published::new(Backlog {
                 unscanned_shards: shards,
                 delivered_until: BTreeMap::new(),
             }),
         }
+    }
+
+    /// Where hints may not make up for missed writes.
+    #[must_use]
+    pub fn missed_writes(&self) -> &MissedWrites {
+        &self.missed_writes
     }
 
     /// How many pairs of a shard and another node have hints.

@@ -145,6 +145,11 @@ impl HintManager {
         }
         self.queues.replaying.borrow_mut().remove(&queue);
         self.queues.backlog.set(queue, None);
+        self.queues.backlog.missed_writes().forget_delivered(
+            queue.shard,
+            queue.target,
+            self.clock.expiry_seconds(),
+        );
     }
 
     /// Replays the first hints after a time; returns the time up to which none is left, or `None` if there were none.
@@ -346,7 +351,10 @@ impl HintManager {
             } else {
                 now.seconds().before(window_s)
             };
-            if table.is_some_and(|table| now.seconds() < began.after(lifetime_s(table))) {
+            if table.is_some_and(|table| {
+                now.seconds() < began.after(lifetime_s(table))
+                    && !state.predates_repair(table, mutation.token, began)
+            }) {
                 hints.push((WriteTime(row.truncation), mutation));
             }
         }

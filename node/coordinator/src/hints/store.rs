@@ -77,17 +77,30 @@ impl HintManager {
         began: WriteTime,
     ) -> Option<HintReceipt> {
         let options = self.options.get().hints;
-        // The limit of memory rejects new writes. Those in flight have had theirs all along.
-        if !self.should_hint(state, target) {
-            self.counters.hints_dropped.add(mutations.len() as u64);
-            return None;
-        }
         let Ok(shard) = i16::try_from(self.local.shard().0) else {
             unreachable!(
                 "shard {} exceeds the maximum shard count",
                 self.local.shard()
             )
         };
+        let (missed, now) = (
+            self.queues.backlog.missed_writes(),
+            self.clock.expiry_seconds(),
+        );
+        let note = |mutation: &Mutation, expires| {
+            missed.note(
+                (shard, target, mutation.table),
+                mutation.token,
+                now,
+                expires,
+            )
+        };
+        // The limit of memory rejects new writes. Those in flight have had theirs all along.
+        if !self.should_hint(state, target) {
+            self.counters.hints_dropped.add(mutations.len() as u64);
+            mutations.iter().for_each(|mutation| note(mutation, now));
+            return None;
+        }
         let queue = Queue { shard, target };
         let receipt = mutations.into_iter().map(|mutation| {
             let (stored, receipt) = oneshot::channel();
@@ -97,7 +110,8 @@ impl HintManager {
                 .map_or(0, |table| lifetime_s(table));
             let ttl_s = u32::try_from(options.window.as_secs())
                 .map_or(grace_s, |window_s| window_s.min(grace_s));
-            if ttl_s == 0 || began.seconds().after(ttl_s) <= self.clock.expiry_seconds() {
+            note(&mutation, began.seconds().after(ttl_s));
+            if ttl_s == 0 || began.seconds().after(ttl_s) <= now {
                 self.counters.hints_dropped.add(1);
                 return receipt;
             }
@@ -152,7 +166,7 @@ impl HintManager {
             if let Err(error) = &written {
                 tracing::warn!(%error,
                     hints = frame.len(),
-                    "failed to store hints; their replicas miss these writes until read repair"
+                    "failed to store hints; their replicas miss these writes until they are repaired"
                 );
             }
             let mut unstored = self.queues.unstored_bytes.borrow_mut();
@@ -170,6 +184,11 @@ impl HintManager {
                     let _ = hint.stored.send(());
                 } else {
                     self.counters.hints_dropped.add(1);
+                    self.queues.backlog.missed_writes().expire(
+                        hint.queue.shard,
+                        hint.queue.target,
+                        self.clock.expiry_seconds(),
+                    );
                 }
             }
             unstored.retain(|_, bytes| *bytes > 0);

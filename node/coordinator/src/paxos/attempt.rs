@@ -157,8 +157,9 @@ impl Attempt<'_> {
             .options
             .gc_grace_seconds
             .max(AGE_MIN_S);
-        let is_too_old =
-            ballot.0.seconds() < self.paxos.ballots.clock.purge_seconds().before(grace);
+        let is_too_old = ballot.0.seconds()
+            < self.paxos.ballots.clock.purge_seconds().before(grace)
+            || self.acceptors.is_repaired(ballot);
         self.commit(
             ballot,
             value,

@@ -78,6 +78,16 @@ impl<F: Future> Votes<F> {
 }
 
 impl Acceptors {
+    /// Whether a repair has brought the update that was committed under a ballot to all replicas, so that a later tombstone may
+    /// be gone.
+    pub(super) fn is_repaired(&self, ballot: Ballot) -> bool {
+        let Partition { table, token, .. } = &self.partition;
+        self.state.tablets.get(table.id).is_some_and(|map| {
+            ballot.0 < map.ballot_floor()
+                && ballot.0.seconds() < map.repair_times(*token).repaired_before(table)
+        })
+    }
+
     /// # Errors
     /// The table is gone, or no majority is alive.
     pub(super) fn new(

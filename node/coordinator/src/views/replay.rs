@@ -130,7 +130,8 @@ impl Replay<'_> {
             else {
                 return false;
             };
-            let is_expired = WriteTime(row.id).seconds().after(lifetime_s(table)) <= now;
+            let is_expired = WriteTime(row.id).seconds().after(lifetime_s(table)) <= now
+                || state.predates_repair(table, mutation.token, WriteTime(row.id).seconds());
             if is_expired {
                 losses.note(Some(table.id), LossCause::Expired);
             }

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
+use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, TombstoneGcMode, apply};
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
 use node_cluster::{
-    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, TokenRanges, ViewBuild, rows_of_delta,
-    truncation_id,
+    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, REPAIR_FEATURE, TokenRanges, ViewBuild,
+    rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -29,6 +29,7 @@ use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
+use crate::rows::repair::repair_rows;
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
@@ -156,6 +157,10 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
+        ChangeKind::Repair(record) => Draft {
+            rows: repair_rows(state, record, write_time(state_id)),
+            ..Draft::default()
+        },
         ChangeKind::UpdateNode(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
@@ -456,6 +461,15 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
             }),
         ),
         (MIGRATION_FEATURE, delta.uses_tablet_options()),
+        (
+            REPAIR_FEATURE,
+            tables().any(|table| {
+                !matches!(
+                    table.options.tombstone_gc.mode,
+                    TombstoneGcMode::TimeoutAndRepair | TombstoneGcMode::Timeout
+                )
+            }),
+        ),
         ("counters", tables().any(|table| table.is_counter())),
         (
             "custom_types",

@@ -32,18 +32,25 @@ pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Chan
     rows.and(rows_of_tablets(&key, map.tablets(), at))
 }
 
-/// Merges halves: adding thousands of rows one by one would take quadratic time.
 pub(super) fn rows_of_tablets(
     key: &system::tablets::Key,
     tablets: &[Tablet],
     at: WriteTime,
 ) -> Change<Group0> {
+    rows_for_each(tablets, &|tablet| replica_rows(key, tablet, at))
+}
+
+/// Merges halves: adding thousands of rows one by one would take quadratic time.
+pub(super) fn rows_for_each(
+    tablets: &[Tablet],
+    rows_of: &dyn Fn(&Tablet) -> Change<Group0>,
+) -> Change<Group0> {
     match tablets {
         [] => Change::new(),
-        [tablet] => replica_rows(key, tablet, at),
+        [tablet] => rows_of(tablet),
         _ => {
             let (first, second) = tablets.split_at(tablets.len() / 2);
-            rows_of_tablets(key, first, at).and(rows_of_tablets(key, second, at))
+            rows_for_each(first, rows_of).and(rows_for_each(second, rows_of))
         }
     }
 }

@@ -5,14 +5,17 @@
 use std::collections::BTreeSet;
 
 use cql_types::{TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica, Transition, topology_key};
+use node_cluster::{
+    ClusterState, RepairTimes, Tablet, TabletMap, TabletReplica, Transition, topology_key,
+};
 use node_env::injected_bug;
 use node_topology::{Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletStep};
 use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
 use system_tables::{Change, Group0, Timestamp};
 
-use super::tablets::{int, rows_of_tablets, stored};
+use super::repair::time_rows;
+use super::tablets::{int, rows_for_each, rows_of_tablets, stored};
 use crate::command::COMMAND_MAX;
 use crate::state_id::write_time;
 
@@ -277,6 +280,15 @@ impl<'s> TabletRows<'s> {
             tracing::info!(%table, tablets = new.len(), reason, "splitting tablets");
             let key = tablets::Key { table_id: table.0 };
             self.rows.add(rows_of_tablets(&key, &new, self.at));
+            self.rows.add(rows_for_each(&new, &|tablet| {
+                time_rows(
+                    table,
+                    tablet.last_token,
+                    RepairTimes::default(),
+                    map.repair_times(tablet.last_token),
+                    self.at,
+                )
+            }));
             self.rows.add(tablets::set_tablet_count(
                 &key,
                 int(map.tablets().len() + new.len()),
@@ -287,6 +299,8 @@ impl<'s> TabletRows<'s> {
 
     fn merge(&mut self, table: TableId, map: &TabletMap, tokens: &[Token], reason: &str) {
         let (mut count, mut claimed) = (0, None);
+        // The tablets that grow, with the earliest times of their parts.
+        let mut merged = std::collections::BTreeMap::new();
         for token in BTreeSet::from_iter(tokens.iter().copied()) {
             let Some([this, next]) = map
                 .tablets()
@@ -306,8 +320,24 @@ impl<'s> TabletRows<'s> {
                 continue;
             }
             (count, claimed) = (count + 1, Some(next.last_token));
+            let times = merged
+                .remove(&token)
+                .unwrap_or_else(|| map.repair_times(token));
+            merged.insert(
+                next.last_token,
+                map.repair_times(next.last_token).earliest(times),
+            );
             let (key, row) = keys(table, token);
             self.rows.add(tablets::delete_row(&key, &row, self.at));
+        }
+        for (token, times) in merged {
+            self.rows.add(time_rows(
+                table,
+                token,
+                map.repair_times(token),
+                times,
+                self.at,
+            ));
         }
         if count > 0 {
             tracing::info!(%table, tablets = count, reason, "merging tablets");

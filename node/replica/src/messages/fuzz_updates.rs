@@ -76,6 +76,7 @@ pub fn updates(bytes: &Bytes) {
         },
         now: Seconds(5),
         floor: node_paxos::Ballot::NONE,
+        table_floor: node_paxos::Ballot::NONE,
         write_time: &|| Some(WriteTime(5_000_000)),
     };
     if let Ok((updated, _)) = request

@@ -10,6 +10,7 @@ use std::time::Duration;
 use cql_mutation::{CounterWriter, Mutation, PageLimit, Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, Space};
+use node_cluster::TabletMap;
 use node_env::{Deadline, injected_bug};
 use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
 use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
@@ -56,6 +57,12 @@ fn failed(error: StorageError) -> WriteError {
 }
 
 impl Replica {
+    /// The first 8 bytes of the counter writer ids of this run of the node.
+    #[must_use]
+    pub const fn process_id(&self) -> u64 {
+        self.process_id
+    }
+
     /// Runs an update in this poll; `Ok(None)` if it must wait or takes longer, and nothing was done.
     ///
     /// # Errors
@@ -282,7 +289,7 @@ impl Replica {
         &self,
         update: &Update,
         place: Place,
-        found: Found,
+        mut found: Found,
         now: Seconds,
     ) -> Result<Modification, WriteError> {
         let Update {
@@ -308,8 +315,21 @@ impl Replica {
             } else {
                 Ballot::NONE
             },
+            table_floor: place.ballot_floor,
             write_time: &|| (!self.clock.is_outvoted()).then(|| self.clock.request_time()),
         };
+        // A stream or a replay can bring a value back whose commit was purged here.
+        found.state.accepted.take_if(|proposal| {
+            let is_settled = |map: &TabletMap| {
+                Some(proposal.ballot.0) < map.repair_times(*token).paxos_settled_before
+            };
+            proposal.ballot < place.ballot_floor
+                && self
+                    .state_seen()
+                    .tablets
+                    .get(table.id)
+                    .is_some_and(is_settled)
+        });
         let (response, change) = operation.modify(table, found, &context)?;
         let unstored_ballot = change.as_ref().and_then(|change| change.unstored_ballot);
         if let Some(Ballot(time)) = unstored_ballot {

@@ -209,3 +209,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found corrupt data"
           description: "The log says where. Replace the node, or rewrite the rows."
+
+      - alert: MessinaRepairOverdue
+        expr: messina_repair_overdue_age_seconds > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The repair of {{ $labels.keyspace }}.{{ $labels.table }} is overdue"
+          description: "Its tombstones are kept meanwhile. Held back by: {{ $labels.blocked_by }}"

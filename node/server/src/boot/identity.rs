@@ -55,6 +55,7 @@ pub const VERSIONS: Versions = Versions {
         node_cluster::MIGRATION_FEATURE,
         "narrowed_comparisons",
         "rate_limits",
+        node_cluster::REPAIR_FEATURE,
         "roles",
         "table_incarnations",
         "topology_barrier",

@@ -227,6 +227,7 @@ impl ShardInit {
         let answers = coordinator.register_handlers(answers);
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = start_streaming(&shared, &replica, answers, &tasks)?;
+        let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();

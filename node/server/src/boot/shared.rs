@@ -12,6 +12,7 @@ use node_env::{Env, Published};
 use node_group0::Group0Handle;
 use node_liveness::{Heartbeat, Phase};
 use node_query::{Clients, RequestCounters};
+use node_repair::Repairs;
 use node_replica::ShardHandle;
 use node_rpc::Endpoint;
 use node_storage::Storage;
@@ -71,6 +72,8 @@ pub struct NodeShared {
     pub balancing: Published<BalancerOptions>,
     /// The tablets that it sends and receives.
     pub streams: Streams,
+    /// The repairs that it coordinates.
+    pub repairs: Arc<Repairs>,
     /// The view checks that it runs.
     pub view_checks: Arc<ViewChecks>,
     pub(crate) monitor: MonitorQueue,

@@ -18,6 +18,7 @@ const LOGGERS: &[&str] = &[
     "node_liveness",
     "node_query",
     "node_raft",
+    "node_repair",
     "node_replica",
     "node_rpc",
     "node_storage",

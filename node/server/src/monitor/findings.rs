@@ -118,7 +118,18 @@ pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -
                 ),
             )
         });
+    let overdue = super::repairs::overdue(node, &state).map(|(table, status)| {
+        let cause = state
+            .topology
+            .format_addresses(status.blocked_by)
+            .map(|nodes| format!("; it is held back by {nodes}"));
+        (
+            table_name(&state, table.id),
+            format!("is overdue{}", cause.unwrap_or_default()),
+        )
+    });
     let findings = [
+        first_of_each("overdue_repair", "The repair of", overdue),
         first_of_each("stalled_move", "A tablet move of", stalled),
         first_of_each("hot_key", "One partition of", hot),
         first_of_each("large_partition", "A partition of", large),

@@ -12,6 +12,7 @@ use node_api::reports::{LatencySummary, ROWS_MAX, Selection, TableList, TableOrd
 use node_cluster::ClusterState;
 use node_env::metrics;
 use node_query::stats::TableRequests;
+use node_repair::RepairStatus;
 
 use crate::boot::NodeShared;
 use crate::table_storage::TableSize;
@@ -49,6 +50,7 @@ pub(crate) fn requests(node: &NodeShared, table: TableId) -> TableRequests {
 pub(crate) struct TableStats {
     size: Option<TableSize>,
     cache: Option<CacheLookups>,
+    repair: Option<RepairStatus>,
     /// With the scans among the reads.
     requests: TableRequests,
 }
@@ -101,6 +103,7 @@ async fn select<T>(
                 table,
                 TableStats {
                     size: sizes.get(&table.id).copied(),
+                    repair: crate::repair::status(node, &state, table),
                     cache,
                     requests,
                 },
@@ -115,6 +118,7 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
                TableStats {
                    size,
                    cache,
+                   repair,
                    requests,
                }| {
         let tablets = state
@@ -138,6 +142,12 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
             tablets: tablets
                 .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
                 .count(),
+            repair_age_seconds: repair.as_ref().map(|repair| repair.age_s),
+            repair_blocked_by: repair
+                .iter()
+                .flat_map(|repair| &repair.blocked_by)
+                .filter_map(|host| state.topology.format_addresses([*host]))
+                .collect(),
             cache_hits: cache.map(|cache| cache.hits),
             cache_misses: cache.map(|cache| cache.misses),
             reads: (&requests.reads).into(),
@@ -182,6 +192,7 @@ impl TableStats {
         let Self {
             size,
             cache,
+            repair,
             requests,
         } = self;
         Series {
@@ -206,6 +217,8 @@ impl TableStats {
                 Gauge "messina_table_disk_bytes" = size.map(|size| size.disk_bytes),
                 /// Estimated number of flushed partitions on this node.
                 Gauge "messina_table_partitions" = size.map(|size| size.partitions),
+                /// Time since all tablets were repaired, or since the table was created or truncated; absent with one replica.
+                Gauge "messina_table_repair_age_seconds" = repair.as_ref().map(|repair| repair.age_s),
             },
         }
     }

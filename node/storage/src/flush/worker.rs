@@ -1,6 +1,7 @@
 //! The flush worker: its loop and its job queue.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use node_env::{Loop, LoopPoll, Phase, Waker, injected_bug};
@@ -8,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::copy::{CopiedRows, RowCopy};
+use super::erase::EraseOutdated;
 use super::index_build::IndexBuilder;
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
@@ -25,6 +27,7 @@ enum Job {
     Flush(Arc<Memtable>),
     Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
     Store(MetadataChange),
+    EraseOutdated(Range<Vec<u8>>),
     TombstoneGc,
 }
 
@@ -77,6 +80,11 @@ impl FlushWorker {
     /// Changes entries of the store; durable when it returns.
     pub(crate) async fn store(&self, change: MetadataChange) -> Result<(), StorageError> {
         self.run(Job::Store(change)).await
+    }
+
+    /// Deletes those of these keys that cannot be read because of a loss.
+    pub(crate) async fn erase_outdated(&self, keys: Range<Vec<u8>>) -> Result<(), StorageError> {
+        self.run(Job::EraseOutdated(keys)).await
     }
 
     /// Looks at all partitions whose tombstones may go by now.
@@ -169,6 +177,7 @@ impl FlushLoop {
                 Job::Flush(memtable) => Box::new(MemtableFlush::new(memtable, &self.context)),
                 Job::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, &self.context)),
                 Job::Store(change) => Box::new(change),
+                Job::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, &self.context)),
                 Job::TombstoneGc => {
                     self.tombstone_gc.request(done);
                     continue;

@@ -107,6 +107,12 @@ impl Run {
             // It may be a piece of a long value, which says column 0 whatever column it belongs to.
             return purge(row, &policy);
         }
+        if let Some(settled) = self.rules.paxos_settled_before(space)
+            && !row.is_head()
+            && row.max_timestamp() < Some(settled.min(policy.floor))
+        {
+            return Purged::Nothing;
+        }
         match purge_dropped(row, self.rules.dropped_columns(space)) {
             Purged::Unchanged => purge(row, &policy),
             Purged::Nothing => Purged::Nothing,

@@ -21,6 +21,10 @@ pub(super) const OLDEST_READ_S: u32 = 60;
 pub struct SpaceOptions {
     /// Seconds for which tombstones are kept.
     pub gc_grace_s: u32,
+    /// Tombstones from this second on are kept whatever their age: another replica may lack them.
+    pub repaired_before: Seconds,
+    /// Paxos state with only lower ballots is purged.
+    pub paxos_settled_before: WriteTime,
     /// Dropped columns, each with the write time up to which its values are void.
     pub dropped: Vec<(ColumnNumber, WriteTime)>,
 }
@@ -31,6 +35,8 @@ impl SpaceOptions {
     pub const fn with_grace(gc_grace_s: u32) -> Self {
         Self {
             gc_grace_s,
+            repaired_before: Seconds(i64::MAX),
+            paxos_settled_before: WriteTime::MIN,
             dropped: Vec::new(),
         }
     }
@@ -45,6 +51,8 @@ pub(crate) struct SpaceRules {
     dead_tokens: BTreeMap<Space, Vec<(Token, Token)>>,
     grace: BTreeMap<Space, Grace>,
     dropped: BTreeMap<Space, Vec<(ColumnNumber, WriteTime)>>,
+    /// The second of each [`TombstoneHold`].
+    holds: Vec<(Space, Seconds)>,
     /// The second at which this run of the process began.
     began: Seconds,
 }
@@ -55,12 +63,16 @@ struct Grace {
     now_s: u32,
     /// The shortest that it was in this run of the process.
     shortest_s: u32,
+    repaired_before: Seconds,
+    paxos_settled_before: WriteTime,
 }
 
 /// Tables that every node has are nobody else's business: their tombstones may go as soon as nothing older can come.
 const OF_LOCAL_TABLES: Grace = Grace {
     now_s: 0,
     shortest_s: 0,
+    repaired_before: Seconds(i64::MAX),
+    paxos_settled_before: WriteTime::MIN,
 };
 
 /// By so much the clock of another node, which stamped a deletion, may be ahead.
@@ -114,14 +126,30 @@ impl SpaceRules {
         })
     }
 
+    fn gc_before(&self, space: Space, now: Seconds) -> Seconds {
+        self.grace(space).map_or(Seconds::MIN, |grace| {
+            let by_age = match grace.now_s {
+                // Nobody else needs to see the tombstone, not even within its own second.
+                0 => now.after(1),
+                grace_s => now.before(grace_s),
+            };
+            by_age.min(grace.repaired_before)
+        })
+    }
+
+    /// The ballot below which the rows of a space are purged, if it has Paxos state.
+    pub(crate) fn paxos_settled_before(&self, space: Space) -> Option<WriteTime> {
+        (space != space.primary())
+            .then(|| self.grace(space))?
+            .map(|grace| grace.paxos_settled_before)
+    }
+
     /// What may be purged in a space at second `now`, with this purge watermark. Nothing, if nobody said what its table wants.
     pub(crate) fn policy(&self, space: Space, now: Seconds, watermark: WriteTime) -> PurgePolicy {
-        let gc_before = match self.gc_grace_s(space) {
-            // Nobody else needs to see the tombstone, not even within its own second.
-            Some(0) => now.after(1),
-            Some(grace) => now.before(grace),
-            None => Seconds::MIN,
-        };
+        let holds = self.holds.iter().filter(|(held, _)| *held == space);
+        let gc_before = holds
+            .map(|(_, from)| *from)
+            .fold(self.gc_before(space, now), Ord::min);
         PurgePolicy {
             gc_before,
             floor: watermark,
@@ -161,6 +189,8 @@ impl PurgeRules {
             SpaceOptions {
                 gc_grace_s,
                 dropped,
+                repaired_before,
+                paxos_settled_before,
             },
         ) in options
         {
@@ -171,11 +201,23 @@ impl PurgeRules {
             let grace = Grace {
                 now_s: gc_grace_s,
                 shortest_s: gc_grace_s.min(before),
+                repaired_before,
+                paxos_settled_before,
             };
             rules.grace.insert(space, grace);
             if !dropped.is_empty() {
                 rules.dropped.insert(space, dropped);
             }
+        }
+    }
+
+    pub(crate) fn hold(self: &Arc<Self>, space: Space, now: Seconds) -> TombstoneHold {
+        let mut rules = self.lock();
+        let entry = (space, rules.gc_before(space, now).min(now.before(SKEW_S)));
+        Arc::make_mut(&mut *rules).holds.push(entry);
+        TombstoneHold {
+            rules: Arc::clone(self),
+            entry,
         }
     }
 
@@ -211,6 +253,24 @@ impl PurgeRules {
 
     fn lock(&self) -> MutexGuard<'_, Arc<SpaceRules>> {
         self.rules.lock()
+    }
+}
+
+/// Until it is dropped, no further tombstone of a space becomes purgeable. Those that already are still go, so repairs that
+/// follow each other do not stop purging.
+#[derive(Debug)]
+pub struct TombstoneHold {
+    rules: Arc<PurgeRules>,
+    entry: (Space, Seconds),
+}
+
+impl Drop for TombstoneHold {
+    fn drop(&mut self) {
+        let mut rules = self.rules.lock();
+        let holds = &mut Arc::make_mut(&mut *rules).holds;
+        if let Some(index) = holds.iter().position(|entry| *entry == self.entry) {
+            holds.swap_remove(index);
+        }
     }
 }
 

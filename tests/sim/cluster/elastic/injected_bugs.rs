@@ -171,7 +171,13 @@ fn a_replica_that_is_dropped_hands_its_rows_over() {
 #[test]
 fn a_pending_replica_keeps_its_tombstones() {
     assert_needed(InjectedBug::PurgePendingSpace, async |bugs| {
-        let cluster = unbalanced(bugs, 4, 3, &format!("{TABLE} WITH gc_grace_seconds = 0")).await;
+        let cluster = unbalanced(
+            bugs,
+            4,
+            3,
+            &format!("{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'mode': 'timeout'}}"),
+        )
+        .await;
         let (old, others) = cluster.replicas(0);
         let (from, to) = (old[0], others[0]);
         from.run(All, UPDATE).await;

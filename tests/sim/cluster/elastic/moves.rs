@@ -118,7 +118,12 @@ fn a_paused_stream_blocks_neither_other_moves_nor_barriers() {
 #[test]
 fn a_stream_that_was_given_up_brings_no_purged_rows_back() {
     run(1, async {
-        let cluster = Cluster::new(3, 1, &format!("{TABLE} WITH gc_grace_seconds = 0")).await;
+        let cluster = Cluster::new(
+            3,
+            1,
+            &format!("{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'mode': 'timeout'}}"),
+        )
+        .await;
         cluster.stop_balancer().await;
         cluster.fill(One).await;
         let (old, others) = cluster.replicas(0);

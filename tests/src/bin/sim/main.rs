@@ -27,6 +27,7 @@ mod index;
 mod list;
 mod purge;
 mod register;
+mod repair;
 mod roles;
 mod scenario;
 mod truncate;
@@ -47,13 +48,13 @@ use world::Counts;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 14] = [
+const WORKLOADS: [&str; 15] = [
     "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
-    "cas-list", "counter", "index", "view",
+    "cas-list", "counter", "index", "view", "repair",
 ];
 
 /// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
-const CHURN_WORKLOADS: [&str; 11] = [
+const CHURN_WORKLOADS: [&str; 12] = [
     "churn-register",
     "churn-list",
     "churn-batch",
@@ -65,12 +66,13 @@ const CHURN_WORKLOADS: [&str; 11] = [
     "churn-counter",
     "churn-index",
     "churn-view",
+    "churn-repair",
 ];
 
 const CHURN: &str = "churn";
 
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(InjectedBug, &str); 20] = [
+const RULES: [(InjectedBug, &str); 21] = [
     (InjectedBug::ForgetMembers, "ddl"),
     (InjectedBug::ForgetCommitIndex, "voters"),
     (InjectedBug::RespondBeforeCommit, "ddl"),
@@ -87,6 +89,7 @@ const RULES: [(InjectedBug, &str); 20] = [
     (InjectedBug::SkipWriteFence, "truncate"),
     (InjectedBug::ReplayTruncatedHints, "truncate"),
     (InjectedBug::KeepStalePermissions, "roles"),
+    (InjectedBug::IgnoreRepairTime, "repair"),
     (InjectedBug::SkipPaxosSync, "cas-list"),
     (InjectedBug::SkipPaxosRecoveryOnRead, "cas"),
     (InjectedBug::UnlockBeforeAppend, "counter"),
@@ -122,6 +125,7 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
 fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let scenario_result = match workload.trim_start_matches("churn-") {
         "purge" => run_scenario::<purge::Purges>(config),
+        "repair" => run_scenario::<repair::Repairs>(config),
         "ddl" => run_scenario::<ddl::Ddl>(config),
         "register" => run_scenario::<register::Registers>(config),
         "list" => run_scenario::<list::Lists>(config),
@@ -292,6 +296,18 @@ mod tests {
         ] {
             assert!(counts.contains_key(what), "no {what} in {counts:?}");
         }
+    }
+
+    #[test]
+    fn replicas_become_equal_and_no_deleted_row_returns() {
+        let mut counts = Counts::new();
+        for seed in 0..4 {
+            add(
+                &mut counts,
+                run("repair", &config_of("repair", seed)).unwrap_or_else(|why| panic!("{why}")),
+            );
+        }
+        assert!(counts.contains_key("purges"), "{counts:?}");
     }
 
     #[test]

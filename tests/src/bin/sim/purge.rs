@@ -51,7 +51,8 @@ impl Workload for Purges {
     const THINK_TIME_MS: u64 = 500;
 
     async fn prepare(&self, world: &World) {
-        let alter = "ALTER TABLE k.t WITH gc_grace_seconds = 0";
+        let alter =
+            "ALTER TABLE k.t WITH gc_grace_seconds = 0 AND tombstone_gc = {'mode': 'timeout'}";
         world.request(0, One, alter).await.unwrap();
         until(
             "rows are written",

@@ -20,6 +20,7 @@ const CLIENTS: usize = 4;
 
 /// Tablets are cut at tokens, and each one takes time.
 const NUM_TOKENS: u32 = 2;
+const REPAIR_INTERVAL_S: u32 = 4;
 
 /// What a scenario is made of.
 pub(crate) struct ScenarioConfig {
@@ -60,6 +61,9 @@ pub(crate) trait Workload: Default {
     const LONG_RAFT_LOG: bool = false;
     /// Whether the nodes ask for passwords.
     const HAS_LOGINS: bool = false;
+
+    /// Whether all scenarios repair all the time, and not only a third.
+    const ALWAYS_REPAIRS: bool = false;
 
     /// The setup for a seed.
     fn variant(_: u64) -> Variant {
@@ -117,6 +121,11 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
             let set_up = |mut machine: Machine| {
                 machine.bugs = config.bugs;
                 machine.set_num_tokens(NUM_TOKENS);
+                let options = &mut machine.options.config.options;
+                (
+                    options.auto_repair_enabled,
+                    options.auto_repair_interval_in_seconds,
+                ) = (W::ALWAYS_REPAIRS || config.seed % 3 == 1, REPAIR_INTERVAL_S);
                 if config.has_churn {
                     churn::set_up(&mut machine, config.seed);
                 }
@@ -197,7 +206,8 @@ async fn drive<W: Workload>(
             .request(
                 0,
                 Consistency::One,
-                &format!("CREATE TABLE k.t ({columns})"),
+                // So that repair folds counters at once.
+&format!("CREATE TABLE k.t ({columns}) WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}"),
             )
             .await
             .unwrap();

@@ -1,0 +1,47 @@
+//! Which writes the repairs of a table have covered.
+
+use cql_schema::{Table, TombstoneGcMode};
+use cql_types::{Seconds, TableId, Token, WriteTime};
+
+use crate::state::ClusterState;
+use crate::tablet::RepairTimes;
+use crate::token_ranges::TokenRanges;
+
+/// The cluster feature with which tablets are repaired.
+pub const REPAIR_FEATURE: &str = "repair";
+
+/// The result of a repair in which all replicas took part.
+#[derive(Debug, Clone)]
+pub struct RepairRecord {
+    /// Its table.
+    pub table: TableId,
+    /// The last truncation of that, which tells it from a later table with the same id.
+    pub truncation: WriteTime,
+    /// The tablets that lie wholly in these ranges get the times.
+    pub ranges: TokenRanges,
+    /// What it has established.
+    pub times: RepairTimes,
+}
+
+impl RepairTimes {
+    /// All replicas have the writes that began before this second.
+    #[must_use]
+    pub fn repaired_before(self, table: &Table) -> Seconds {
+        self.repaired.map_or(Seconds::MIN, |time| {
+            time.before(table.options.tombstone_gc.propagation_delay_s)
+        })
+    }
+}
+
+impl ClusterState {
+    /// Whether a write that began then must not be replayed: in the `tombstone_gc` mode `repair`, a later tombstone may be gone
+    /// before `gc_grace_seconds` are over.
+    #[must_use]
+    pub fn predates_repair(&self, table: &Table, token: Token, began: Seconds) -> bool {
+        table.options.tombstone_gc.mode == TombstoneGcMode::Repair
+            && self
+                .tablets
+                .get(table.id)
+                .is_some_and(|map| began < map.repair_times(token).repaired_before(table))
+    }
+}

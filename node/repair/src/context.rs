@@ -1,0 +1,71 @@
+//! What repair uses of its node.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_types::HostId;
+use node_cluster::ClusterState;
+use node_coordinator::{Coordinator, HintBacklog};
+use node_env::{Env, Published};
+use node_group0::Group0Handle;
+use node_replica::ShardHandle;
+use node_rpc::Peers;
+use node_storage::Storage;
+
+use crate::tasks::Repairs;
+
+/// The live options of repair.
+#[derive(Debug, Clone, Copy)]
+pub struct RepairOptions {
+    /// Whether repairs start by themselves.
+    pub is_automatic: bool,
+    /// The seconds between the repairs of a tablet; 0 derives them from its table.
+    pub interval_s: u32,
+    /// The limit for what a coordinator sends and receives; 0 is none.
+    pub bytes_per_second: u64,
+    /// After this time a write has reached its replicas or become a hint.
+    pub write_timeout: Duration,
+}
+
+/// The parts of a node, as its shard 0 has them.
+pub struct RepairContext {
+    /// Clock, threads, injection points.
+    pub env: Env,
+    /// Where the data is.
+    pub storage: Storage,
+    /// The states of the cluster.
+    pub states: Arc<Published<ClusterState>>,
+    /// The nodes that are marked down.
+    pub down: Published<BTreeSet<HostId>>,
+    /// All shards, to flush them.
+    pub shards: Vec<ShardHandle>,
+    /// Writes rows, and replays the batchlog.
+    pub coordinator: Rc<Coordinator>,
+    /// How far hints are delivered, and which are lost.
+    pub hints: HintBacklog,
+    /// Records repair times.
+    pub group0: Group0Handle,
+    /// Connections to the other nodes.
+    pub peers: Peers,
+    /// Requests and counters.
+    pub repairs: Arc<Repairs>,
+    /// The options at this moment.
+    pub options: Box<dyn Fn() -> RepairOptions>,
+}
+
+impl RepairContext {
+    pub(crate) fn is_up(&self, host: HostId) -> bool {
+        !self.down.load().contains(&host) && !self.states.load().topology.is_excluded(host)
+    }
+
+    /// The address of a node, for a message.
+    pub(crate) fn name_of(&self, host: HostId) -> String {
+        self.states
+            .load()
+            .topology
+            .format_addresses([host])
+            .unwrap_or_default()
+    }
+}

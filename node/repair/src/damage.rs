@@ -1,0 +1,108 @@
+//! Restores from the other replicas what a damaged block held.
+
+use std::sync::Arc;
+
+use cql_schema::Table;
+use node_cluster::{ClusterState, Tablet};
+use node_env::spawn::offload;
+use node_storage::{LostRange, SpaceRange};
+
+use crate::error::RepairError;
+use crate::local_session::{hosts_of, stored_ranges};
+use crate::participant::Participant;
+use crate::session::Session;
+
+/// Restores all lost ranges that have other replicas. Returns the last failure, if any.
+pub(crate) async fn restore_all(local: &Participant) -> Result<(), RepairError> {
+    let storage = local.node.storage.for_repair();
+    let mut outcome = Ok(());
+    if storage.lost_ranges().is_empty() {
+        return outcome;
+    }
+    // Each restored part changes the list.
+    let lost_in = |range| {
+        storage
+            .lost_ranges()
+            .into_iter()
+            .find_map(|lost| Some((lost.within(range)?, lost)))
+    };
+    let (state, known) = (local.node.states.load(), storage.lost_ranges());
+    for (id, map) in state.user_tablets() {
+        let Some((table, spaces)) = state
+            .schema
+            .table_by_id(id)
+            .zip(state.space_assignments(id))
+        else {
+            continue;
+        };
+        if !stored_ranges(spaces, (i64::MIN, i64::MAX))
+            .any(|range| known.iter().any(|lost| lost.within(range).is_some()))
+        {
+            continue;
+        }
+        for (first, tablet) in map.ranges() {
+            for stored in stored_ranges(spaces, (first.0, tablet.last_token.0)) {
+                while let Some((range, lost)) = lost_in(stored) {
+                    if let Err(error) = restore(local, (&state, table), tablet, lost, range).await {
+                        outcome = Err(error);
+                        break;
+                    }
+                }
+            }
+        }
+    }
+    for dead in local.node.storage.dead_ranges() {
+        while let Some((range, lost)) = lost_in(dead) {
+            mark_restored(local, lost, range).await?;
+        }
+    }
+    outcome
+}
+
+async fn restore(
+    local: &Participant,
+    (state, table): (&ClusterState, &Arc<Table>),
+    tablet: &Tablet,
+    lost: LostRange,
+    range: SpaceRange,
+) -> Result<(), RepairError> {
+    let (node, hosts) = (&local.node, hosts_of(tablet));
+    if let Some(transition) = &tablet.transition {
+        return Err(RepairError::InTransition(transition.stage.stored()));
+    }
+    // A space may span tablets that this node does not have.
+    if hosts.contains(&state.local.host_id) {
+        let (task, storage) = (
+            node.repairs.begin_automatic(table.id),
+            node.storage.for_repair(),
+        );
+        let mut session = Session::new(
+            local,
+            &task,
+            (state, table),
+            &hosts,
+            vec![(range.first.0, range.last.0)],
+        );
+        let restored =
+            Box::pin(session.restore(&hosts, storage.erase_outdated(&lost, range))).await;
+        node.repairs.end(&task, Ok(()));
+        restored?;
+        node.repairs.counters.restored_ranges.add(1);
+        tracing::info!(keyspace = %table.keyspace, table = %table.name, first_token = range.first.0, last_token = range.last.0, "restored a damaged range from the other replicas");
+    }
+    mark_restored(local, lost, range).await
+}
+
+async fn mark_restored(
+    local: &Participant,
+    lost: LostRange,
+    range: SpaceRange,
+) -> Result<(), RepairError> {
+    let storage = local.node.storage.for_repair();
+    Ok(offload(
+        &local.node.env.spawn,
+        "mark a range as restored",
+        move || storage.mark_restored(&lost, range),
+    )
+    .await??)
+}

@@ -1,0 +1,124 @@
+//! Which replica gets which of the fragments that differ. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cql_mutation::{
+    ClusteringKey, CounterFold, DecodeError, Mutation, PartitionUpdate, PartitionUpdateBuilder,
+};
+use cql_types::{PartitionKey, Token};
+use serde_bytes::ByteBuf;
+
+use crate::message::{Fragments, encode_mutation};
+
+/// How the replicas differ in a chunk. The first one is the reference.
+pub(crate) struct Differences {
+    /// For each replica, the hashes that either it or the reference has, but not both.
+    pub(crate) by_replica: Vec<BTreeSet<u64>>,
+    /// What the reference has of all those.
+    pub(crate) of_reference: Fragments,
+    /// The rest of them.
+    pub(crate) of_others: Fragments,
+    /// The rows of the reference whose counters are to be folded.
+    pub(crate) counters: Option<(CounterFold, Fragments)>,
+}
+
+struct Version {
+    hash: u64,
+    is_on_reference: bool,
+    mutation: Mutation,
+}
+
+/// Without a clustering key: the tombstones and the static row of the partition, which are thus written before its rows.
+type RowKey = (Token, PartitionKey, Option<ClusteringKey>);
+
+impl Differences {
+    /// The encoded mutations for each replica.
+    pub(crate) fn into_writes(mut self) -> Result<Vec<Vec<ByteBuf>>, DecodeError> {
+        let (fold, counters) = self.counters.unzip();
+        let foldable = BTreeSet::from_iter(counters.iter().flatten().map(|(hash, _)| *hash));
+        self.of_reference
+            .retain(|(hash, _)| !foldable.contains(hash));
+        self.of_reference.extend(counters.into_iter().flatten());
+        // A deletion that only some replicas have may cover a part of the totals.
+        let mut deleted = BTreeSet::new();
+        let mut rows = BTreeMap::<RowKey, Vec<Version>>::new();
+        for (is_on_reference, fragments) in [(true, self.of_reference), (false, self.of_others)] {
+            for (hash, bytes) in fragments {
+                let mutation = Mutation::decode(&bytes)?;
+                if mutation.update.deletion.is_some() || !mutation.update.tombstones.is_empty() {
+                    deleted.insert(mutation.token);
+                }
+                let clustering = mutation.update.rows.first().map(|(key, _)| key.clone());
+                rows.entry((mutation.token, mutation.key.clone(), clustering))
+                    .or_default()
+                    .push(Version {
+                        hash,
+                        is_on_reference,
+                        mutation,
+                    });
+            }
+        }
+        let mut writes = vec![Vec::new(); self.by_replica.len()];
+        for ((token, ..), mut versions) in rows {
+            let fold = fold.as_ref().filter(|_| {
+                !deleted.contains(&token) && versions.iter().any(|one| foldable.contains(&one.hash))
+            });
+            let mut folded = None;
+            if versions.len() > 1 || fold.is_some() {
+                let merged = merge(&versions);
+                // As a rule one version has it all, and the outdated ones need not travel.
+                if let Some(newest) = versions
+                    .iter()
+                    .position(|one| one.mutation.update == merged)
+                {
+                    versions = vec![versions.swap_remove(newest)];
+                }
+                let change = fold
+                    .and_then(|fold| fold_counters(fold, &merged))
+                    .zip(versions.first());
+                folded = change.map(|(update, any)| {
+                    encode_mutation(&Mutation {
+                        update,
+                        key: any.mutation.key.clone(),
+                        ..any.mutation
+                    })
+                });
+            }
+            for (differing, writes) in self.by_replica.iter().zip(&mut writes) {
+                let lacking = versions
+                    .iter()
+                    .filter(|one| differing.contains(&one.hash) == one.is_on_reference);
+                writes.extend(
+                    lacking
+                        .map(|one| encode_mutation(&one.mutation))
+                        .chain(folded.clone()),
+                );
+            }
+        }
+        Ok(writes)
+    }
+}
+
+fn merge(versions: &[Version]) -> PartitionUpdate {
+    let mut merged = PartitionUpdateBuilder::new();
+    for version in versions {
+        merged.add(version.mutation.update.clone());
+    }
+    merged.finish()
+}
+
+fn fold_counters(fold: &CounterFold, merged: &PartitionUpdate) -> Option<PartitionUpdate> {
+    let change = PartitionUpdate {
+        static_row: merged
+            .static_row
+            .as_ref()
+            .and_then(|row| fold.of_row(row.as_ref())),
+        rows: merged
+            .rows
+            .iter()
+            .filter_map(|(key, row)| Some((key.clone(), fold.of_row(row.as_ref())?)))
+            .collect(),
+        ..PartitionUpdate::default()
+    };
+    (!change.is_empty()).then_some(change)
+}

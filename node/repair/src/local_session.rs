@@ -1,0 +1,467 @@
+//! One replica's side of a session.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{CounterFold, Mutation, PurgePolicy};
+use cql_types::{HostId, Seconds, TableId, Token, WriteTime, length_usize};
+use futures_util::future::{join_all, try_join_all};
+use node_cluster::{ClusterState, SpaceAssignment, Tablet};
+use node_env::spawn::offload;
+use node_env::{Deadline, Stopwatch, injected_bug};
+use node_paxos::{ProposerId, state_row};
+use node_replica::{Fence, WriteBatch, WriteError};
+use node_storage::{
+    ExportCursor, RepairChunk, RepairRead, SmallRows, SpaceRange, StorageError, TombstoneHold,
+};
+use serde_bytes::ByteBuf;
+
+use crate::context::RepairContext;
+use crate::error::NodeError;
+use crate::message::{
+    Cursor, Fold, Fragments, Open, PaxosPage, Read, Summary, Tokens, decode_hashes, encode_mutation,
+};
+
+/// Whatever the coordinator asks for.
+pub(crate) const CHUNK_BYTES_MAX: u64 = 1 << 20;
+/// Mutations of about so many bytes are applied in one poll, and so many such frames share a sync.
+const FRAME_BYTES: usize = 4 << 10;
+const FRAMES_IN_FLIGHT: usize = 16;
+/// How long a write waits for an overloaded shard.
+const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The nodes of a tablet, ascending.
+pub(crate) fn hosts_of(tablet: &Tablet) -> Vec<HostId> {
+    let mut hosts = Vec::from_iter(tablet.replicas.iter().map(|replica| replica.host));
+    hosts.sort_unstable();
+    hosts
+}
+
+/// Where some tokens are stored completely.
+pub(crate) fn stored_ranges(
+    spaces: &[SpaceAssignment],
+    (first, last): Tokens,
+) -> impl Iterator<Item = SpaceRange> {
+    let touched = spaces
+        .iter()
+        .filter(move |one| !one.is_pending && one.first.0 <= last && first <= one.last.0);
+    touched.map(move |one| SpaceRange {
+        space: one.space,
+        first: one.first.max(Token(first)),
+        last: one.last.min(Token(last)),
+    })
+}
+
+/// The chunk that was read last.
+#[derive(Clone)]
+struct CurrentChunk {
+    tokens: Tokens,
+    chunk: Arc<RepairChunk>,
+    end: Option<ExportCursor>,
+}
+
+pub(crate) struct LocalSession {
+    node: Rc<RepairContext>,
+    pub(crate) id: u64,
+    pub(crate) table: TableId,
+    pub(crate) open: Open,
+    pub(crate) idle: Cell<Stopwatch>,
+    /// A tablet that leaves and comes back gets another space.
+    spaces: Arc<[SpaceAssignment]>,
+    current: RefCell<Option<CurrentChunk>>,
+    has_written: Cell<bool>,
+    holds: Vec<TombstoneHold>,
+}
+
+impl LocalSession {
+    pub(crate) fn open(
+        node: &Rc<RepairContext>,
+        id: u64,
+        table: TableId,
+        open: Open,
+    ) -> Result<Self, NodeError> {
+        let spaces = node
+            .states
+            .load()
+            .space_assignments(table)
+            .cloned()
+            .ok_or(NodeError::TabletChanged)?;
+        let mut session = Self {
+            node: Rc::clone(node),
+            id,
+            table,
+            open,
+            idle: Cell::new(Stopwatch::start()),
+            spaces,
+            current: RefCell::default(),
+            has_written: Cell::new(false),
+            holds: Vec::new(),
+        };
+        let storage = node.storage.for_repair();
+        if !session.open.restores
+            && storage
+                .lost_ranges()
+                .iter()
+                .any(|lost| session.ranges().any(|range| lost.within(range).is_some()))
+        {
+            return Err(NodeError::Damaged);
+        }
+        if !injected_bug!(node.env.bugs, PurgeDuringRepair) {
+            let spaces = BTreeSet::from_iter(session.ranges().map(|range| range.space));
+            session.holds = spaces
+                .into_iter()
+                .map(|space| storage.hold_tombstones(space))
+                .collect();
+        }
+        Ok(session)
+    }
+
+    fn ranges(&self) -> impl Iterator<Item = SpaceRange> {
+        self.open
+            .ranges
+            .iter()
+            .flat_map(|tokens| stored_ranges(&self.spaces, *tokens))
+    }
+
+    /// The newest state, if these tokens have stayed on the replicas of the session.
+    fn check(&self, tokens: Tokens) -> Result<Arc<ClusterState>, NodeError> {
+        let state = self.node.states.load();
+        let is_in_place = |tablet: &Tablet| {
+            tablet.transition.is_none()
+                && hosts_of(tablet).iter().map(|host| host.0.as_u128()).eq(self
+                    .open
+                    .replicas
+                    .iter()
+                    .copied())
+        };
+        let is_unchanged = self.open.ranges.contains(&tokens)
+            && state.truncation(self.table).0 == self.open.truncation
+            && state.tablets.get(self.table).is_some_and(|map| {
+                map.overlapping(Token(tokens.0), Token(tokens.1))
+                    .all(is_in_place)
+            })
+            && state.space_assignments(self.table).is_some_and(|now| {
+                stored_ranges(now, tokens).eq(stored_ranges(&self.spaces, tokens))
+            });
+        if is_unchanged || injected_bug!(self.node.env.bugs, IgnoreClosedSession) {
+            Ok(state)
+        } else {
+            Err(NodeError::TabletChanged)
+        }
+    }
+
+    /// The space that has a cursor, and the cursor behind that: a tablet that was merged lies in several.
+    fn range_at(
+        &self,
+        tokens: Tokens,
+        cursor: &ExportCursor,
+    ) -> Result<(SpaceRange, Option<ExportCursor>), NodeError> {
+        self.check(tokens)?;
+        let range = stored_ranges(&self.spaces, tokens)
+            .find(|range| range.contains(range.space, cursor.token))
+            .ok_or(NodeError::TabletChanged)?;
+        Ok((
+            range,
+            range
+                .last
+                .next()
+                .filter(|next| next.0 <= tokens.1)
+                .map(ExportCursor::before),
+        ))
+    }
+
+    pub(crate) async fn flush(&self) -> Result<(), NodeError> {
+        let ranges = Arc::from_iter(self.ranges().flat_map(|range| [range, range.companion()]));
+        try_join_all(
+            self.node
+                .shards
+                .iter()
+                .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
+        )
+        .await?;
+        Ok(())
+    }
+
+    pub(crate) async fn scan_paxos(
+        &self,
+        tokens: Tokens,
+        from: Cursor,
+    ) -> Result<PaxosPage, NodeError> {
+        let (from, state) = (ExportCursor::from(from), self.check(tokens)?);
+        let (range, behind) = self.range_at(tokens, &from)?;
+        let (storage, table) = (self.node.storage.clone(), self.table);
+        let scan = move || {
+            let export = |from: &ExportCursor, bytes| {
+                storage.export(table, range.companion(), from, bytes, SmallRows::Decoded)
+            };
+            let mut page = export(&from, length_usize(CHUNK_BYTES_MAX / 8))?;
+            // The row of a large value comes in pieces, which mean something only together.
+            while let Some(inside) = page.next.take_if(|next| !next.cell.is_empty()) {
+                let rest = export(&inside, 1)?;
+                page.mutations.extend(rest.mutations);
+                page.next = rest.next;
+            }
+            let mut undecided = None;
+            for pieces in page.mutations.chunk_by(|a, b| a.key == b.key) {
+                let rows = pieces
+                    .iter()
+                    .flat_map(|piece| &piece.update.rows)
+                    .map(|(_, row)| row.clone());
+                let Some((row, first)) = rows.reduce(|a, b| a.merged(&b)).zip(pieces.first())
+                else {
+                    continue;
+                };
+                let settled = state
+                    .tablets
+                    .get(table)
+                    .and_then(|map| map.repair_times(first.token).paxos_settled_before);
+                let acceptor = state_row::parse(row.as_ref(), ProposerId(0))?;
+                let proposal = acceptor
+                    .in_progress()
+                    .filter(|proposal| Some(proposal.ballot.0) >= settled);
+                undecided = proposal
+                    .and_then(|proposal| Some(proposal.value.as_ref()?.origin.0.0))
+                    .into_iter()
+                    .chain(undecided)
+                    .min();
+            }
+            Ok(PaxosPage {
+                undecided,
+                next: page.next.or(behind).map(Cursor::from),
+            })
+        };
+        offload(&self.node.env.spawn, "scan Paxos state", scan).await?
+    }
+
+    /// `sessions` is how many the node has open.
+    pub(crate) async fn read(
+        &self,
+        Read {
+            tokens,
+            from,
+            bytes,
+            gc_before,
+            now,
+        }: Read,
+        sessions: u32,
+    ) -> Result<Summary, NodeError> {
+        let (from, watch) = (ExportCursor::from(from), Stopwatch::start());
+        let (range, behind) = self.range_at(tokens, &from)?;
+        let read = RepairRead {
+            table: self.table,
+            range,
+            from,
+            bytes: length_usize(bytes.min(CHUNK_BYTES_MAX)),
+            policy: PurgePolicy {
+                gc_before: Seconds(gc_before),
+                floor: WriteTime::MAX,
+                now: Seconds(now),
+            },
+            seed: self.id,
+            skips_lost: self.open.restores,
+        };
+        self.current.take();
+        let storage = self.node.storage.for_repair();
+        let chunk = offload(&self.node.env.spawn, "read a chunk for repair", move || {
+            storage.read_chunk(&read)
+        })
+        .await??;
+        self.node
+            .repairs
+            .counters
+            .read_bytes
+            .add(chunk.byte_count() as u64);
+        self.current.replace(Some(CurrentChunk {
+            tokens,
+            end: chunk.next.clone().or(behind),
+            chunk: Arc::new(chunk),
+        }));
+        Ok(Summary {
+            busy: watch.elapsed() * sessions,
+            ..self.shorten(None)?
+        })
+    }
+
+    /// Checks the tablet again: a range that was discarded during the read may have returned anything.
+    fn current_chunk(&self) -> Result<CurrentChunk, NodeError> {
+        let current = self
+            .current
+            .borrow()
+            .clone()
+            .ok_or(NodeError::SessionClosed)?;
+        self.check(current.tokens).map(|_| current)
+    }
+
+    pub(crate) fn shorten(&self, end: Option<Cursor>) -> Result<Summary, NodeError> {
+        let mut current = self.current_chunk()?;
+        current.end = current
+            .end
+            .into_iter()
+            .chain(end.map(ExportCursor::from))
+            .min();
+        self.current.replace(Some(current.clone()));
+        let hashes = current.chunk.hashes(current.end.as_ref());
+        Ok(Summary {
+            next: current.end.clone().map(Cursor::from),
+            count: hashes.len(),
+            digest: hashes.fold(0, |digest, hash| digest ^ hash),
+            busy: Duration::ZERO,
+        })
+    }
+
+    /// Works on the current chunk, up to its end, on another thread.
+    pub(crate) async fn with_chunk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&RepairChunk, Option<&ExportCursor>) -> T + Send + 'static,
+    ) -> Result<T, NodeError> {
+        let CurrentChunk { chunk, end, .. } = self.current_chunk()?;
+        Ok(offload(&self.node.env.spawn, "compare a chunk", move || {
+            work(&chunk, end.as_ref())
+        })
+        .await?)
+    }
+
+    pub(crate) async fn fetch(&self, hashes: ByteBuf) -> Result<Fragments, NodeError> {
+        self.with_chunk(move |chunk, _| {
+            encode_fragments(chunk.mutations(&decode_hashes(&hashes).collect()))
+        })
+        .await?
+    }
+
+    pub(crate) async fn fetch_counters(&self, fold: Fold) -> Result<Fragments, NodeError> {
+        let fold = CounterFold::from(fold);
+        self.with_chunk(move |chunk, end| {
+            encode_fragments(chunk.rows(end, &|row| fold.of_row(row).is_some()))
+        })
+        .await?
+    }
+
+    /// Rows take the write path, so that views and indexes follow.
+    pub(crate) async fn apply(&self, mutations: &[ByteBuf]) -> Result<(), NodeError> {
+        let (tokens, mut bytes) = (self.current_chunk()?.tokens, 0);
+        self.has_written.set(true);
+        let frames = Vec::from_iter(mutations.chunk_by(|last, next| {
+            bytes += last.len();
+            let fits = self.open.restores || bytes + next.len() <= FRAME_BYTES;
+            bytes *= usize::from(fits);
+            fits
+        }));
+        for frames in frames.chunks(FRAMES_IN_FLIGHT) {
+            let writes = frames.iter().enumerate().map(async |(turn, frame)| {
+                // Clients get the shard between two frames.
+                for _ in 0..turn {
+                    tokio::task::yield_now().await;
+                }
+                self.write_frame(tokens, frame).await
+            });
+            // None is cancelled: the session must outlast its writes.
+            join_all(writes)
+                .await
+                .into_iter()
+                .collect::<Result<(), _>>()?;
+        }
+        self.node
+            .repairs
+            .counters
+            .rows_written
+            .add(mutations.len() as u64);
+        Ok(())
+    }
+
+    async fn write_frame(&self, tokens: Tokens, frame: &[ByteBuf]) -> Result<(), NodeError> {
+        let (shards, retries) = (
+            self.node.coordinator.local_shards(),
+            Deadline::after(OVERLOAD_TIMEOUT),
+        );
+        loop {
+            let mutations = frame
+                .iter()
+                .map(|bytes| Mutation::decode(bytes))
+                .collect::<Result<Vec<_>, _>>()?;
+            if mutations
+                .iter()
+                .any(|one| one.table != self.table || !(tokens.0..=tokens.1).contains(&one.token.0))
+            {
+                return Err(NodeError::Failed(
+                    "a mutation lies outside of the tablet".to_owned(),
+                ));
+            }
+            let state = self.check(tokens)?;
+            if self.open.restores
+                || mutations
+                    .iter()
+                    .any(|one| WriteBatch::bytes_of([one]) > shards.batch_max())
+            {
+                return self.import(&state, mutations).await;
+            }
+            let fence = Fence {
+                version: state.topology.version,
+                truncation: Some(WriteTime(self.open.truncation)),
+            };
+            match shards
+                .write_in_frames(mutations, fence.into(), Deadline::never())
+                .await
+            {
+                Err(WriteError::Overloaded(_) | WriteError::Stale) if !retries.has_passed() => {
+                    tokio::time::sleep(RETRY_INTERVAL).await
+                }
+                written => return Ok(written?),
+            }
+        }
+    }
+
+    /// For a row that no frame of the commit log holds, and for a lost range, in which the write path could not read.
+    async fn import(
+        &self,
+        state: &ClusterState,
+        mutations: Vec<Mutation>,
+    ) -> Result<(), NodeError> {
+        let placed = mutations
+            .into_iter()
+            .map(|one| Some((state.space(one.table, one.token)?, one)));
+        self.node
+            .storage
+            .import(
+                placed
+                    .collect::<Option<_>>()
+                    .ok_or(NodeError::TabletChanged)?,
+            )
+            .await?;
+        if !self.open.restores
+            && state
+                .schema
+                .table_by_id(self.table)
+                .is_some_and(|table| !table.views().is_empty())
+        {
+            self.node
+                .coordinator
+                .view_backlog()
+                .losses
+                .note(Some(self.table), node_replica::LossCause::TooLarge);
+        }
+        Ok(())
+    }
+
+    /// A tablet that has not begun to move here will take along what the session has written.
+    pub(crate) async fn close(&self, mut repaired: Vec<Tokens>) -> Result<Vec<Tokens>, NodeError> {
+        if self.has_written.get() && !repaired.is_empty() {
+            // The commit log may sync only periodically.
+            self.flush().await?;
+        }
+        repaired.retain(|tokens| self.check(*tokens).is_ok());
+        Ok(repaired)
+    }
+}
+
+fn encode_fragments(
+    found: Result<Vec<(u64, Mutation)>, StorageError>,
+) -> Result<Fragments, NodeError> {
+    Ok(found?
+        .iter()
+        .map(|(hash, mutation)| (*hash, encode_mutation(mutation)))
+        .collect())
+}

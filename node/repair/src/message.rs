@@ -1,0 +1,161 @@
+//! The verb `repair`: a CBOR [`Request`], and a CBOR `Result` of what its step returns.
+
+use cql_mutation::{CounterFold, Mutation};
+use cql_types::{Seconds, Token, WriteTime};
+use node_storage::ExportCursor;
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Request {
+    /// Random, and also the seed of the hashes.
+    pub(crate) session: u64,
+    pub(crate) table: u128,
+    pub(crate) step: Step,
+}
+
+/// The first and the last token of a tablet, or of a part of one.
+pub(crate) type Tokens = (i64, i64);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// Delivers hints and logged batches; needs no session. Returns the second at which it began.
+    FlushHints,
+    /// Returns [`Opened`].
+    Open(Open),
+    /// Flushes the memtables.
+    Flush,
+    /// Returns a [`PaxosPage`].
+    ScanPaxos(Tokens, Cursor),
+    /// Reads the chunk that the steps below are about. Returns a [`Summary`].
+    Read(Read),
+    /// Ends the chunk where the shortest one of all replicas ends. Returns a [`Summary`].
+    Shorten(Option<Cursor>),
+    /// Returns the layers from the first number up to the second.
+    Sketch(u8, u8),
+    /// Returns all hashes.
+    Hashes,
+    /// Returns the [`Fragments`] that it has of these hashes.
+    Fetch(ByteBuf),
+    /// Returns the [`Fragments`] with counters to fold.
+    FetchCounters(Fold),
+    /// Writes encoded mutations.
+    Apply(Vec<ByteBuf>),
+    /// Makes the writes durable, and ends the session. Returns those of these ranges that have not begun to move.
+    Close(Vec<Tokens>),
+}
+
+/// Encoded mutations, each with its hash.
+pub(crate) type Fragments = Vec<(u64, ByteBuf)>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Open {
+    pub(crate) truncation: i64,
+    /// The replicas of all its tablets, ascending.
+    pub(crate) replicas: Vec<u128>,
+    pub(crate) ranges: Vec<Tokens>,
+    /// Such a session gives way to others.
+    pub(crate) is_automatic: bool,
+    /// Whether the node restores what it has lost to damage.
+    pub(crate) restores: bool,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Opened {
+    pub(crate) second: i64,
+    pub(crate) ballot_floor: i64,
+    pub(crate) process_id: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Read {
+    pub(crate) tokens: Tokens,
+    pub(crate) from: Cursor,
+    pub(crate) bytes: u64,
+    /// Older tombstones are left out.
+    pub(crate) gc_before: i64,
+    /// The second at which expiry is judged.
+    pub(crate) now: i64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    /// `None` at the end of the tokens.
+    pub(crate) next: Option<Cursor>,
+    pub(crate) count: usize,
+    /// The XOR of the hashes.
+    pub(crate) digest: u64,
+    /// How long the read took, times the number of sessions that share the node.
+    pub(crate) busy: std::time::Duration,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct PaxosPage {
+    /// The first ballot of the oldest undecided value.
+    pub(crate) undecided: Option<i64>,
+    pub(crate) next: Option<Cursor>,
+}
+
+/// A [`CounterFold`] on the wire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fold {
+    pub(crate) running: Vec<u64>,
+    pub(crate) before: i64,
+    pub(crate) now: i64,
+}
+
+impl From<Fold> for CounterFold {
+    fn from(
+        Fold {
+            running,
+            before,
+            now,
+        }: Fold,
+    ) -> Self {
+        Self {
+            running,
+            before: Seconds(before),
+            now: WriteTime(now),
+        }
+    }
+}
+
+/// An [`ExportCursor`] on the wire.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Cursor(i64, ByteBuf, ByteBuf);
+
+impl Cursor {
+    pub(crate) fn before(token: i64) -> Self {
+        ExportCursor::before(Token(token)).into()
+    }
+}
+
+impl From<ExportCursor> for Cursor {
+    fn from(cursor: ExportCursor) -> Self {
+        Self(cursor.token.0, cursor.key.into(), cursor.cell.into())
+    }
+}
+
+impl From<Cursor> for ExportCursor {
+    fn from(Cursor(token, key, cell): Cursor) -> Self {
+        Self {
+            token: Token(token),
+            key: key.into_vec(),
+            cell: cell.into_vec(),
+        }
+    }
+}
+
+pub(crate) fn encode_mutation(mutation: &Mutation) -> ByteBuf {
+    let mut bytes = Vec::with_capacity(mutation.encoded_len());
+    mutation.encode(&mut bytes);
+    bytes.into()
+}
+
+pub(crate) fn encode_hashes(hashes: impl Iterator<Item = u64>) -> ByteBuf {
+    Vec::from_iter(hashes.flat_map(u64::to_le_bytes)).into()
+}
+
+pub(crate) fn decode_hashes(bytes: &[u8]) -> impl Iterator<Item = u64> {
+    bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes)
+}

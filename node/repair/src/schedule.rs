@@ -1,0 +1,139 @@
+//! Which tablets this node repairs by itself: its share of those that are due, and those for which it has lost hints.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cql_schema::Table;
+use cql_types::{Seconds, TableId, Token};
+use node_cluster::{ClusterState, Tablet, TokenRanges};
+use node_env::{Deadline, Stopwatch};
+
+use crate::context::RepairContext;
+use crate::job::primary_replica;
+use crate::status::{empty_at, interval_s};
+
+/// Lost hints gather for so many seconds, so that one repair covers them.
+const LOSS_DELAY_S: u32 = 30;
+/// Periodic repairs wait so long after a start, for hints and for the rest of a rolling restart.
+const START_DELAY_S: u32 = 300;
+/// The wait after an attempt doubles with each failure.
+const BACKOFF_MIN: Duration = Duration::from_secs(5);
+const BACKOFF_MAX: Duration = Duration::from_secs(3_600);
+
+#[derive(Default)]
+struct TableSchedule {
+    /// The tokens in which a replica may lack writes, and the time of the last one. A move copies such gaps.
+    loss: Option<(TokenRanges, Seconds)>,
+    backoff: Duration,
+    not_before: Option<Deadline>,
+}
+
+pub(crate) struct Schedule {
+    uptime: Stopwatch,
+    tables: BTreeMap<TableId, TableSchedule>,
+}
+
+impl Schedule {
+    pub(crate) fn new() -> Self {
+        Self {
+            uptime: Stopwatch::start(),
+            tables: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn add_loss(&mut self, table: TableId, ranges: &TokenRanges, at: Seconds) {
+        let (known, last) = self
+            .tables
+            .entry(table)
+            .or_default()
+            .loss
+            .get_or_insert((TokenRanges::default(), at));
+        ranges
+            .iter()
+            .for_each(|(first, last)| known.add(first, last));
+        *last = at.max(*last);
+    }
+
+    /// Takes in the lost hints, and forgets the tables that are gone.
+    pub(crate) fn refresh(&mut self, node: &RepairContext) {
+        let by = node.env.clock.expiry_seconds().before(LOSS_DELAY_S);
+        for (table, missed) in node.hints.missed_writes().take_lost(by) {
+            self.add_loss(table, &missed.ranges(), missed.last);
+        }
+        let state = node.states.load();
+        self.tables
+            .retain(|table, _| state.tablets.get(*table).is_some());
+        node.repairs
+            .failed_at
+            .lock()
+            .retain(|table, _| state.tablets.get(*table).is_some());
+    }
+
+    /// The tablets of a table that are due and can be repaired now.
+    pub(crate) fn due(
+        &mut self,
+        node: &RepairContext,
+        state: &ClusterState,
+        table: &Table,
+    ) -> Vec<(Token, Token)> {
+        let schedule = self.tables.entry(table.id).or_default();
+        let Some(map) = state
+            .tablets
+            .get(table.id)
+            .filter(|_| schedule.not_before.is_none_or(Deadline::has_passed))
+        else {
+            return Vec::new();
+        };
+        let (now, interval) = (
+            node.env.clock.expiry_seconds(),
+            interval_s(table, (node.options)().interval_s),
+        );
+        let is_periodic = self.uptime.elapsed().as_secs() >= interval.min(START_DELAY_S).into()
+            && empty_at(state, table).0.abs_diff(now.0) >= interval.into();
+        schedule.loss.take_if(|(ranges, at)| {
+            let is_open = |tablet: &Tablet| {
+                tablet.replicas.len() > 1
+                    && map.repair_times(tablet.last_token).repaired <= Some(*at)
+            };
+            *ranges = ranges.intersection(
+                &map.ranges()
+                    .filter(|(_, tablet)| is_open(tablet))
+                    .map(|(first, tablet)| (first, tablet.last_token))
+                    .collect(),
+            );
+            ranges.iter().next().is_none()
+        });
+        let due = map.ranges().filter(|(first, tablet)| {
+            let is_old = || {
+                map.repair_times(*first)
+                    .repaired
+                    .is_none_or(|time| time.0.abs_diff(now.0) >= interval.into())
+            };
+            let has_loss = schedule.loss.as_ref().is_some_and(|(ranges, _)| {
+                ranges.first_gap(*first, tablet.last_token) != Some((*first, tablet.last_token))
+            });
+            tablet.replicas.len() > 1
+                && (has_loss
+                    || is_periodic
+                        && is_old()
+                        && primary_replica(table.id, tablet) == Some(state.local.host_id))
+                && tablet.transition.is_none()
+                && tablet
+                    .replicas
+                    .iter()
+                    .all(|replica| node.is_up(replica.host))
+        });
+        due.map(|(first, tablet)| (first, tablet.last_token))
+            .collect()
+    }
+
+    pub(crate) fn attempted(&mut self, table: TableId, has_failed: bool) {
+        let schedule = self.tables.entry(table).or_default();
+        schedule.backoff = if has_failed {
+            (2 * schedule.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX)
+        } else {
+            Duration::ZERO
+        };
+        schedule.not_before = Some(Deadline::after(schedule.backoff));
+    }
+}

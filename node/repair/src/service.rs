@@ -1,0 +1,279 @@
+//! Runs a node's repairs one at a time: first those of damage, then the requested ones, then those that are due.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_schema::Table;
+use cql_types::{TableId, Token};
+use node_cluster::{REPAIR_FEATURE, TokenRanges};
+use node_env::Deadline;
+use node_rpc::{Handlers, Reply, verb};
+use tokio::task::yield_now;
+use tokio::time::sleep;
+
+use crate::compare::BEFORE_WRITE;
+use crate::context::RepairContext;
+use crate::damage::restore_all;
+use crate::error::RepairError;
+use crate::job::repair_table;
+use crate::participant::Participant;
+use crate::schedule::Schedule;
+use crate::session::BEFORE_CLOSE;
+use crate::status::RepairStatus;
+use crate::tasks::RepairTask;
+
+/// Between two looks at what is due, and at damage and abandoned sessions.
+const SCHEDULE_PERIOD_S: u32 = 15;
+const WATCH_PERIOD: Duration = Duration::from_secs(2);
+/// Between two warnings about overdue tables, of which so many are named.
+const WARNING_PERIOD: Duration = Duration::from_secs(3_600);
+const WARNINGS_MAX: usize = 20;
+
+/// Repair on shard 0 of a node.
+pub struct RepairService {
+    local: Rc<Participant>,
+}
+
+impl RepairService {
+    /// One that does nothing until it [runs](Self::run).
+    #[must_use]
+    pub fn new(node: RepairContext) -> Self {
+        node.env.injections.register(&[BEFORE_WRITE, BEFORE_CLOSE]);
+        Self {
+            local: Rc::new(Participant::new(Rc::new(node))),
+        }
+    }
+
+    /// Adds the verb by which this node takes part in the repairs of others.
+    #[must_use]
+    pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
+        let local = Rc::clone(&self.local);
+        handlers.with(&verb::REPAIR, move |request| {
+            let local = Rc::clone(&local);
+            Reply::later(async move { Ok(local.serve(request.from.host_id, &request.body).await) })
+        })
+    }
+
+    /// Never ends. A node that may have lost writes repairs all its tablets first.
+    ///
+    /// # Cancel safety
+    /// Safe: the other nodes close its session.
+    pub async fn run(self, may_have_lost_writes: bool) {
+        let (node, mut schedule) = (&self.local.node, Schedule::new());
+        if may_have_lost_writes {
+            let state = node.states.load();
+            for (table, map) in state.user_tablets() {
+                let own = map
+                    .ranges()
+                    .filter(|(_, tablet)| tablet.storage_on(state.local.host_id).is_some());
+                schedule.add_loss(
+                    table,
+                    &own.map(|(first, tablet)| (first, tablet.last_token))
+                        .collect(),
+                    node.env.clock.expiry_seconds(),
+                );
+            }
+        }
+        tokio::join!(self.coordinate(schedule), self.watch());
+    }
+
+    /// A node that is alone needs no timer.
+    async fn await_cluster(&self) {
+        self.local
+            .node
+            .coordinator
+            .await_state(|state| state.topology.nodes.len() > 1)
+            .await;
+    }
+
+    async fn coordinate(&self, mut schedule: Schedule) {
+        let (node, mut last_failure) = (&self.local.node, None);
+        loop {
+            let period_s = Some((node.options)().interval_s)
+                .filter(|seconds| *seconds > 0)
+                .map_or(SCHEDULE_PERIOD_S, |seconds| seconds.min(SCHEDULE_PERIOD_S));
+            let next_look = async {
+                self.await_cluster().await;
+                sleep(Duration::from_secs(period_s.into())).await;
+            };
+            tokio::select! {
+                biased;
+                () = node.repairs.has_work.notified() => {}
+                () = next_look => {}
+            }
+            schedule.refresh(node);
+            let is_enabled = node.states.load().feature_enabled(REPAIR_FEATURE);
+            let is_automatic = || {
+                is_enabled
+                    && (node.options)().is_automatic
+                    && node.env.clock.is_checked()
+                    && !node.env.clock.is_outvoted()
+            };
+            node.repairs.take_damage_alert();
+            if is_automatic() || node.repairs.next_requested().is_some() {
+                let failure = restore_all(&self.local)
+                    .await
+                    .err()
+                    .map(|error| error.to_string());
+                if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
+                    tracing::warn!(error, "failed to restore a damaged range; retrying");
+                }
+                last_failure = failure;
+            }
+            if let Some(task) = node.repairs.next_requested() {
+                self.run_requested(&task).await;
+                node.repairs.has_work.notify_one();
+            } else if is_automatic() {
+                self.run_due(&mut schedule).await;
+            }
+        }
+    }
+
+    async fn run_requested(&self, task: &RepairTask) {
+        let (node, mut work, mut failures) = (&self.local.node, Vec::new(), Vec::new());
+        task.update(|progress| progress.waiting = None);
+        for table in &task.scope.tables {
+            work.push((
+                *table,
+                count_into(task, task.scope.ranges_of(&node.states.load(), *table)),
+            ));
+            yield_now().await;
+        }
+        for (table, ranges) in work.into_iter().take_while(|_| !task.has_ended()) {
+            let Some(table) = node.states.load().schema.table_by_id(table).cloned() else {
+                continue;
+            };
+            if let Err(error) = self.repair(task, &table, &ranges).await {
+                failures.push(format!("{}.{}: {error}", table.keyspace, table.name));
+            }
+        }
+        let outcome = match failures.split_first() {
+            None => Ok(()),
+            Some((only, [])) => Err(only.clone()),
+            Some((first, others)) => Err(format!("{first} (the log names {} more)", others.len())),
+        };
+        node.repairs.end(task, outcome);
+    }
+
+    async fn run_due(&self, schedule: &mut Schedule) {
+        let node = &self.local.node;
+        for id in self.user_tables() {
+            yield_now().await;
+            let state = node.states.load();
+            let Some(table) = state.schema.table_by_id(id) else {
+                continue;
+            };
+            let due = schedule.due(node, &state, table);
+            if due.is_empty() {
+                continue;
+            }
+            let task = node.repairs.begin_automatic(id);
+            let outcome = self.repair(&task, table, &count_into(&task, due)).await;
+            node.repairs.end(&task, Ok(()));
+            match outcome {
+                Err(RepairError::Aborted) => return,
+                outcome => {
+                    schedule.attempted(id, outcome.is_err_and(|error| !error.is_transient()))
+                }
+            }
+        }
+    }
+
+    async fn repair(
+        &self,
+        task: &RepairTask,
+        table: &Table,
+        ranges: &TokenRanges,
+    ) -> Result<(), RepairError> {
+        let (repairs, before) = (&self.local.node.repairs, task.progress());
+        let outcome = repair_table(&self.local, task, table.id, ranges).await;
+        let (Table { keyspace, name, .. }, after) = (table, task.progress());
+        let (tablets, rows_written) = (
+            after.tablets_done - before.tablets_done,
+            after.rows_written - before.rows_written,
+        );
+        repairs.failed_at.lock().remove(&table.id);
+        match &outcome {
+            Ok(()) if rows_written > 0 => {
+                tracing::info!(%keyspace, table = %name, tablets, rows_written, "repaired replicas that differed")
+            }
+            Ok(()) => {
+                tracing::debug!(%keyspace, table = %name, tablets, "repair found no difference")
+            }
+            Err(error)
+                if matches!(error, RepairError::Aborted)
+                    || task.is_automatic() && error.is_transient() =>
+            {
+                tracing::debug!(%keyspace, table = %name, %error, "a repair has given way");
+            }
+            Err(error) => {
+                tracing::warn!(%keyspace, table = %name, %error, "failed to repair a table");
+                repairs.counters.failures.add(1);
+                repairs
+                    .failed_at
+                    .lock()
+                    .extend(error.host().map(|host| (table.id, host)));
+            }
+        }
+        outcome
+    }
+
+    fn user_tables(&self) -> Vec<TableId> {
+        self.local
+            .node
+            .states
+            .load()
+            .user_tablets()
+            .map(|(table, _)| table)
+            .collect()
+    }
+
+    async fn watch(&self) {
+        self.await_cluster().await;
+        let (node, mut lost, mut next_warning) = (
+            &self.local.node,
+            Vec::new(),
+            Deadline::after(WARNING_PERIOD),
+        );
+        loop {
+            sleep(WATCH_PERIOD).await;
+            self.local.close_abandoned();
+            if std::mem::replace(&mut lost, node.storage.for_repair().lost_ranges()) != lost {
+                node.repairs.raise_damage_alert();
+            }
+            if next_warning.has_passed() {
+                next_warning = Deadline::after(WARNING_PERIOD);
+                self.warn_of_overdue().await;
+            }
+        }
+    }
+
+    async fn warn_of_overdue(&self) {
+        let (node, mut warnings) = (&self.local.node, 0);
+        let (state, now) = (node.states.load(), node.env.clock.expiry_seconds());
+        for table in state.schema.tables() {
+            let status = RepairStatus::of(
+                table,
+                &state,
+                &node.down.load(),
+                &node.repairs,
+                (node.options)().interval_s,
+                now,
+            );
+            if let Some(status) =
+                status.filter(|status| status.is_overdue && warnings < WARNINGS_MAX)
+            {
+                warnings += 1;
+                let blocked_by = state.topology.format_addresses(status.blocked_by);
+                tracing::warn!(keyspace = %table.keyspace, table = %table.name, hours = status.age_s / 3_600, blocked_by, "the repair of a table is overdue; see docs/operations/repair.md");
+            }
+            yield_now().await;
+        }
+    }
+}
+
+/// Adds tablets to the total of a task.
+fn count_into(task: &RepairTask, tablets: Vec<(Token, Token)>) -> TokenRanges {
+    task.update(|progress| progress.tablets += tablets.len() as u64);
+    tablets.into_iter().collect()
+}

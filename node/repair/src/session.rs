@@ -1,0 +1,392 @@
+//! The coordinator's side of a session: repairs some tablets of a table that have the same replicas.
+//!
+//! ```text
+//! flush hints ─► open ─► flush memtables ─► for each tablet: scan Paxos state, compare chunks ─► close ─► record in group 0
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::{Table, TombstoneGcMode};
+use cql_types::{HostId, Seconds, Token, WriteTime};
+use futures_util::future::join_all;
+use node_cluster::{ClusterState, RepairRecord, RepairTimes};
+use node_env::{Deadline, InjectionPoint, injected_bug};
+use tokio::time::sleep;
+
+use crate::client::SessionClient;
+use crate::compare::Comparison;
+use crate::context::RepairContext;
+use crate::error::{NodeError, RepairError};
+use crate::local_session::CHUNK_BYTES_MAX;
+use crate::message::{Cursor, Fold, Open, Opened, PaxosPage, Read, Step, Tokens};
+use crate::participant::Participant;
+use crate::tasks::RepairTask;
+
+pub(crate) const BEFORE_CLOSE: InjectionPoint = InjectionPoint::new(
+    "repair_before_close",
+    "the coordinator of a repair has compared the tablets of a session, and is about to close it",
+);
+
+/// After so long a session begins no further tablet, so that a failure loses little.
+const DURATION_MAX: Duration = Duration::from_secs(300);
+/// An automatic repair pauses so many times as long as it has worked.
+const PAUSE_FACTOR: u32 = 9;
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// Values that have expired are left out after so many seconds, as compaction does.
+const EXPIRY_MARGIN_S: u32 = 60;
+
+pub(crate) struct Session<'s> {
+    node: &'s RepairContext,
+    client: SessionClient<'s>,
+    task: &'s RepairTask,
+    /// From before the session was opened.
+    state: &'s ClusterState,
+    table: &'s Arc<Table>,
+    request: Open,
+    /// The replicas that have opened it, this node first.
+    hosts: Vec<HostId>,
+    opened: Vec<Opened>,
+    /// The first ballot of the oldest undecided Paxos value.
+    undecided: WriteTime,
+    /// After [`Session::close`], the ranges that all those replicas have confirmed.
+    pub(crate) repaired: Vec<Tokens>,
+}
+
+impl<'s> Session<'s> {
+    pub(crate) fn new(
+        local: &'s Participant,
+        task: &'s RepairTask,
+        (state, table): (&'s ClusterState, &'s Arc<Table>),
+        replicas: &[HostId],
+        ranges: Vec<Tokens>,
+    ) -> Self {
+        Self {
+            node: &local.node,
+            client: SessionClient {
+                local,
+                session: local.node.repairs.session_id(),
+                table: table.id,
+                network_bytes: 0.into(),
+            },
+            task,
+            state,
+            table,
+            request: Open {
+                truncation: state.truncation(table.id).0,
+                replicas: replicas.iter().map(|host| host.0.as_u128()).collect(),
+                ranges,
+                is_automatic: task.is_automatic(),
+                restores: false,
+            },
+            hosts: Vec::new(),
+            opened: Vec::new(),
+            undecided: WriteTime::MAX,
+            repaired: Vec::new(),
+        }
+    }
+
+    /// Repairs among `hosts`, which ascend. If they are all replicas, it records the time of what it has finished.
+    pub(crate) async fn run(&mut self, hosts: &[HostId]) -> Result<(), RepairError> {
+        let bugs = self.node.env.bugs;
+        let is_complete = hosts.len() == self.request.replicas.len()
+            || injected_bug!(bugs, RepairTimeWithoutReplica);
+        let flushed = if is_complete {
+            self.flush_hints().await
+        } else {
+            Ok(None)
+        };
+        let comparing = async {
+            self.open(hosts).await?;
+            self.compare(is_complete).await
+        };
+        let compared = comparing.await;
+        let closed = self.close().await;
+        if is_complete && !self.repaired.is_empty() {
+            let flushed = match flushed {
+                Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
+                flushed => flushed.map_err(|error| RepairError::NotFlushed(Box::new(error)))?,
+            };
+            self.record(flushed).await?;
+        }
+        compared.and(closed)
+    }
+
+    /// Restores this node's replica from the intact ones. `erase` runs once these are known to be there.
+    pub(crate) async fn restore(
+        &mut self,
+        hosts: &[HostId],
+        erase: impl Future<Output = Result<(), node_storage::StorageError>>,
+    ) -> Result<(), RepairError> {
+        (self.request.restores, self.request.is_automatic) = (true, false);
+        let comparing = async {
+            self.open(hosts).await?;
+            if self.hosts.len() < 2 {
+                return Err(RepairError::NoIntactReplica);
+            }
+            erase.await?;
+            self.compare(false).await
+        };
+        let compared = comparing.await;
+        compared.and(self.close().await)
+    }
+
+    /// Returns when the earliest flush began, if the table needs any.
+    async fn flush_hints(&self) -> Result<Option<i64>, RepairError> {
+        if self.table.options.tombstone_gc.mode != TombstoneGcMode::Repair {
+            return Ok(None);
+        }
+        let topology = &self.state.topology;
+        let members = Vec::from_iter(
+            topology
+                .nodes
+                .keys()
+                .copied()
+                .filter(|host| topology.is_member(*host) && !topology.is_excluded(*host)),
+        );
+        // The others would wait for their hints to it.
+        if let Some(&host) = members.iter().find(|host| !self.node.is_up(**host)) {
+            return Err(RepairError::Node {
+                host,
+                address: self.node.name_of(host),
+                error: NodeError::Down,
+            });
+        }
+        Ok(self
+            .client
+            .call_all(&members, Step::FlushHints)
+            .await?
+            .into_iter()
+            .min())
+    }
+
+    /// In one order, so that two coordinators cannot keep each other out.
+    async fn open(&mut self, hosts: &[HostId]) -> Result<(), RepairError> {
+        for &host in hosts {
+            let is_local = host == self.state.local.host_id;
+            let open = Open {
+                restores: self.request.restores && is_local,
+                ..self.request.clone()
+            };
+            match self.client.call(host, Step::Open(open)).await {
+                Err(RepairError::Node {
+                    error: NodeError::Damaged,
+                    ..
+                }) if self.request.restores => continue,
+                opened => self.opened.push(opened?),
+            }
+            self.hosts
+                .insert(if is_local { 0 } else { self.hosts.len() }, host);
+        }
+        Ok(())
+    }
+
+    fn began(&self) -> Seconds {
+        self.opened
+            .iter()
+            .map(|one| Seconds(one.second))
+            .min()
+            .unwrap_or(Seconds::MIN)
+    }
+
+    fn grace_s(&self) -> u32 {
+        self.table
+            .options
+            .tombstone_gc
+            .grace_s(self.table.options.gc_grace_seconds)
+    }
+
+    async fn compare(&mut self, is_complete: bool) -> Result<(), RepairError> {
+        let (gc, write_timeout) = (
+            self.table.options.tombstone_gc,
+            (self.node.options)().write_timeout,
+        );
+        if !gc.awaits_repair() && u64::from(self.grace_s()) <= write_timeout.as_secs() {
+            // One replica may have purged a delete that is still on its way to another.
+            sleep(write_timeout).await;
+        }
+        self.client.call_all::<()>(&self.hosts, Step::Flush).await?;
+        // A total would count twice if it came back after its tombstone was purged.
+        let fold = (is_complete && self.table.is_counter() && gc.awaits_repair()).then(|| Fold {
+            running: self.opened.iter().map(|one| one.process_id).collect(),
+            before: self.began().before(gc.propagation_delay_s).0,
+            now: self.node.env.clock.request_time().0,
+        });
+        let (comparison, deadline) = (
+            Comparison::new(&self.client, &self.hosts, fold),
+            Deadline::after(DURATION_MAX),
+        );
+        for &tokens in self
+            .request
+            .ranges
+            .iter()
+            .take_while(|_| !deadline.has_passed())
+        {
+            if is_complete {
+                // Before the rows, which then have every value that was seen as committed.
+                for oldest in join_all(
+                    self.hosts
+                        .iter()
+                        .map(|host| self.oldest_undecided(*host, tokens)),
+                )
+                .await
+                {
+                    self.undecided = self.undecided.min(oldest?);
+                }
+            }
+            self.compare_range(&comparison, tokens).await?;
+            self.repaired.push(tokens);
+            self.task.update(|progress| progress.tablets_done += 1);
+        }
+        Ok(self.node.env.injections.pass(BEFORE_CLOSE).await?)
+    }
+
+    async fn oldest_undecided(
+        &self,
+        host: HostId,
+        tokens: Tokens,
+    ) -> Result<WriteTime, RepairError> {
+        let (mut oldest, mut from) = (WriteTime::MAX, Cursor::before(tokens.0));
+        loop {
+            let watch = node_env::Stopwatch::start();
+            let page: PaxosPage = self
+                .client
+                .call(host, Step::ScanPaxos(tokens, from.clone()))
+                .await?;
+            oldest = page
+                .undecided
+                .map_or(oldest, |ballot| oldest.min(WriteTime(ballot)));
+            match page.next {
+                None => return Ok(oldest),
+                Some(next) if next > from => from = next,
+                Some(_) => return Err(RepairError::BadResponse("its cursor makes no progress")),
+            }
+            self.pause(watch.elapsed()).await?;
+        }
+    }
+
+    async fn compare_range(
+        &self,
+        comparison: &Comparison<'_>,
+        tokens: Tokens,
+    ) -> Result<(), RepairError> {
+        let now = self.node.env.clock.purge_seconds().min(self.began());
+        let times = self
+            .state
+            .tablets
+            .get(self.table.id)
+            .map(|map| map.repair_times(Token(tokens.0)))
+            .unwrap_or_default();
+        let gc_before = match now.before(self.grace_s()) {
+            _ if self.request.restores => Seconds::MIN,
+            // Also where tombstones do not wait for repair: the repair time must hold if the mode changes.
+            by_age => by_age.min(times.repaired_before(self.table)),
+        };
+        let bytes = (self.node.storage.memtable_bytes() / 32).min(CHUNK_BYTES_MAX);
+        let mut next = Some(Cursor::before(tokens.0));
+        while let Some(from) = next {
+            let read = Read {
+                tokens,
+                from,
+                bytes,
+                gc_before: gc_before.0,
+                now: now.before(EXPIRY_MARGIN_S).0,
+            };
+            let outcome = comparison.repair_chunk(read).await?;
+            self.task
+                .update(|progress| progress.rows_written += outcome.written);
+            self.pause(outcome.busy).await?;
+            next = outcome.next;
+        }
+        Ok(())
+    }
+
+    /// Keeps to the throttles, and ends a repair that is no longer wanted.
+    async fn pause(&self, busy: Duration) -> Result<(), RepairError> {
+        let (options, bytes) = ((self.node.options)(), self.client.network_bytes.take());
+        self.task.update(|progress| progress.network_bytes += bytes);
+        let mut pause = (bytes * 1_000_000)
+            .checked_div(options.bytes_per_second)
+            .map_or(Duration::ZERO, Duration::from_micros);
+        if self.request.is_automatic {
+            let has_other_work = self.node.repairs.next_requested().is_some()
+                || self.node.repairs.take_damage_alert();
+            if has_other_work || !options.is_automatic {
+                return Err(RepairError::Aborted);
+            }
+            pause = pause.max(busy.saturating_mul(PAUSE_FACTOR));
+        }
+        if self.task.has_ended() {
+            return Err(RepairError::Aborted);
+        }
+        if !pause.is_zero() {
+            sleep(pause.min(PAUSE_MAX)).await;
+        }
+        Ok(())
+    }
+
+    async fn close(&mut self) -> Result<(), RepairError> {
+        let compared = std::mem::take(&mut self.repaired);
+        let confirmed = self
+            .client
+            .call_all::<Vec<Tokens>>(&self.hosts, Step::Close(compared.clone()))
+            .await;
+        if let Ok(confirmed) = &confirmed {
+            self.repaired = compared
+                .iter()
+                .copied()
+                .filter(|tokens| confirmed.iter().all(|one| one.contains(tokens)))
+                .collect();
+        }
+        self.task.update(|progress| {
+            progress.tablets_done -= (compared.len() - self.repaired.len()) as u64
+        });
+        self.node
+            .repairs
+            .counters
+            .tablets
+            .add(self.repaired.len() as u64);
+        match confirmed?
+            .iter()
+            .zip(&self.hosts)
+            .find(|(one, _)| **one != compared)
+        {
+            Some((_, &host)) => Err(RepairError::Node {
+                host,
+                address: self.node.name_of(host),
+                error: NodeError::TabletChanged,
+            }),
+            None => Ok(()),
+        }
+    }
+
+    async fn record(&self, hints_flushed: Option<i64>) -> Result<(), RepairError> {
+        // An undecided value is a write of its ballot's time that the replicas may still get.
+        let mut began = hints_flushed
+            .map(Seconds)
+            .into_iter()
+            .fold(self.began().min(self.undecided.seconds()), Ord::min);
+        if injected_bug!(self.node.env.bugs, RepairTimeAtEnd) {
+            began = self.node.env.clock.expiry_seconds();
+        }
+        let settled = self
+            .opened
+            .iter()
+            .map(|one| WriteTime(one.ballot_floor))
+            .fold(self.undecided, Ord::min);
+        let record = RepairRecord {
+            table: self.table.id,
+            truncation: WriteTime(self.request.truncation),
+            ranges: self
+                .repaired
+                .iter()
+                .map(|(first, last)| (Token(*first), Token(*last)))
+                .collect(),
+            times: RepairTimes {
+                repaired: Some(began),
+                paxos_settled_before: Some(settled).filter(|ballot| *ballot > WriteTime::MIN),
+            },
+        };
+        Ok(self.node.group0.record_repair(record).await?)
+    }
+}

@@ -1,0 +1,83 @@
+//! How long ago a table was repaired, and who keeps it from being repaired again.
+
+use std::collections::BTreeSet;
+
+use cql_schema::{Table, TombstoneGcMode};
+use cql_types::{HostId, Seconds, WriteTime, timeuuid_micros};
+use node_cluster::{ClusterState, REPAIR_FEATURE};
+
+use crate::tasks::Repairs;
+
+/// The seconds between two repairs of a tablet; `configured` is 0 to derive them.
+pub(crate) fn interval_s(table: &Table, configured: u32) -> u32 {
+    match configured {
+        0 => (table.options.gc_grace_seconds / 2).clamp(3_600, 5 * 86_400),
+        configured => configured,
+    }
+}
+
+/// When a table was last empty, and its replicas thus equal.
+pub(crate) fn empty_at(state: &ClusterState, table: &Table) -> Seconds {
+    match state.truncation(table.id) {
+        // A table with a given id begins with a truncation.
+        WriteTime(0) => WriteTime(timeuuid_micros(&table.id.0).unwrap_or_default()),
+        truncation => truncation,
+    }
+    .seconds()
+}
+
+/// The repairs of a table that has several replicas.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RepairStatus {
+    /// Seconds since its least recently repaired tablet was repaired, or since the table was created or truncated.
+    pub age_s: u64,
+    /// Whether that is more than twice the interval.
+    pub is_overdue: bool,
+    /// The nodes that a repair needs and that are down or not upgraded, and the one at which this node's last attempt has failed.
+    pub blocked_by: BTreeSet<HostId>,
+}
+
+impl RepairStatus {
+    /// `None` if no tablet has a second replica.
+    #[must_use]
+    pub fn of(
+        table: &Table,
+        state: &ClusterState,
+        down: &BTreeSet<HostId>,
+        repairs: &Repairs,
+        configured_interval_s: u32,
+        now: Seconds,
+    ) -> Option<Self> {
+        let (map, topology) = (state.tablets.get(table.id)?, &state.topology);
+        let tablets = || {
+            map.tablets()
+                .iter()
+                .filter(|tablet| tablet.replicas.len() > 1)
+        };
+        let oldest = tablets()
+            .map(|tablet| map.repair_times(tablet.last_token).repaired)
+            .min()?;
+        let since = oldest.into_iter().fold(empty_at(state, table), Ord::max);
+        let age_s = now.0.saturating_sub(since.0).max(0).unsigned_abs();
+        let interval = u64::from(interval_s(table, configured_interval_s));
+        let needs_all = table.options.tombstone_gc.mode == TombstoneGcMode::Repair;
+        let is_needed = |host: HostId| {
+            needs_all && topology.is_member(host)
+                || tablets().any(|tablet| tablet.storage_on(host).is_some())
+        };
+        let blockers = topology.present().filter(|(host, node)| {
+            !node.features.contains(REPAIR_FEATURE) || down.contains(host) && is_needed(*host)
+        });
+        let failed_at = repairs
+            .failed_at
+            .lock()
+            .get(&table.id)
+            .copied()
+            .filter(|_| age_s > interval);
+        Some(Self {
+            age_s,
+            is_overdue: age_s > 2 * interval,
+            blocked_by: blockers.map(|(host, _)| host).chain(failed_at).collect(),
+        })
+    }
+}

@@ -1,0 +1,55 @@
+//! Starts repair on shard 0.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_types::ShardId;
+use node_coordinator::Coordinator;
+use node_env::TaskGroup;
+use node_repair::{RepairContext, RepairOptions, RepairService};
+use node_rpc::{Handlers, Peers};
+
+use super::error::{BootError, spawn_until_stopped};
+use super::shared::NodeShared;
+
+/// Adds its verb to the handlers. Shard 0 of one node calls shard 0 of another, so the other shards need none.
+pub(super) fn start(
+    node: &NodeShared,
+    coordinator: &Rc<Coordinator>,
+    handlers: Handlers,
+    tasks: &TaskGroup,
+) -> Result<Handlers, BootError> {
+    if coordinator.shard() != ShardId(0) {
+        return Ok(handlers);
+    }
+    let (config, balancing, timeouts) = (
+        node.config.clone(),
+        node.balancing.clone(),
+        node.coordinator.clone(),
+    );
+    let options = move || {
+        let options = &config.load().options;
+        RepairOptions {
+            is_automatic: options.auto_repair_enabled,
+            interval_s: options.auto_repair_interval_in_seconds,
+            bytes_per_second: balancing.load().stream_bytes_per_second,
+            write_timeout: timeouts.load().write_timeout,
+        }
+    };
+    let service = RepairService::new(RepairContext {
+        env: node.env.clone(),
+        storage: node.storage.clone(),
+        states: Arc::clone(&node.published),
+        down: node.down.clone(),
+        shards: node.requests.clone(),
+        coordinator: Rc::clone(coordinator),
+        hints: node.hint_backlog.clone(),
+        group0: node.group0.clone(),
+        peers: Peers::new(node.endpoint.clone(), ShardId(0)),
+        repairs: Arc::clone(&node.repairs),
+        options: Box::new(options),
+    });
+    let handlers = service.register_handlers(handlers);
+    spawn_until_stopped(tasks, "repair", service.run(node.may_have_lost_writes))?;
+    Ok(handlers)
+}

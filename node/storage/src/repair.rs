@@ -1,0 +1,115 @@
+//! What repair needs of storage: rows in a form that replicas can compare, and the ranges that were lost to damage.
+
+mod chunk;
+mod scan;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use cql_types::{Space, Token};
+
+pub use chunk::RepairChunk;
+pub use scan::RepairRead;
+
+use crate::error::StorageError;
+use crate::layout::key::parse_space_token;
+use crate::layout::long_keys::Reader;
+use crate::node::Node;
+use crate::purge::rules::{TombstoneHold, key_bounds};
+use crate::space::SpaceRange;
+
+/// Keys that a damaged block may have held. They can span several spaces.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostRange(Range<Vec<u8>>);
+
+impl LostRange {
+    /// The tokens of a range that it touches.
+    #[must_use]
+    pub fn within(&self, range: SpaceRange) -> Option<SpaceRange> {
+        let keys = self.keys_within(range);
+        let token = |key: &[u8]| -> Option<Token> {
+            let (space, token) = parse_space_token(key)?;
+            range.contains(space, token).then_some(token)
+        };
+        (!keys.is_empty()).then(|| SpaceRange {
+            first: token(&keys.start).unwrap_or(range.first),
+            last: token(&keys.end).unwrap_or(range.last),
+            ..range
+        })
+    }
+
+    fn keys_within(&self, range: SpaceRange) -> Range<Vec<u8>> {
+        let (start, end) = key_bounds(range);
+        start.max(self.0.start.clone())..end.min(self.0.end.clone())
+    }
+}
+
+/// The storage of a node, for repair. Cloning shares it.
+#[derive(Clone)]
+pub struct RepairStorage(pub(crate) Arc<Node>);
+
+impl RepairStorage {
+    /// Keeps the tombstones of a space that are not purgeable yet.
+    #[must_use]
+    pub fn hold_tombstones(&self, space: Space) -> TombstoneHold {
+        self.0.spaces.hold(space, self.0.env.clock.purge_seconds())
+    }
+
+    /// Reads the next chunk of what the engine has of a range. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged.
+    pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
+        let engine = &*self.0.engine;
+        let reader = if read.skips_lost {
+            Reader::for_flush(engine)
+        } else {
+            Reader::new(engine)
+        };
+        scan::read_chunk(
+            &reader,
+            read,
+            self.0.spaces.rules().dropped_columns(read.range.space),
+        )
+    }
+
+    /// The ranges that are lost. Damage whose range is not known yet starts the compaction that finds it.
+    #[must_use]
+    pub fn lost_ranges(&self) -> Vec<LostRange> {
+        let damage = self.0.engine.damage();
+        if damage.awaits_compaction {
+            self.0.compactor.thread().waker().wake();
+        }
+        damage.lost.into_iter().map(LostRange).collect()
+    }
+
+    /// Deletes the entries of a lost range that are older than the damage. The lost block may have deleted them, and the other
+    /// replicas may have purged that tombstone.
+    ///
+    /// # Errors
+    /// The engine's.
+    ///
+    /// # Cancel safety
+    /// Safe; it goes on.
+    pub async fn erase_outdated(
+        &self,
+        lost: &LostRange,
+        range: SpaceRange,
+    ) -> Result<(), StorageError> {
+        self.0
+            .flush_worker
+            .erase_outdated(lost.keys_within(range))
+            .await
+    }
+
+    /// Lets reads of a part of a lost range succeed again. Blocks.
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn mark_restored(&self, lost: &LostRange, range: SpaceRange) -> Result<(), StorageError> {
+        Ok(self
+            .0
+            .engine
+            .mark_restored(&lost.0, &lost.keys_within(range))?)
+    }
+}

@@ -1,0 +1,136 @@
+//! Repair with processes and real data files.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+
+use cql_protocol::Consistency::{self, All, One};
+use messina_tests::node::Node;
+
+use crate::storage::{metric, until};
+use crate::{cluster, inject, post, request};
+
+const ROWS: usize = 6_000;
+const SELECT: &str = "SELECT c FROM k.r";
+
+async fn write(node: &Node, level: Consistency, rows: impl Iterator<Item = usize>, version: usize) {
+    for rows in Vec::from_iter(rows).chunks(100) {
+        let text = |row: usize| {
+            String::from_iter((1..13).map(|part| {
+                format!(
+                    "{:016x}",
+                    (row + version * ROWS)
+                        .wrapping_mul(0x9e37_79b9_7f4a_7c15)
+                        .wrapping_pow(part)
+                )
+            }))
+        };
+        let inserts = rows.iter().map(|row| {
+            format!(
+                "INSERT INTO k.r (p, c, v) VALUES ({}, {row}, '{}');",
+                row / 2_000,
+                text(*row)
+            )
+        });
+        request(
+            node,
+            level,
+            &format!(
+                "BEGIN UNLOGGED BATCH {} APPLY BATCH",
+                String::from_iter(inserts)
+            ),
+        )
+        .await
+        .unwrap();
+    }
+}
+
+/// The rows written, and the bytes on the wire for each 1,000 of one replica.
+async fn repair(nodes: &[Node]) -> (String, u64) {
+    let counts = async || {
+        (
+            metric(&nodes[0], "messina_repair_network_bytes_total").await,
+            metric(&nodes[0], "messina_repair_read_bytes_total").await,
+        )
+    };
+    let (before, output, after) = (
+        counts().await,
+        nodes[0].nodetool(&["repair", "k", "r"]).await.unwrap(),
+        counts().await,
+    );
+    (output, 1_000 * (after.0 - before.0) / (after.1 - before.1))
+}
+
+#[tokio::test]
+async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
+    let mut nodes = cluster(
+        &[1, 2, 1],
+        &["--hinted-handoff-enabled=false", "--num-tokens=1"],
+    )
+    .await;
+    let table = "CREATE TABLE k.r (p int, c int, v text, PRIMARY KEY (p, c)) WITH tombstone_gc = {'mode': 'immediate'}";
+    request(&nodes[0], One, table).await.unwrap();
+    write(&nodes[0], All, 0..ROWS, 0).await;
+    let (output, equal) = repair(&nodes).await;
+    assert!(output.contains(" 0 rows written"), "{output}");
+
+    inject(&nodes[1], "rpc_receive_write").await;
+    write(&nodes[0], Consistency::Quorum, (0..ROWS).step_by(100), 1).await;
+    let (output, different) = repair(&nodes).await;
+    assert!(
+        output.contains(" 60 rows written") && different - equal < 40,
+        "{output}: {equal}, {different}"
+    );
+    nodes[1]
+        .api("DELETE", "/v2/error_injection/injection")
+        .await
+        .unwrap();
+    assert!(
+        nodes[0]
+            .metrics()
+            .await
+            .unwrap()
+            .contains("messina_table_repair_age_seconds{")
+    );
+
+    // The newest file deletes rows of older ones, and no replica keeps a tombstone.
+    nodes[2].nodetool(&["disableautocompaction"]).await.unwrap();
+    write(&nodes[0], All, (0..2_000).step_by(2), 2).await;
+    let deleted = Vec::from_iter((1..2_000).step_by(4).map(|row| row.to_string()));
+    for rows in deleted.chunks(50) {
+        request(
+            &nodes[0],
+            All,
+            &format!("DELETE FROM k.r WHERE p = 0 AND c IN ({})", rows.join(",")),
+        )
+        .await
+        .unwrap();
+    }
+    for node in &nodes {
+        post(node, "/storage_service/flush").await;
+    }
+    nodes[2].kill();
+    let files = nodes[2]
+        .workdir()
+        .join("data/engine/tables")
+        .read_dir()
+        .unwrap()
+        .map(|entry| entry.unwrap());
+    let large = files.filter(|file| file.metadata().unwrap().len() > 150_000);
+    let newest = large
+        .max_by_key(|file| file.file_name().to_str().unwrap().parse::<u64>().unwrap())
+        .unwrap();
+    File::options()
+        .write(true)
+        .open(newest.path())
+        .unwrap()
+        .write_all_at(b"damage", 80_000)
+        .unwrap();
+    nodes[2].start_again(1).await;
+    nodes[2].nodetool(&["verify"]).await.unwrap_err();
+    until(async || metric(&nodes[2], "messina_repair_restored_ranges_total").await > 0).await;
+    until(async || nodes[2].nodetool(&["verify"]).await.is_ok()).await;
+    assert!(repair(&nodes).await.0.contains(" 0 rows written"));
+    for node in &nodes {
+        assert_eq!(request(node, One, SELECT).await, Ok(ROWS - deleted.len()));
+    }
+}

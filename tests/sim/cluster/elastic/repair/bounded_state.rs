@@ -1,0 +1,148 @@
+//! Repair keeps counters and Paxos state from growing.
+
+use cql_types::Consistency::{All, One, Quorum, Serial};
+use node_env::InjectedBugs;
+use node_env::injection::Action;
+use tokio::time::sleep;
+
+use super::super::{Cluster, SECOND, TABLE};
+use super::whole;
+use crate::machine::run;
+
+const OPTIONS: &str =
+    "WITH gc_grace_seconds = 0 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+
+#[test]
+fn a_counter_keeps_its_value_and_its_size_over_restarts() {
+    run(1, async {
+        let table = format!(
+            "CREATE TABLE k.t (p int, c int, s counter STATIC, n counter, PRIMARY KEY (p, c)) {OPTIONS}"
+        );
+        let (mut cluster, mut sizes) = (
+            Cluster::for_repair(InjectedBugs::NONE, 3, &table).await,
+            Vec::new(),
+        );
+        for (total, number) in (1..=9).zip((1..=3).cycle()) {
+            cluster
+                .node(number)
+                .run(
+                    All,
+                    "UPDATE k.t SET n = n + 1, s = s + 2 WHERE p = 1 AND c = 0",
+                )
+                .await;
+            let machine = cluster.kill(number).await;
+            cluster.start(number, machine).await;
+            sleep(3 * SECOND).await;
+            if total % 3 > 0 {
+                continue;
+            }
+            // The first fold misses a replica.
+            let (node, missed) = (cluster.node(1), cluster.node(2));
+            node.inject("repair_before_write", Action::Delay(SECOND / 10));
+            let (outcome, ()) = tokio::join!(node.try_repair(whole()), async {
+                node.hit("repair_before_write").await;
+                missed.inject("rpc_receive_repair", Action::Fail);
+            });
+            outcome.unwrap_err();
+            cluster
+                .members
+                .iter()
+                .for_each(|member| member.end_injections());
+            for _ in 0..2 {
+                node.repair_all().await;
+                sleep(2 * SECOND).await;
+            }
+            cluster.purge_all().await;
+            for member in &cluster.members {
+                assert_eq!(
+                    member
+                        .run(One, "SELECT CAST(n AS int), CAST(s AS int) FROM k.t")
+                        .await,
+                    [total, 2 * total]
+                );
+            }
+            let state = missed.state();
+            let space = state
+                .space(
+                    state.schema.table("k", "t").unwrap().id,
+                    messina_tests::tablets::token(&state, 1),
+                )
+                .unwrap();
+            let (range, from) = (
+                node_storage::SpaceRange::whole(space),
+                node_storage::ExportCursor::before(cql_types::Token::MIN),
+            );
+            let stored = missed.node.shared.storage.export(
+                state.schema.table("k", "t").unwrap().id,
+                range,
+                &from,
+                usize::MAX,
+                node_storage::SmallRows::Decoded,
+            );
+            sizes.push(
+                stored
+                    .unwrap()
+                    .mutations
+                    .iter()
+                    .map(|one| one.encoded_len())
+                    .sum::<usize>(),
+            );
+        }
+        assert_eq!(sizes, [sizes[0]; 3]);
+    });
+}
+
+#[test]
+fn settled_paxos_state_is_purged_and_an_undecided_value_is_not() {
+    for is_committed in [true, false] {
+        run(1, async {
+            let cluster =
+                Cluster::for_repair(InjectedBugs::NONE, 3, &format!("{TABLE} {OPTIONS}")).await;
+            let node = cluster.node(1);
+            let cas = async |statement| {
+                node.node
+                    .connect(0)
+                    .await
+                    .unwrap()
+                    .query_with(statement, &cql_protocol::OutgoingParameters::new(Quorum))
+                    .await
+            };
+            for member in cluster.members.iter().filter(|_| !is_committed) {
+                member.inject("rpc_receive_paxos_propose", Action::Fail);
+            }
+            assert_eq!(
+                cas("INSERT INTO k.t (p, v) VALUES (1, 7) IF NOT EXISTS")
+                    .await
+                    .is_ok(),
+                is_committed
+            );
+            for member in cluster.members.iter().filter(|_| !is_committed) {
+                member.inject("rpc_receive_paxos_prepare", Action::Fail);
+            }
+            let written = node.node.shared.env.clock.expiry_seconds();
+            sleep(65 * SECOND).await;
+            // The first raises the ballot floor, and the second finds nothing undecided below it.
+            for is_purged in [false, is_committed] {
+                node.repair_all().await;
+                cluster.purge_all().await;
+                assert_eq!(node.stored("t").await.unwrap().0.is_empty(), is_purged);
+            }
+            assert_eq!(
+                node.stored("t").await.unwrap().0.is_undecided(),
+                !is_committed
+            );
+            assert_eq!(
+                node.repair_times().into_iter().min().flatten() > Some(written),
+                is_committed
+            );
+            cluster
+                .members
+                .iter()
+                .for_each(|member| member.end_injections());
+            cas("UPDATE k.t SET v = 8 WHERE p = 1 IF v = 7")
+                .await
+                .unwrap();
+            assert_eq!(node.run(Serial, "SELECT v FROM k.t WHERE p = 1").await, [8]);
+        });
+    }
+}
