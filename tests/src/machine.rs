@@ -135,6 +135,7 @@ fn options(seed: u64) -> NodeOptions {
                 ..LogRetention::default()
             },
             schema_max: usize::MAX,
+            consistent_cluster_management: true,
         },
         coordinator: CoordinatorOptions {
             counter_timeout: Duration::from_secs(5),

@@ -11,6 +11,8 @@ pub struct Group0Options {
     pub log_retention: LogRetention,
     /// The most bytes of rows in `system_schema`. It binds proposals, and nothing that is committed already.
     pub schema_max: usize,
+    /// If false, a cluster that this node founds starts before the upgrade onto group 0, and this node holds it there.
+    pub consistent_cluster_management: bool,
 }
 
 /// How long the requester of a change waits for it.

@@ -304,6 +304,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
                 truncate: Duration::from_secs(60),
             },
             schema_max: usize::MAX,
+            consistent_cluster_management: true,
             log_retention: LogRetention::default(),
         },
         coordinator: CoordinatorOptions {
