@@ -63,6 +63,7 @@ pub use index::{
 pub use index_choice::{Lookup, choose_index};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
+pub use names::is_superuser_writable;
 pub use options::{
     MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, speculation_delay,
 };

@@ -23,6 +23,21 @@ const SYSTEM_KEYSPACES: [&str; 8] = [
     "system_virtual_schema",
 ];
 
+/// The system tables that take INSERT, UPDATE, DELETE and TRUNCATE from superusers: keyspace and name.
+const SUPERUSER_WRITABLE: &[(&str, &str)] = &[
+    ("system_auth", "role_attributes"),
+    ("system_auth", "role_members"),
+    ("system_auth", "role_permissions"),
+    ("system_auth", "roles"),
+    ("system_distributed", "service_levels"),
+];
+
+/// Whether this is one of the few system tables that superusers may write to.
+#[must_use]
+pub fn is_superuser_writable(keyspace: &str, table: &str) -> bool {
+    SUPERUSER_WRITABLE.contains(&(keyspace, table))
+}
+
 /// Checks the name of a new keyspace.
 pub(crate) fn check_keyspace(name: &str) -> Result<(), SchemaError> {
     if SYSTEM_KEYSPACES.contains(&name) {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{Change, Schema, SchemaError, Table};
+use cql_schema::{Change, Schema, SchemaError, Table, is_superuser_writable};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{system, system_schema, system_traces, system_virtual_schema};
@@ -89,6 +89,9 @@ impl User {
             // Whoever may write to all keyspaces could else turn the audit off.
             Modify if table.id == system::config::TABLE.id() => {
                 self.check_superuser("change options")?
+            }
+            Modify if is_superuser_writable(&table.keyspace, &table.name) => {
+                self.check_superuser("write to system tables")?
             }
             Select if let Some(view) = table.view.as_ref().and_then(|view| view.materialized()) => {
                 self.check(

@@ -72,5 +72,5 @@ pub use view_check::{
     prune_view,
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
-pub use virtual_tables::{VirtualRead, VirtualReadPermit, VirtualTables};
+pub use virtual_tables::{SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

@@ -15,6 +15,9 @@ pub type VirtualReadPermit = OwnedSemaphorePermit;
 /// A response on its way.
 pub type VirtualRead = Pin<Box<dyn Future<Output = Result<ReadResult, ReadError>>>>;
 
+/// A write to a stored system table; durable when it ends.
+pub type SystemWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
+
 /// The virtual tables of a node, as one of its shards sees them.
 pub trait VirtualTables {
     /// Whether a table is one of them.
@@ -37,4 +40,7 @@ pub trait VirtualTables {
     /// # Errors
     /// [`WriteError::Rejected`] says what cannot be.
     fn write(&self, mutations: &[Mutation]) -> Result<(), WriteError>;
+
+    /// Begins a superuser's write to stored system tables; `None` if the mutations have none of those.
+    fn write_stored(&self, mutations: &[Mutation]) -> Option<SystemWrite>;
 }

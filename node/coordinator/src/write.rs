@@ -52,13 +52,14 @@ impl Coordinator {
         RequestOptions { level, timeout }: RequestOptions,
         logged: bool,
     ) -> Result<WriteOutcome, WriteError> {
-        let (mut checked, mut route) = (None, None);
+        let (mut checked, mut route, mut has_unrouted) = (None, None, false);
         for mutation in &mutations {
             if checked != Some(mutation.table) {
                 route = state.route(mutation.table);
                 // Most writes want one replica of a table that the shard knows, and the schema need not be asked for them.
                 if !needs_one_replica(level) || route.is_none() {
                     check_level(state, mutation, level)?;
+                    has_unrouted |= route.is_none();
                 }
                 checked = Some(mutation.table);
                 self.local.tracer().note_table(mutation.table);
@@ -71,6 +72,9 @@ impl Coordinator {
             return Ok(WriteOutcome::Local(LogPosition::NONE));
         }
         let owner = sole_owner(state, &mutations);
+        if has_unrouted && let Some(write) = self.virtual_tables.write_stored(&mutations) {
+            return Ok(WriteOutcome::Pending(write));
+        }
         if owner.is_none() && self.write_virtual(&mutations)? {
             return Ok(WriteOutcome::Local(LogPosition::NONE));
         }

@@ -38,6 +38,7 @@ mod shard_thread;
 mod signals;
 mod sockets;
 mod storage_limits;
+mod system_writes;
 mod systemd;
 mod table_storage;
 mod tablets;

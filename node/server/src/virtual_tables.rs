@@ -42,7 +42,7 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, ReadCommand, ReadResult};
 use cql_types::TableId;
 use node_coordinator::{
-    ReadCause, ReadError, VirtualRead, VirtualReadPermit, VirtualTables, WriteError,
+    ReadCause, ReadError, SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables, WriteError,
 };
 use node_env::offload;
 use node_env::spawn::OffloadError;
@@ -248,6 +248,10 @@ impl VirtualTables for NodeVirtualTables {
 
     fn write(&self, mutations: &[Mutation]) -> Result<(), WriteError> {
         config::update(&self.node, mutations)
+    }
+
+    fn write_stored(&self, mutations: &[Mutation]) -> Option<SystemWrite> {
+        crate::system_writes::begin(&self.node, mutations)
     }
 }
 

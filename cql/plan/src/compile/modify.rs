@@ -116,6 +116,16 @@ pub(crate) fn insert(
 }
 
 fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
+    let Table { keyspace, name, .. } = &*plan.table;
+    if (plan.conditions.is_some() || plan.ttl.is_some() || plan.timestamp.is_some())
+        && cql_schema::is_superuser_writable(keyspace, name)
+    {
+        return Err(PlanError::invalid(format!(
+            "a write to {keyspace}.{name} cannot have a condition, a TTL or a timestamp"
+        ))
+        .at(span)
+        .help("remove IF and USING"));
+    }
     check_conditional(&plan, span)?;
     check_counter(&plan, span)?;
     Ok(plan)

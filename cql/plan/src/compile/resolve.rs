@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, Table};
+use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, Table, is_superuser_writable};
 use cql_syntax::{Name, QualifiedName, Update};
 
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
@@ -75,7 +75,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The table that a statement writes to: not one of the node's own.
+    /// The table that a statement writes to: a user's, or a system table that superusers may write to.
     pub(crate) fn writable(&self, name: &QualifiedName) -> Result<&'a Arc<Table>, PlanError> {
         let (keyspace, table) = self.table(name)?;
         match keyspace.kind {
@@ -88,6 +88,9 @@ impl<'a> Scope<'a> {
                 self.schema.base_of(table).name
             ))),
             KeyspaceKind::User => Ok(table),
+            KeyspaceKind::System if is_superuser_writable(&table.keyspace, &table.name) => {
+                Ok(table)
+            }
             KeyspaceKind::System | KeyspaceKind::Virtual => Err(PlanError::invalid(format!(
                 "{}.{} is a system table and is not user-modifiable",
                 table.keyspace, table.name

@@ -1,0 +1,57 @@
+//! Superusers' CQL writes to stored system tables.
+
+use cql_mutation::Mutation;
+use cql_schema::is_superuser_writable;
+use node_coordinator::{SystemWrite, WriteCause, WriteError};
+use node_group0::Group0Error;
+use system_tables::{HomeKind, catalog};
+
+use crate::boot::NodeShared;
+
+/// Begins the write, if it has such a table.
+pub(crate) fn begin(node: &NodeShared, mutations: &[Mutation]) -> Option<SystemWrite> {
+    let home = mutations.iter().find_map(home_of)?;
+    let (node, mutations) = (node.clone(), mutations.to_vec());
+    Some(Box::pin(async move {
+        if mutations.iter().any(|one| home_of(one) != Some(home)) {
+            return Err(rejected(
+                "a batch cannot write to these system tables and to others",
+            ));
+        }
+        match home {
+            HomeKind::Group0 => Err(rejected("the table is read-only")),
+
+            HomeKind::ShardLocal | HomeKind::Distributed | HomeKind::Virtual => {
+                unreachable!("superusers write to no table of home {home}")
+            }
+
+            HomeKind::Local => Err(rejected("the table is read-only")),
+        }
+    }))
+}
+
+fn home_of(mutation: &Mutation) -> Option<HomeKind> {
+    let table = catalog::find(mutation.table)?;
+    let declared = table.declaration();
+    is_superuser_writable(declared.keyspace, declared.name).then(|| table.home())
+}
+
+fn rejected(why: &str) -> WriteError {
+    WriteError::Rejected(WriteCause::VirtualTable(why.into()))
+}
+
+fn from_group0_error(error: Group0Error) -> WriteError {
+    let kind = match error {
+        Group0Error::Timeout { .. } | Group0Error::OutcomeUnknown(_) => WriteError::Unknown,
+        Group0Error::Rejected(_) | Group0Error::QueueTimeout { .. } | Group0Error::Stopping => {
+            WriteError::Overloaded
+        }
+        Group0Error::Internal(_) => WriteError::Failed,
+        Group0Error::Schema(_)
+        | Group0Error::Unauthorized(_)
+        | Group0Error::InvalidMove(_)
+        | Group0Error::InvalidOperation(_)
+        | Group0Error::TooLarge { .. } => WriteError::Rejected,
+    };
+    kind(WriteCause::VirtualTable(error.into()))
+}
