@@ -23,9 +23,11 @@
 //! One sync before the batch, its bytes once more in the log, and a small deletion that many batches share.
 //! A batch that one shard owns is one frame of its log and needs none of this.
 
+mod entry;
 mod manager;
 mod periodic_replay;
 mod replay;
+mod version_1;
 mod write;
 
 use std::rc::Rc;

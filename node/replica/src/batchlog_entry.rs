@@ -10,11 +10,15 @@ use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
 
 use crate::error::MessageError;
+pub use crate::messages::mutations::decode_next;
 use crate::messages::mutations::{self, split_first};
 
 /// The format of an entry: the last truncation of its tables, eight bytes, and each mutation behind its length, four bytes;
 /// big-endian. Format 1 has no truncation.
 pub const VERSION: i32 = 2;
+
+/// The format that a node writes until all nodes name truncations.
+pub const VERSION_1: i32 = 1;
 
 /// An entry that arrives at this age is late: its way was long, or the clock of its coordinator is behind.
 /// One that is not confirmed within this time does not count.
@@ -31,6 +35,14 @@ pub fn encode<'m>(
     data
 }
 
+/// The same in the format [`VERSION_1`].
+#[must_use]
+pub fn encode_version_1(batch: &[Mutation]) -> Vec<u8> {
+    let mut data = Vec::new();
+    mutations::encode(batch, &mut data);
+    data
+}
+
 /// The truncation that an entry names, if its format has one, and its mutations.
 ///
 /// # Errors
@@ -39,12 +51,18 @@ pub fn decode(
     version: i32,
     data: &[u8],
 ) -> Result<(Option<WriteTime>, Vec<Mutation>), MessageError> {
+    let (truncation, batch) = split(version, data)?;
+    Ok((truncation, mutations::decode(batch)?))
+}
+
+/// As [`decode`], but leaves the mutations to [`decode_next`].
+///
+/// # Errors
+/// As [`decode`].
+pub fn split(version: i32, data: &[u8]) -> Result<(Option<WriteTime>, &[u8]), MessageError> {
     match (version, data.split_first_chunk()) {
-        (1, _) => Ok((None, mutations::decode(data)?)),
-        (VERSION, Some((time, rest))) => Ok((
-            Some(WriteTime(i64::from_be_bytes(*time))),
-            mutations::decode(rest)?,
-        )),
+        (VERSION_1, _) => Ok((None, data)),
+        (VERSION, Some((time, rest))) => Ok((Some(WriteTime(i64::from_be_bytes(*time))), rest)),
         (VERSION, None) => Err(MessageError::Truncated),
         (other, _) => Err(MessageError::UnknownVersion(other)),
     }

@@ -19,6 +19,7 @@ use system_tables::{TableError, Timestamp};
 
 use super::manager::BatchlogManager;
 use super::replay::{ALL_PARTITIONS, PERIOD, ReplayStats, entries_in, is_replicated};
+use super::version_1;
 use crate::clock_check::await_checked_clock;
 use crate::injection_points::REPLAY_ROUND;
 use crate::system_tables::ReplayError;
@@ -51,22 +52,28 @@ impl BatchlogManager {
         self.local
             .await_state(|state| state.topology.nodes.len() > 1)
             .await;
-        let mut cleaned = None;
+        let (mut cleaned, mut is_migrated) = (None, false);
         for round in 1_u32.. {
             self.await_round().await;
             await_checked_clock(&self.clock).await;
+            is_migrated = is_migrated || version_1::migrate(self).await;
             if self.injections.pass(REPLAY_ROUND).await.is_err() {
                 continue;
             }
-            let cleanup = round.is_multiple_of(self.options.get().replays_per_cleanup);
+            // Rounds after a clean-up do not read all entries of format 1.
+            let cleanup =
+                is_migrated && round.is_multiple_of(self.options.get().replays_per_cleanup);
             tracing::debug!(cleanup, "starting batchlog replay");
             match self.replay_round(&mut cleaned, cleanup).await {
-                Ok(0) => tracing::debug!("batchlog replay found nothing to replay"),
+                Ok(0) => tracing::debug!(
+                    all_replayed = true,
+                    "batchlog replay found nothing to replay"
+                ),
                 Ok(batches) => {
-                    tracing::info!(batches, "batchlog replay completed")
+                    tracing::info!(batches, all_replayed = true, "batchlog replay completed")
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "failed to replay logged batches to all replicas; retrying in the next round")
+                    tracing::warn!(%error, all_replayed = false, "failed to replay logged batches to all replicas; retrying in the next round")
                 }
             }
         }

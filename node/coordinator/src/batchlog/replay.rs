@@ -8,13 +8,14 @@ use std::time::Duration;
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, HostId, Seconds, WriteTime};
 use node_env::Deadline;
-use node_replica::batchlog_entry::{self, VERSION, age};
-use node_replica::truncation::{is_truncated_since, tables_of};
+use node_replica::batchlog_entry::{VERSION, age};
+use node_replica::truncation::tables_of;
 use node_replica::{AllPinned, Fence, ShardView, WriteCause, WriteError};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
 
+use super::entry::{MUTATIONS_PER_SLICE, mutations_of};
 use super::manager::{BatchlogManager, RETRY_INTERVAL, Recovery};
 use crate::injection_points::REPLAY_BATCH;
 use crate::quorum::Quorum;
@@ -141,9 +142,10 @@ impl BatchlogManager {
             stats.visited += page_stats.rows_scanned;
             for entries in batchlog_v2::scan(&page)? {
                 for row in &entries.rows {
-                    let (state, key) = (self.local.state(), &entries.key);
-                    if let Some(mutations) =
-                        mutations_of(&state, key, row).filter(|mutations| is_due(row, mutations))
+                    let key = &entries.key;
+                    if let Some((state, mutations)) = mutations_of(&self.local, key, row)
+                        .await
+                        .filter(|(_, mutations)| is_due(row, mutations))
                     {
                         // The shard that began a batch of this node alone looks for its entry where it has put it.
                         let may_move = is_replicated(&state, &mutations);
@@ -186,6 +188,28 @@ impl BatchlogManager {
             .pass(REPLAY_BATCH)
             .await
             .map_err(|injected| WriteError::Failed(WriteCause::Injected(injected)))?;
+        // A slice that one replica fails must not keep the rest from the others.
+        let (mut rest, mut replayed) = (mutations.into_iter(), Ok(()));
+        while rest.len() > 0 {
+            let slice = rest.by_ref().take(MUTATIONS_PER_SLICE).collect();
+            replayed = replayed.and(self.replay_slice(state, row, slice).await);
+            tokio::task::yield_now().await;
+        }
+        replayed?;
+        self.remove_entry(key, row).await
+    }
+
+    /// Applies mutations, unless their tables were truncated since they were `checked`.
+    async fn replay_slice(
+        &self,
+        checked: &ShardView,
+        row: &batchlog_v2::Row,
+        mutations: Vec<Mutation>,
+    ) -> Result<(), WriteError> {
+        let (state, tables) = (&self.local.state(), || tables_of(&mutations));
+        if state.last_truncation(tables()) != checked.last_truncation(tables()) {
+            return Err(WriteError::Stale);
+        }
         let deadline = Deadline::after(self.options.get().write_timeout);
         if is_replicated(state, &mutations) {
             self.replay_to_all(state, mutations, row.written_at, deadline)
@@ -199,11 +223,11 @@ impl BatchlogManager {
                 .write_in_frames(mutations, fence.into(), deadline)
                 .await?;
         }
-        self.remove_entry(key, row).await
+        Ok(())
     }
 
     /// Removes an entry, whose coordinator may have a clock that is ahead of this one.
-    async fn remove_entry(
+    pub(super) async fn remove_entry(
         &self,
         key: &batchlog_v2::Key,
         row: &batchlog_v2::Row,
@@ -286,27 +310,6 @@ impl BatchlogManager {
                 .is_ok()
             && self.remove_entry(key, row).await.is_ok()
     }
-}
-
-/// The mutations of an entry whose tables were not dropped or truncated since. One that cannot be read stays where somebody can
-/// look at it.
-fn mutations_of(
-    state: &ShardView,
-    key: &batchlog_v2::Key,
-    row: &batchlog_v2::Row,
-) -> Option<Vec<Mutation>> {
-    let decoded = batchlog_entry::decode(key.version, &row.data).inspect_err(|error| {
-    tracing::error!(id = %row.id, %error, "failed to decode a batchlog entry; it is not replayed");
-});
-    let (truncation, mut mutations) = decoded.ok()?;
-    let is_truncated = |table| match truncation {
-        Some(known) => known < state.last_truncation([table]),
-        None => is_truncated_since(state, table, row.written_at),
-    };
-    // A node takes an entry only when it knows its tables, so none of them is still to come.
-    let is_dropped = |table| state.schema.table_by_id(table).is_none();
-    mutations.retain(|mutation| !is_dropped(mutation.table) && !is_truncated(mutation.table));
-    Some(mutations)
 }
 
 /// Whether other nodes keep some of a batch.

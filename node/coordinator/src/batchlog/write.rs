@@ -3,8 +3,8 @@
 use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, Uuid, WriteTime};
 use node_env::Deadline;
-use node_replica::batchlog_entry::{self, LATE, VERSION};
-use node_replica::truncation::{check_same_tables, tables_of};
+use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
+use node_replica::truncation::{check_same_tables, request_truncation, tables_of};
 use node_replica::{ApplyError, LogError, Origin, Unavailable, WriteBatch, WriteCause, WriteError};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
@@ -103,16 +103,19 @@ impl BatchlogManager {
         at: WriteTime,
     ) -> (batchlog_v2::Key, batchlog_v2::Row) {
         let [partition, ..] = self.ids.next().to_be_bytes();
+        let (version, data) = match request_truncation(&self.local.state(), tables_of(mutations)) {
+            Some(truncation) => (VERSION, batchlog_entry::encode(truncation, mutations)),
+            None => (VERSION_1, batchlog_entry::encode_version_1(mutations)),
+        };
         let key = batchlog_v2::Key {
-            version: VERSION,
+            version,
             stage: BatchStage::Initial,
             shard: i32::from(partition),
         };
-        let truncation = self.local.state().last_truncation(tables_of(mutations));
         let row = batchlog_v2::Row {
             written_at: Timestamp::from(at),
             id: Uuid::from_u64_pair(self.ids.next(), self.ids.next()),
-            data: batchlog_entry::encode(truncation, mutations),
+            data,
         };
         (key, row)
     }
@@ -130,7 +133,12 @@ impl BatchlogManager {
         for group in &groups {
             self.check_size(&group.mutations)?;
         }
-        let endpoints = self.endpoints(level)?;
+        // Other nodes take only the current format.
+        let endpoints = if key.version == VERSION {
+            self.endpoints(level)?
+        } else {
+            vec![self.local.state().local.host_id]
+        };
         if self.clock.is_write_time_ahead() && endpoints.contains(&self.local.state().local.host_id)
         {
             // As in `redirect_late_entry`.

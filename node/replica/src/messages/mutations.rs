@@ -31,12 +31,20 @@ pub(crate) fn split_first(data: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)
 }
 
+/// Decodes the first mutation, and leaves the rest in `data`.
+///
+/// # Errors
+/// It is malformed.
+pub fn decode_next(data: &mut &[u8]) -> Result<Mutation, MessageError> {
+    let (mutation, rest) = split_first(data).ok_or(MessageError::Truncated)?;
+    *data = rest;
+    Ok(Mutation::decode(mutation)?)
+}
+
 pub(crate) fn decode(mut data: &[u8]) -> Result<Vec<Mutation>, MessageError> {
     let mut mutations = Vec::new();
     while !data.is_empty() {
-        let (mutation, rest) = split_first(data).ok_or(MessageError::Truncated)?;
-        mutations.push(Mutation::decode(mutation)?);
-        data = rest;
+        mutations.push(decode_next(&mut data)?);
     }
     Ok(mutations)
 }

@@ -28,6 +28,7 @@ const LOGGERS: &[&str] = &[
 
 /// Parts of crates, by the names that operators know, and what their lines begin with.
 const PARTS: &[(&str, &str)] = &[
+    ("batchlog_manager", "node_coordinator::batchlog"),
     ("commitlog", "node_storage::commitlog"),
     ("large_data", node_storage::LARGE_DATA_LOGGER),
 ];
