@@ -47,9 +47,7 @@ pub fn keyspaces() -> Vec<Keyspace> {
                     .iter()
                     .filter(|table| table.declaration().keyspace == declared.name)
             };
-            // Tools of Cassandra know `system_auth` as an ordinary keyspace.
-            let is_virtual = declared.name != "system_auth"
-                && own().all(|table| table.home() == HomeKind::Virtual);
+            let is_virtual = own().all(|table| table.home() == HomeKind::Virtual);
             let kind = if is_virtual {
                 KeyspaceKind::Virtual
             } else {

@@ -160,6 +160,14 @@ impl<H: Home> Change<H> {
         self
     }
 
+    /// The same rows in other tables, which must have the same home, keys and columns.
+    pub fn map_tables(mut self, map: impl Fn(TableId) -> TableId) -> Self {
+        for mutation in &mut self.mutations {
+            mutation.table = map(mutation.table);
+        }
+        self
+    }
+
     /// Does it change nothing? A change with a mistake in it is not empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -218,6 +226,12 @@ impl TryFrom<Change<Group0>> for Group0Rows {
     fn try_from(change: Change<Group0>) -> Result<Self, TableError> {
         let mutations = change.into_mutations()?;
         Ok(Self { mutations })
+    }
+}
+
+impl From<Group0Rows> for Change<Group0> {
+    fn from(rows: Group0Rows) -> Self {
+        rows.mutations.into_iter().map(Ok).map(Self::of).collect()
     }
 }
 

@@ -56,7 +56,8 @@ mod generated {
 pub use change::{Change, Group0Rows, Stamp};
 pub use error::{TableError, TableFailure};
 pub use generated::{
-    system, system_auth, system_schema, system_traces, system_views, system_virtual_schema, types,
+    system, system_auth, system_distributed, system_schema, system_traces, system_views,
+    system_virtual_schema, types,
 };
 pub use home::{Distributed, Group0, Home, HomeKind, Local, ShardLocal, Virtual};
 pub use read::{Partition, Rows, TableReader};

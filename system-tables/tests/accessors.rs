@@ -676,6 +676,7 @@ fn all_tables_make_schema_objects() {
             "system_virtual_schema",
             "system_views",
             "system_auth",
+            "system_distributed",
             "system_traces"
         ]
     );

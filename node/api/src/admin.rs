@@ -17,6 +17,7 @@ use serde::Serialize;
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::reports::{MonitorRequest, Selection};
+use crate::roles::{ImportedRoles, RoleImport};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
 
@@ -158,6 +159,24 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// How far roles and service levels are upgraded from version 1, as in `system.topology.upgrade_state`.
+    fn role_upgrade_state(&self) -> &'static str;
+
+    /// Begins that upgrade, unless it has begun.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] for invalid rows; [`AdminError::Failed`] without a quorum.
+    fn begin_role_upgrade(&self) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Adds the rows of the version 1 tables to the roles. It stops if the future is dropped; the next one does the rest.
+    ///
+    /// # Errors
+    /// As [`AdminApi::begin_role_upgrade`].
+    fn import_roles(
+        &self,
+        how: RoleImport,
+    ) -> BoxFuture<'static, Result<ImportedRoles, AdminError>>;
 
     /// The materialized views and global indexes of a keyspace.
     ///

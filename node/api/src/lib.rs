@@ -28,6 +28,7 @@ mod operations;
 mod probes;
 pub mod reports;
 mod rest;
+mod roles;
 mod serve;
 mod status;
 mod views;
@@ -44,6 +45,7 @@ pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
+pub use roles::{ImportedRoles, RoleImport};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

@@ -13,6 +13,7 @@ mod operations;
 mod output;
 mod placement;
 mod progress;
+mod roles;
 mod settings;
 mod table_stats;
 mod top_partitions;
@@ -85,6 +86,7 @@ pub fn command() -> Command {
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
         .subcommands(logging::commands())
+        .subcommand(roles::command())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
         .subcommands(views::commands())
@@ -133,6 +135,7 @@ async fn dispatch(
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,
+        "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,

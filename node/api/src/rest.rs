@@ -28,6 +28,7 @@ mod not_found;
 mod openapi;
 mod raft;
 pub(crate) mod ring;
+mod roles;
 mod router;
 mod services;
 mod status_page;

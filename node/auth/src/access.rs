@@ -7,16 +7,17 @@ use std::sync::Arc;
 use cql_mutation::Mutation;
 use cql_schema::{Schema, SchemaError};
 use cql_syntax::Permission;
-use cql_types::TableId;
 use rpds::RedBlackTreeMapSync;
 use system_tables::system::{
-    role_attributes, role_members, role_permissions, roles, service_levels_v2,
+    role_attributes, role_permissions, roles, service_levels_v2, topology,
 };
+use system_tables::types::UpgradeState;
 use system_tables::{TableError, TableReader};
 
 use crate::password::SaltedHash;
 use crate::permission::{Permissions, Resource};
 use crate::service_level::{EffectiveLevel, ServiceLevel};
+use crate::version::{AccessVersion, stored_upgrade_state};
 
 /// The attribute that names a role's service level.
 pub(crate) const LEVEL: &str = "service_level";
@@ -50,6 +51,7 @@ pub struct Access {
     pub(crate) levels: RedBlackTreeMapSync<Arc<str>, Arc<ServiceLevel>>,
     /// How many roles have a level.
     attachments: usize,
+    upgrade_state: UpgradeState,
 }
 
 impl Default for Access {
@@ -60,21 +62,22 @@ impl Default for Access {
             roles: RedBlackTreeMapSync::default(),
             levels: levels.into_iter().collect(),
             attachments: 0,
+            upgrade_state: UpgradeState::Done,
         }
     }
 }
 
 impl Access {
+    /// How far the upgrade from version 1 of its tables is.
+    #[must_use]
+    pub fn upgrade_state(&self) -> UpgradeState {
+        self.upgrade_state
+    }
+
     /// The tables that it is kept in.
     #[must_use]
-    pub fn tables() -> [TableId; 5] {
-        [
-            roles::TABLE.id(),
-            role_members::TABLE.id(),
-            role_attributes::TABLE.id(),
-            role_permissions::TABLE.id(),
-            service_levels_v2::TABLE.id(),
-        ]
+    pub fn version(&self) -> AccessVersion {
+        AccessVersion::at(self.upgrade_state)
     }
 
     /// Reads all of it.
@@ -82,7 +85,11 @@ impl Access {
     /// # Errors
     /// A table is damaged.
     pub fn load(tables: &impl TableReader) -> Result<Self, TableError> {
-        let mut access = Self::default();
+        let mut access = Self {
+            upgrade_state: stored_upgrade_state(tables)?.unwrap_or(UpgradeState::Done),
+            ..Self::default()
+        };
+        let tables = &access.version().reader(tables);
         access.load_levels(tables)?;
         for (key, _) in roles::scan(tables)? {
             access.load_role(tables, key.role, None)?;
@@ -99,16 +106,23 @@ impl Access {
         tables: &impl TableReader,
         changed: &[&Mutation],
     ) -> Result<Self, TableError> {
+        if changed.iter().any(|one| one.table == topology::TABLE.id())
+            && stored_upgrade_state(tables)?.unwrap_or(UpgradeState::Done) != self.upgrade_state
+        {
+            return Self::load(tables);
+        }
+        let version = self.version();
+        let tables = &version.reader(tables);
         let (mut access, mut resources) = (self.clone(), BTreeMap::new());
         for mutation in changed {
-            if mutation.table == service_levels_v2::TABLE.id() {
+            if mutation.table == version.table(service_levels_v2::TABLE.id()) {
                 access.load_levels(tables)?;
-            } else if Self::tables().contains(&mutation.table) {
+            } else if version.tables().contains(&mutation.table) {
                 // The other four have the same key.
                 let role = String::from_utf8_lossy(mutation.key.as_bytes()).into_owned();
                 let update = &mutation.update;
                 match resources.entry(role).or_insert(Some(Vec::new())) {
-                    _ if mutation.table != role_permissions::TABLE.id() => {}
+                    _ if mutation.table != version.table(role_permissions::TABLE.id()) => {}
                     Some(some) if update.deletion.is_none() && update.tombstones.is_empty() => {
                         some.append(&mut role_permissions::TABLE.places_of(mutation)?)
                     }
@@ -325,6 +339,18 @@ impl Access {
     #[must_use]
     pub fn is_superuser(&self, name: &str) -> bool {
         self.roles_of(name).iter().any(|role| role.is_superuser)
+    }
+
+    /// Whether every role that could log in as a superuser before still can.
+    #[must_use]
+    pub fn keeps_superusers_of(&self, before: &Self) -> bool {
+        let is_active =
+            |access: &Self, name: &str| access.can_login(name) && access.is_superuser(name);
+        self.roles.ptr_eq(&before.roles)
+            || before
+                .roles
+                .keys()
+                .all(|name| !is_active(before, name) || is_active(self, name))
     }
 
     /// No similar name is proposed: not everybody may know which roles there are.

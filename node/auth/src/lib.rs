@@ -17,6 +17,7 @@ mod access;
 mod change;
 mod error;
 mod guardrails;
+mod import;
 mod list;
 pub mod password;
 mod permission;
@@ -24,6 +25,7 @@ mod plan;
 mod rows;
 mod service_level;
 mod user;
+mod version;
 
 pub use access::Access;
 pub use change::AccessChange;
@@ -31,8 +33,10 @@ pub use error::{AccessError, Unauthorized};
 pub use guardrails::{
     GuardrailCheck, GuardrailCounters, GuardrailViolation, Guardrails, Strictness, Thresholds,
 };
+pub use import::{Import, ImportReport, check_version_1_rows};
 pub use list::{AccessList, ListResult};
 pub use plan::{AccessStatement, plan};
 pub use rows::{AccessRows, permission_rows_for_schema_change};
 pub use service_level::{EffectiveLevel, ServiceLevel};
 pub use user::{Login, User, check_schema_change, is_public};
+pub use version::{AccessVersion, VERSION_1_FEATURE, stored_upgrade_state};

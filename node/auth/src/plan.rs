@@ -142,7 +142,7 @@ fn list(statement: &StatementKind, keyspace: Option<&str>) -> Result<AccessList,
     })
 }
 
-fn check_text(text: &str) -> Result<&str, SchemaError> {
+pub(crate) fn check_text(text: &str) -> Result<&str, SchemaError> {
     if text.len() > NAME_BYTES_MAX || text.contains(char::is_control) {
         return Err(SchemaError::invalid(format!(
             "role names and options must not exceed {NAME_BYTES_MAX} bytes or contain control characters"
@@ -162,7 +162,10 @@ fn name(name: &Name) -> Result<Arc<str>, SchemaError> {
 }
 
 fn level(level: &Name) -> Result<Arc<str>, SchemaError> {
-    let name = name(level)?;
+    level_name(name(level)?)
+}
+
+pub(crate) fn level_name(name: Arc<str>) -> Result<Arc<str>, SchemaError> {
     if name.starts_with('$') || *name == *ServiceLevel::DEFAULT {
         return Err(SchemaError::invalid(
             "The service level default, and names starting with '$', are reserved",
@@ -326,9 +329,16 @@ fn level_options(written: &[Property]) -> Result<Vec<LevelOption>, SchemaError> 
     Ok(options)
 }
 
-fn level_option(name: &str, value: &PropertyValue) -> Result<LevelOption, SchemaError> {
+/// Whether a service level can have this timeout.
+pub(crate) fn is_timeout(timeout: CqlDuration) -> bool {
     const MILLISECOND: i64 = 1_000_000;
     const DAY: i64 = 86_400_000 * MILLISECOND;
+    (timeout.months, timeout.days) == (0, 0)
+        && (0..=DAY).contains(&timeout.nanos)
+        && timeout.nanos % MILLISECOND == 0
+}
+
+fn level_option(name: &str, value: &PropertyValue) -> Result<LevelOption, SchemaError> {
     let text = match value {
         PropertyValue::Literal(Literal::Null) => None,
         PropertyValue::Literal(
@@ -340,7 +350,7 @@ fn level_option(name: &str, value: &PropertyValue) -> Result<LevelOption, Schema
     match (name, text) {
         ("timeout", None) => Ok(LevelOption::Timeout(None)),
         ("timeout", Some(text)) => match CqlDuration::parse(text) {
-            Ok(timeout @ CqlDuration { months: 0, days: 0, nanos: 0..=DAY }) if !text.is_empty() && timeout.nanos % MILLISECOND == 0 => Ok(LevelOption::Timeout(Some(timeout))),
+            Ok(timeout) if !text.is_empty() && is_timeout(timeout) => Ok(LevelOption::Timeout(Some(timeout))),
             _ => Err(SchemaError::invalid("Timeout values are nonnegative durations in whole milliseconds, without days or months, up to 24h").help("write 500ms, 10s or null")),
         },
         ("workload_type", None | Some("unspecified")) => Ok(LevelOption::Workload(None)),

@@ -18,8 +18,8 @@ use crate::service_level::ServiceLevel;
 use crate::user::User;
 
 /// With no more, the grants of all roles on a keyspace can go in the command that drops it.
-const ROLES_MAX: usize = 10_000;
-const LEVELS_MAX: usize = 8;
+pub(crate) const ROLES_MAX: usize = 10_000;
+pub(crate) const LEVELS_MAX: usize = 8;
 
 type Rows = Change<Group0>;
 
@@ -57,7 +57,7 @@ impl AccessChange {
         if !self.is_noop(access)? {
             writer.change(self, schema, removals_max)?;
         }
-        Ok(writer.out)
+        Ok(writer.finish())
     }
 
     /// Whether its condition fails. Rejects to make what exists.
@@ -118,7 +118,7 @@ pub fn permission_rows_for_schema_change(
             Diff::Dropped(_) | Diff::Updated { .. } => {}
         }
     }
-    writer.out.rows
+    writer.finish().rows
 }
 
 fn check_not_native(resource: &Resource) -> Result<(), SchemaError> {
@@ -132,7 +132,7 @@ fn check_not_native(resource: &Resource) -> Result<(), SchemaError> {
     }
 }
 
-fn check_grantable(
+pub(crate) fn check_grantable(
     named: Permissions,
     resource: &Resource,
     schema: &Schema,
@@ -158,6 +158,15 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    /// The rows, in the tables of the version that is in force.
+    fn finish(self) -> AccessRows {
+        let version = self.access.version();
+        AccessRows {
+            rows: self.out.rows.map_tables(|id| version.table(id)),
+            ..self.out
+        }
+    }
+
     fn change(
         &mut self,
         change: &AccessChange,
@@ -474,7 +483,12 @@ impl Writer<'_> {
 }
 
 /// A role has just these permissions on a resource.
-fn grant(role: &str, resource: &Resource, permissions: Permissions, at: WriteTime) -> Rows {
+pub(crate) fn grant(
+    role: &str,
+    resource: &Resource,
+    permissions: Permissions,
+    at: WriteTime,
+) -> Rows {
     let key = role_permissions::Key {
         role: role.to_owned(),
     };
@@ -492,7 +506,7 @@ fn grant(role: &str, resource: &Resource, permissions: Permissions, at: WriteTim
     }
 }
 
-fn membership(role: &str, member: &str, is_member: bool, at: WriteTime) -> Rows {
+pub(crate) fn membership(role: &str, member: &str, is_member: bool, at: WriteTime) -> Rows {
     let (of_member, of_role) = (
         roles::Key {
             role: member.to_owned(),
@@ -519,7 +533,7 @@ fn membership(role: &str, member: &str, is_member: bool, at: WriteTime) -> Rows 
     rows
 }
 
-fn attribute(role: &str, name: &str, value: Option<&str>, at: WriteTime) -> Rows {
+pub(crate) fn attribute(role: &str, name: &str, value: Option<&str>, at: WriteTime) -> Rows {
     let (key, name) = (
         role_attributes::Key {
             role: role.to_owned(),

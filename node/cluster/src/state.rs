@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
-use node_auth::Access;
+use node_auth::{Access, AccessVersion};
 use rpds::RedBlackTreeMapSync;
 use system_tables::catalog;
 use system_tables::system::{group0_history, tablets};
@@ -222,7 +222,24 @@ impl ClusterState {
     /// Reads a cached system table.
     #[must_use]
     pub fn read_system_table(&self, table: &Table, command: &ReadCommand) -> ReadResult {
+        // Cassandra's tools look for the roles in `system_auth`.
+        let current = self.access.version().table(table.id);
+        if AccessVersion::One.tables().contains(&table.id) && !self.has_version_1_rows() {
+            return self
+                .system_cache
+                .select_tables(&[current], |_| table.id)
+                .read(command, table);
+        }
         self.system_cache.read(command, table)
+    }
+
+    /// Whether version 1 of the tables of roles and service levels has any row.
+    #[must_use]
+    pub fn has_version_1_rows(&self) -> bool {
+        AccessVersion::One
+            .tables()
+            .into_iter()
+            .any(|table| self.system_cache.has_rows(table))
     }
 }
 

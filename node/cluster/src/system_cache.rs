@@ -142,6 +142,34 @@ impl SystemTableCache {
             .sum()
     }
 
+    /// Whether a table has any row.
+    #[must_use]
+    pub fn has_rows(&self, table: TableId) -> bool {
+        self.partitions(table).next().is_some()
+    }
+
+    /// Only these tables, each under the id that `map` gives. No row is copied.
+    #[must_use]
+    pub fn select_tables(&self, tables: &[TableId], map: impl Fn(TableId) -> TableId) -> Self {
+        let tables = tables
+            .iter()
+            .filter_map(|id| Some((map(*id), self.tables.get(id)?.clone())));
+        Self {
+            tables: tables.collect(),
+        }
+    }
+
+    /// Adds the partition of another cache that a mutation would change.
+    pub fn copy_partition(&mut self, from: &Self, mutation: &Mutation) {
+        let at = (mutation.token, mutation.key.clone());
+        if let Some(partition) = from.find_at(mutation.table, &at) {
+            self.tables
+                .entry(mutation.table)
+                .or_default()
+                .insert_mut(at, partition.clone());
+        }
+    }
+
     /// The places and bytes of a partition's rows, the last one first.
     pub fn row_sizes_from_end(
         &self,

@@ -4,7 +4,7 @@
 //! stale ones.
 
 use cql_mutation::{ColumnSet, Mutation};
-use cql_schema::{KeyspaceKind, Table, TableOptions};
+use cql_schema::{KeyspaceKind, Replication, Table, TableOptions};
 use cql_types::{Space, WriteTime};
 use system_tables::system::{large_cells, large_partitions, large_rows};
 use system_tables::{AnyTable, Change, HomeKind, TableError, catalog, system_schema};
@@ -21,7 +21,11 @@ pub(crate) const EARLIEST: WriteTime = WriteTime(1);
 /// A description does not fit its own table: a defect of the program.
 pub fn system_keyspace_rows() -> Result<Vec<Mutation>, TableError> {
     let mut mutations = Vec::new();
-    for keyspace in catalog::keyspaces() {
+    for mut keyspace in catalog::keyspaces() {
+        // cqlsh's COPY needs a replica for each token, and drivers compute none for `LocalStrategy`. Any node will do.
+        if let "system_auth" | "system_distributed" = &*keyspace.name {
+            keyspace.replication = Replication::Simple { rf: 1 };
+        }
         match keyspace.kind {
             // Drivers that know virtual keyspaces look for them elsewhere.
             KeyspaceKind::Virtual => {}

@@ -13,6 +13,7 @@
 //! # Cost
 //! A read whose replicas agree takes one round of calls, and the rows cross the network once at most.
 
+mod batchlog_v1;
 mod digest;
 mod executor;
 mod fragments;
@@ -64,7 +65,7 @@ impl Coordinator {
         // A table with a route is kept in shards, and its keyspace need not be looked up.
         let route = state.route(table.id);
         if route.is_none()
-            && let Some(read) = self.reader.system.read(state, table, command, options)?
+            && let Some(read) = self.reader.read_system(state, table, command, options)?
         {
             return Ok(match read {
                 SystemRead::Cached(result) => ReadOutcome::Local(result, LogPosition::NONE),

@@ -49,6 +49,8 @@ pub enum InjectedBug {
     ReplayTruncatedHints,
     /// Requests are authorized with the permissions at login, not with the current ones.
     KeepStalePermissions,
+    /// The version of the role tables is switched before the last row is copied.
+    SwitchVersionEarly,
     /// The flush worker runs two jobs at a time, so the second misses the rows of the first.
     ConcurrentFlushes,
     /// Tombstones above the purge watermark are purged, so a replay resurrects deleted data.

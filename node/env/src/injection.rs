@@ -439,6 +439,7 @@ impl Activation {
         deadline: Deadline,
     ) -> Result<(), DeadlinePassed> {
         let (registry, point) = (Arc::clone(&self.registry), self.point.name);
+        tracing::debug!(point, "injection point waiting for a message");
         let message = registry.until(|| self.poll_for_message(messages));
         let waited = deadline.run(message).await;
         waited.inspect_err(|_| {

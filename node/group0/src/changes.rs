@@ -9,6 +9,7 @@
 //! A sole voter skips the barrier, and commits by its own frame.
 
 mod budget;
+mod migration;
 mod prepare;
 mod propose;
 mod topology;
@@ -23,6 +24,7 @@ use node_raft::RequestId;
 use node_topology::{JoinStatus, check_join};
 use system_tables::TableError;
 
+pub use self::migration::preview_import;
 use self::prepare::{CommandBuilder, Preparation, Prepared};
 use self::truncate::{PendingTruncate, check_replicas_up};
 use crate::context::Context;

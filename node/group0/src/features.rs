@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::SchemaError;
 use cql_types::TableId;
+use node_auth::{AccessVersion, VERSION_1_FEATURE};
 use node_cluster::{ClusterState, INDEXES_FEATURE, SystemTableCache, topology_key};
 use system_tables::{Group0Rows, TableError, system};
 
@@ -23,7 +24,10 @@ pub(crate) fn of_table(table: TableId) -> Option<&'static str> {
         (system::messina_views::TABLE.id(), INDEXES_FEATURE),
         (system::messina_view_builds::TABLE.id(), INDEXES_FEATURE),
     ];
-    let mut tables = tables.into_iter();
+    let version_1 = AccessVersion::One
+        .tables()
+        .map(|id| (id, VERSION_1_FEATURE));
+    let mut tables = tables.into_iter().chain(version_1);
     tables.find_map(|(id, feature)| (id == table).then_some(feature))
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid};
-use node_auth::{AccessChange, Login};
+use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::{ClusterState, Drain, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::error::{Group0Error, RaftTimeout, StopCause, TimeoutCause};
 use crate::options::ChangeTimeouts;
 use crate::reports::Reports;
-use crate::request::{Author, ChangeKind, ChangeOutcome};
+use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep};
 use crate::rows::history;
 
 /// Changes that may wait. Beyond this, callers wait within their own deadline.
@@ -190,6 +190,30 @@ impl Group0Handle {
         }
     }
 
+    /// Takes a step of the migration of roles and service levels, by as many commands as it needs.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::change_schema`]. A part may be done; the same step again does the rest.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn migrate(
+        &self,
+        step: MigrationStep,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        loop {
+            let (kind, timeout) = (
+                ChangeKind::Migration(step.clone()),
+                self.timeouts.load().change,
+            );
+            let outcome = self.request(kind, description, timeout).await?;
+            if !outcome.is_partial {
+                return Ok(outcome);
+            }
+        }
+    }
+
     /// Removes all rows of a table that were written before.
     ///
     /// # Errors
@@ -203,6 +227,11 @@ impl Group0Handle {
         table: TableId,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
+        if AccessVersion::One.tables().contains(&table) {
+            return self
+                .migrate(MigrationStep::Truncate(table), description)
+                .await;
+        }
         let timeout = self.timeouts.load().truncate;
         self.request(ChangeKind::Truncate(table), description, timeout)
             .await

@@ -69,6 +69,7 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
+pub use changes::preview_import;
 pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome};
 pub use effect_runner::SchemaListener;
@@ -82,7 +83,7 @@ pub use membership::{MembershipStore, Refusal, group_id, is_standalone};
 pub use node_topology::{NodeOperation, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
 pub use reports::Reports;
-pub use request::{Author, ChangeOutcome};
+pub use request::{Author, ChangeOutcome, MigrationStep};
 pub use rows::raft::committed_terms;
 pub use start::{new_host_id, start};
 pub use task::{Group0Deps, Group0Task, Outbox, PeerTransport};

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::Mutation;
 use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
-use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
+use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::TokenRanges;
 use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
 
@@ -40,6 +41,10 @@ pub(crate) enum ChangeKind {
     Schema(Box<Change>, Author),
     /// Of roles, permissions or service levels.
     Access(Box<AccessChange>, Option<Login>),
+    /// Of their version 1 tables, or from these to version 2.
+    Migration(MigrationStep),
+    /// As `UpdateNode`; if that founds the cluster, its roles and service levels start at version 1.
+    FoundAtVersion1(Versions),
     /// Removes all rows of a table.
     Truncate(TableId),
     /// Reports the base tokens from which this node has built a view.
@@ -66,6 +71,24 @@ pub(crate) enum ChangeKind {
     Join(HostId, Box<JoinRequest>, BTreeSet<HostId>),
     /// A step of the topology coordinator.
     Step(TopologyStep),
+}
+
+/// A change that involves version 1 of the tables of roles and service levels.
+#[derive(Debug, Clone)]
+pub enum MigrationStep {
+    /// Validates the tables and begins the upgrade, unless it has begun.
+    BeginUpgrade,
+    /// Copies the next rows to version 2, and switches the version with the last of them.
+    Copy,
+    /// A superuser's write, with the roles by which it was authorized.
+    Write(Vec<Mutation>, Access),
+    /// Empties a table that is not in force.
+    Truncate(TableId),
+    /// Adds the rows to a cluster at version 2, and then empties the tables.
+    Import {
+        /// Leaves invalid entries out instead of refusing.
+        skips_invalid: bool,
+    },
 }
 
 /// Who changes the schema, and within which bounds.

@@ -104,7 +104,12 @@ pub async fn start(
 
     let mut task = Group0Task::new(group0, runner, deps.transport, requests, &handle, *versions);
     let timeout = options.timeouts.change;
-    let started = first_changes(&mut task, effects, versions, timeout);
+    let update = if options.consistent_cluster_management {
+        ChangeKind::UpdateNode(*versions)
+    } else {
+        ChangeKind::FoundAtVersion1(*versions)
+    };
+    let started = first_changes(&mut task, effects, update, timeout);
     if is_first_node {
         // Any other node has data, and waits longer for its disk.
         Deadline::after(timeout)
@@ -121,7 +126,7 @@ pub async fn start(
 async fn first_changes(
     task: &mut Group0Task,
     effects: Vec<Effect>,
-    versions: &Versions,
+    update: ChangeKind,
     timeout: Duration,
 ) -> Result<(), StartError> {
     task.run_effects(effects).await;
@@ -135,8 +140,7 @@ async fn first_changes(
     task.defer(StartupTask::BalanceShards);
     let deadline = Deadline::after(timeout);
     let description = UPDATE_NODE.to_owned();
-    task.change(ChangeKind::UpdateNode(*versions), description, deadline)
-        .await?;
+    task.change(update, description, deadline).await?;
     for table in task.tables_in_dead_spaces() {
         tracing::error!(
             table = %table.0,

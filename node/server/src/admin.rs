@@ -26,6 +26,7 @@ use crate::maintenance::Maintainer;
 use crate::metrics::{LocalStatus, node_status};
 use crate::monitor::{MoveProgress, requests, tables};
 use crate::operations;
+use crate::role_migration::{begin_role_upgrade, import_roles};
 use crate::tablets::{from_group0_error, move_tablet_with};
 use crate::tasks::{TaskLog, names, table_name};
 use crate::view_checks::admin::{build_statuses, check_view, view_names};
@@ -357,6 +358,21 @@ impl AdminApi for NodeAdmin {
                 Operation::Abort(id) => operations::request(&node, NodeOperation::Cancel(id)).await,
             }
         })
+    }
+
+    fn role_upgrade_state(&self) -> &'static str {
+        self.node.published.load().access.upgrade_state().stored()
+    }
+
+    fn begin_role_upgrade(&self) -> BoxedFuture<Result<(), AdminError>> {
+        Box::pin(begin_role_upgrade(self.node.clone()))
+    }
+
+    fn import_roles(
+        &self,
+        how: node_api::RoleImport,
+    ) -> BoxedFuture<Result<node_api::ImportedRoles, AdminError>> {
+        Box::pin(import_roles(self.node.clone(), how))
     }
 
     fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {

@@ -19,7 +19,7 @@ pub(crate) fn begin(node: &NodeShared, mutations: &[Mutation]) -> Option<SystemW
             ));
         }
         match home {
-            HomeKind::Group0 => Err(rejected("the table is read-only")),
+            HomeKind::Group0 => write_roles(&node, mutations).await,
 
             HomeKind::ShardLocal | HomeKind::Distributed | HomeKind::Virtual => {
                 unreachable!("superusers write to no table of home {home}")
@@ -28,6 +28,16 @@ pub(crate) fn begin(node: &NodeShared, mutations: &[Mutation]) -> Option<SystemW
             HomeKind::Local => Err(rejected("the table is read-only")),
         }
     }))
+}
+
+async fn write_roles(node: &NodeShared, mutations: Vec<Mutation>) -> Result<(), WriteError> {
+    crate::role_migration::check_logins(node).map_err(rejected)?;
+    let step = node_group0::MigrationStep::Write(mutations, node.published.load().access.clone());
+    let written = node
+        .group0
+        .migrate(step, "write to version 1 of the role tables")
+        .await;
+    written.map(drop).map_err(from_group0_error)
 }
 
 fn home_of(mutation: &Mutation) -> Option<HomeKind> {

@@ -26,7 +26,6 @@ mod load;
 mod page_cache;
 mod protocol_servers;
 mod raft_state;
-mod roles;
 mod runtime_info;
 mod schema;
 mod size_estimates;
@@ -46,9 +45,7 @@ use node_coordinator::{
 };
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{
-    ShardLocal, Table, Virtual, system, system_auth, system_views, system_virtual_schema,
-};
+use system_tables::{ShardLocal, Table, Virtual, system, system_views, system_virtual_schema};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
@@ -113,11 +110,6 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (
         &system_views::local_write_latency::TABLE,
         latency::local_write_latency,
-    ),
-    (&system_auth::roles::TABLE, roles::add_roles),
-    (
-        &system_auth::role_permissions::TABLE,
-        roles::add_permissions,
     ),
     (&system_views::caches::TABLE, caches::add_rows),
     (&system_views::disk_usage::TABLE, disk_usage::add_rows),
@@ -265,7 +257,8 @@ mod tests {
     fn every_virtual_table_has_rows() {
         let tables = catalog::tables().iter();
         let tables = tables.filter(|table| table.home() == HomeKind::Virtual);
-        for table in tables {
+        // The coordinator makes its rows.
+        for table in tables.filter(|table| table.id() != system::batchlog::TABLE.id()) {
             assert!(
                 rows_of(table.id()).is_some(),
                 "{table:?} has no line in TABLES"

@@ -5,7 +5,8 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, ring, status_page, storage_service, system, tasks, topology, traces, views,
+    openapi, raft, ring, roles, status_page, storage_service, system, tasks, topology, traces,
+    views,
 };
 
 /// The listing itself.
@@ -44,6 +45,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         raft::ENDPOINTS,
         traces::ENDPOINTS,
         access::ENDPOINTS,
+        roles::ENDPOINTS,
         system::ENDPOINTS,
         config::ENDPOINTS,
         injection::ENDPOINTS,

@@ -356,6 +356,28 @@ impl AdminApi for FakeNode {
         self.work(format!("{operation:?}"))
     }
 
+    fn role_upgrade_state(&self) -> &'static str {
+        "not_upgraded"
+    }
+
+    fn begin_role_upgrade(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work("upgrade roles".to_owned())
+    }
+
+    fn import_roles(
+        &self,
+        how: node_api::RoleImport,
+    ) -> BoxFuture<'static, Result<node_api::ImportedRoles, AdminError>> {
+        let imported = node_api::ImportedRoles {
+            roles: 2,
+            existing_roles: vec!["cassandra".to_owned()],
+            ..Default::default()
+        };
+        self.work(format!("{how:?}"))
+            .map(|done| done.map(|()| imported))
+            .boxed()
+    }
+
     fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
         match keyspace {
             "shop" => Ok(vec!["by_customer".to_owned(), "by_state".to_owned()]),

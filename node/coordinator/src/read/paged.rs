@@ -12,7 +12,9 @@ use node_replica::{
     LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadHosts, ReadMemory, ReadMode,
     ReadPage, Scope, ShardView, check_tombstones, route_read,
 };
+use system_tables::system::{batchlog, batchlog_v2};
 
+use super::batchlog_v1;
 use super::executor::ReplicatedReader;
 use super::global_index::IndexLookup;
 use super::outcome::PendingRead;
@@ -44,12 +46,11 @@ impl PagedReader {
             let Self {
                 local,
                 replicated,
-                system,
                 memory,
                 ..
             } = &*reader;
             local.tracer().note_table(table.id);
-            if let Some(read) = system.read(&state, &table, &command, options)? {
+            if let Some(read) = reader.read_system(&state, &table, &command, options)? {
                 drop(state);
                 return match read {
                     SystemRead::Cached(result) => Ok(ReadPage::of(result, LogPosition::NONE)),
@@ -103,6 +104,41 @@ impl PagedReader {
             };
             page.map_err(|_| deadline.timed_out())?
         })
+    }
+
+    /// Reads a system table; `None` for a table that is stored in shards.
+    pub(super) fn read_system(
+        self: &Rc<Self>,
+        state: &ShardView,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> Result<Option<SystemRead>, ReadError> {
+        if table.id != batchlog::TABLE.id() {
+            return self.system.read(state, table, command, options);
+        }
+        let (reader, command) = (Rc::clone(self), command.clone());
+        let deadline = ReadDeadline::after(self.page_timeout(&command, options));
+        let reading = async move {
+            let _slot = reader.system.acquire_slot().await;
+            let read_stored = |command| {
+                let table = Arc::clone(batchlog_v2::TABLE.schema());
+                reader.read_async(
+                    reader.local.state(),
+                    table,
+                    command,
+                    Consistency::One.into(),
+                )
+            };
+            batchlog_v1::read(&command, read_stored).await
+        };
+        Ok(Some(SystemRead::Virtual(Box::pin(async move {
+            deadline
+                .at
+                .run(reading)
+                .await
+                .map_err(|_| deadline.timed_out())?
+        }))))
     }
 
     /// Reads one row from its replicas, in the hope that it is short. There are permits for a few pages at a time only, and

@@ -104,7 +104,7 @@ impl SystemTableReader {
     }
 
     /// Waits for the right to make the rows of a virtual table.
-    async fn acquire_slot(&self) -> VirtualReadPermit {
+    pub(crate) async fn acquire_slot(&self) -> VirtualReadPermit {
         match self.virtual_tables.permits().acquire_owned().await {
             Ok(slot) => slot,
             Err(closed) => {

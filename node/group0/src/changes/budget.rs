@@ -7,7 +7,7 @@
 //! So whoever may create tables cannot block changes of roles, and whoever may create roles cannot block a superuser.
 
 use cql_schema::SchemaError;
-use node_auth::Access;
+use node_auth::AccessVersion;
 use node_cluster::{ClusterState, SystemTableCache};
 use system_tables::{catalog, system, system_schema};
 
@@ -27,12 +27,14 @@ fn used(system_cache: &SystemTableCache) -> (usize, usize) {
     let keyspace = system_schema::tables::TABLE.declaration().keyspace;
     let tables = catalog::tables().iter();
     let schema = tables.filter(|table| table.declaration().keyspace == keyspace);
-    let access = Access::tables().map(|table| system_cache.table_bytes(table));
+    let access = [AccessVersion::One, AccessVersion::Two]
+        .into_iter()
+        .flat_map(AccessVersion::tables);
     (
         schema
             .map(|table| system_cache.table_bytes(table.id()))
             .sum(),
-        access.iter().sum(),
+        access.map(|table| system_cache.table_bytes(table)).sum(),
     )
 }
 

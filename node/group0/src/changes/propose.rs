@@ -21,18 +21,20 @@ use node_topology::{
 use system_tables::{Change, Group0, system};
 
 use super::budget::{Budget, left_for_tablets};
+use super::migration::{self, check_not_copying};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
-use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
+use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
+use crate::versions::Versions;
 
 /// The result of preparing a requested change.
 #[derive(Debug)]
@@ -131,6 +133,8 @@ pub(super) fn propose(
                 frame_max,
             );
         }
+        ChangeKind::Migration(step) => migration_draft(step, state, state_id, frame_max)?,
+        ChangeKind::FoundAtVersion1(versions) => founding_draft(versions, state, state_id)?,
         ChangeKind::Schema(change, author) => {
             let mut ids = Ids {
                 state,
@@ -201,6 +205,42 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+fn migration_draft(
+    step: &MigrationStep,
+    state: &ClusterState,
+    state_id: Uuid,
+    frame_max: usize,
+) -> Result<Draft, Group0Error> {
+    let (budget, is_partial) = match step {
+        MigrationStep::BeginUpgrade | MigrationStep::Copy => (Budget::Unbounded, false),
+        MigrationStep::Write(..) => (Budget::Superuser, false),
+        // These end with a request that finds nothing left to do.
+        MigrationStep::Truncate(_) | MigrationStep::Import { .. } => (Budget::Superuser, true),
+    };
+    Ok(Draft {
+        rows: migration::rows(step, state, frame_max, write_time(state_id))?,
+        outcome: ChangeOutcome {
+            is_partial,
+            ..ChangeOutcome::default()
+        },
+        budget,
+        ..Draft::default()
+    })
+}
+
+fn founding_draft(
+    versions: &Versions,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Result<Draft, Group0Error> {
+    let at = write_time(state_id);
+    Ok(Draft {
+        rows: topology_rows(state, versions, at)?
+            .and(migration::founding_rows(state, versions, at)),
+        ..Draft::default()
+    })
 }
 
 fn view_build_draft(
@@ -301,6 +341,7 @@ fn access_change(
     const REMOVALS_MAX: usize = 500;
     // An older node would drop a table and leave its grants to the next one of that name.
     require("roles", state)?;
+    check_not_copying(state)?;
     let user = login.map(|login| User::new(login.clone(), &state.access));
     let AccessRows {
         rows,

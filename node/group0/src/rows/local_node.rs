@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use cql_types::{Partitioner, Uuid, WriteTime};
+use node_auth::{AccessVersion, stored_upgrade_state};
 use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
 use node_topology::parse_tokens;
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
 
-use super::history;
 use super::tablets::int;
+use super::{history, markers};
 use crate::versions::Versions;
 
 /// The rows in which the node describes itself at startup.
@@ -49,16 +50,20 @@ pub(crate) fn local_rows(
         listen_port: Some(i32::from(local.storage_port)),
         rpc_port: Some(i32::from(local.native_port)),
     };
-    let mut rows = system::local::upsert(&key, &row, at);
-    // Where tools look whether roles and service levels are in the group 0 tables. They never were anywhere else.
-    for key in ["auth_version", "service_level_version"] {
-        rows.add(system::scylla_local::set_value(
-            &system::scylla_local::Key {
-                key: key.to_owned(),
-            },
-            "2",
-            at,
-        ));
+    Ok(system::local::upsert(&key, &row, at).and(access_version_rows(system_cache, at)?))
+}
+
+/// Updates the markers in which tools look for the version of roles and service levels. The topology has the truth.
+pub(crate) fn access_version_rows(
+    system_cache: &SystemTableCache,
+    at: WriteTime,
+) -> Result<Change<Local>, TableError> {
+    let version = stored_upgrade_state(system_cache)?.map_or(AccessVersion::Two, AccessVersion::at);
+    let (value, mut rows) = ((version as u8).to_string(), Change::new());
+    for key in ["auth_version", "service_level_version"].map(markers::key) {
+        if system::scylla_local::read(system_cache, &key)?.is_none_or(|row| row.value != value) {
+            rows.add(system::scylla_local::set_value(&key, &value, at));
+        }
     }
     Ok(rows)
 }

@@ -20,6 +20,7 @@ use crate::error::{ApplyError, FatalError};
 use crate::peers::Peers;
 use crate::raft_group::RaftGroup;
 use crate::rows::history;
+use crate::rows::local_node::access_version_rows;
 use crate::rows::markers::{complete_rows, group_rows, incomplete_rows};
 use crate::rows::peers::peer_rows;
 use crate::rows::raft::{Hosts, applied_rows, hard_state_rows, member_rows, snapshot_rows};
@@ -141,6 +142,7 @@ impl SnapshotInstall {
             |frame: &LocalFrame| load(Arc::new(frame.system_cache().clone()), Arc::clone(&local));
         let mut frame = machine.frame.clone();
         frame.write(version_rows(self.meta.schema_version, at))?;
+        frame.write(access_version_rows(frame.system_cache(), at)?)?;
         frame.write(peer_rows(frame.system_cache(), &local, at)?)?;
         let state = load_state(&frame)?;
         for (host, _) in state.topology.present() {

@@ -29,6 +29,7 @@ use super::spaces::{
 use crate::command::{Command, SpaceChange};
 use crate::error::ApplyError;
 use crate::rows::history;
+use crate::rows::local_node::access_version_rows;
 use crate::rows::peers::peer_rows;
 use crate::state_id::write_time;
 
@@ -113,6 +114,14 @@ pub(crate) fn apply(
         || before.topology.present().nth(1).is_some() && !before.tablets.has_transitions()
     {
         frame.write(peer_rows(frame.system_cache(), &before.local, local_time)?)?;
+    }
+    if command
+        .rows
+        .mutations()
+        .iter()
+        .any(|row| row.table == topology)
+    {
+        frame.write(access_version_rows(frame.system_cache(), local_time)?)?;
     }
     let system_cache = Arc::new(frame.system_cache().clone());
     let changed = frame.mutations().iter().skip(first);

@@ -56,6 +56,7 @@ pub const VERSIONS: Versions = Versions {
         "narrowed_comparisons",
         "rate_limits",
         "roles",
+        node_auth::VERSION_1_FEATURE,
         "table_incarnations",
         "topology_barrier",
         "traces",

@@ -21,6 +21,7 @@ use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::shared::NodeShared;
 use super::unsynced_file::UnsyncedFile;
 use super::{leave, load, peers, view_builds};
+use crate::role_migration;
 use crate::view_checks::{automatic, losses, requested};
 
 /// Schema changes, with all their events, that may wait for one shard.
@@ -262,6 +263,14 @@ fn spawn_background_work(
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     let scheduler = || Rc::clone(coordinator.scheduler());
+    if coordinator.shard() == ShardId(0) {
+        shared
+            .env
+            .injections
+            .register(&[role_migration::BEFORE_COPY]);
+        let upgrading = role_migration::run(shared.clone(), Rc::clone(coordinator));
+        spawn_until_stopped(tasks, "role upgrade", upgrading)?;
+    }
     spawn_until_stopped(
         tasks,
         "view update losses",
