@@ -15,6 +15,7 @@ mod nodetool;
 mod released;
 mod rest;
 mod ring;
+mod roles;
 mod storage;
 mod updates;
 mod upgrade;

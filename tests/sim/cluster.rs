@@ -4,11 +4,13 @@
 
 mod access;
 mod batches;
+mod batchlog_replay;
 mod clocks;
 mod concurrent_ddl;
 mod connectivity;
 mod consistency_levels;
 mod counters;
+mod diagnostics;
 mod elastic;
 mod explicit_table_ids;
 mod health;
@@ -22,6 +24,7 @@ mod placement;
 mod protocol_extensions;
 mod read_repair;
 mod rejoined_node;
+mod role_migration;
 mod schema_agreement;
 mod size_estimates;
 mod tablet_moves;
