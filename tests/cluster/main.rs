@@ -16,6 +16,7 @@ mod released;
 mod repair;
 mod rest;
 mod ring;
+mod roles;
 mod storage;
 mod updates;
 mod upgrade;

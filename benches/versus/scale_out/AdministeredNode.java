@@ -12,8 +12,8 @@ import org.apache.cassandra.service.StorageService;
 import org.apache.cassandra.utils.JsonUtils;
 
 /**
- * Cassandra, with the methods behind nodetool's import, flush, compact, cleanup and describering served over HTTP, at
- * Messina's paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
+ * Cassandra, with the methods behind nodetool's import, flush, compact, cleanup, repair and describering served over
+ * HTTP, at Messina's paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
  * Arguments: address, port.
  */
 public final class AdministeredNode {
@@ -29,6 +29,7 @@ public final class AdministeredNode {
         serve(http, "/storage_service/compact", AdministeredNode::compact);
         serve(http, "/storage_service/keyspace_cleanup", AdministeredNode::cleanup);
         serve(http, "/storage_service/describe_ring", AdministeredNode::describeRing);
+        serve(http, "/storage_service/tablets/repair", AdministeredNode::repair);
         http.start();
         CassandraDaemon.main(new String[0]);
     }
@@ -70,6 +71,22 @@ public final class AdministeredNode {
             throw new IllegalStateException("cleanup ended with status " + status);
         }
         return status;
+    }
+
+    private static Object repair() throws Exception {
+        // As `nodetool repair --full`, which covers all data: each node is a replica of every row.
+        var options = Map.of("incremental", "false", "parallelism", "parallel", "columnFamilies", TABLE);
+        int command = StorageService.instance.repairAsync(KEYSPACE, options);
+        while (true) {
+            var status = StorageService.instance.getParentRepairStatus(command);
+            if (status != null && status.get(0).equals("COMPLETED")) {
+                return 0;
+            }
+            if (status != null && status.get(0).equals("FAILED")) {
+                throw new IllegalStateException(status.toString());
+            }
+            Thread.sleep(20);
+        }
     }
 
     private static Object describeRing() {

@@ -29,6 +29,7 @@ mod probes;
 mod repair;
 pub mod reports;
 mod rest;
+mod roles;
 mod serve;
 mod status;
 mod views;
@@ -46,6 +47,7 @@ pub use operations::{
 };
 pub use repair::{RepairId, RepairRequest, RepairTablets};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
+pub use roles::{ImportedRoles, RoleImport};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

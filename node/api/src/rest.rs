@@ -29,6 +29,7 @@ mod openapi;
 mod raft;
 mod repair;
 pub(crate) mod ring;
+mod roles;
 mod router;
 mod services;
 mod status_page;

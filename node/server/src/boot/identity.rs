@@ -57,6 +57,7 @@ pub const VERSIONS: Versions = Versions {
         "rate_limits",
         node_cluster::REPAIR_FEATURE,
         "roles",
+        node_auth::VERSION_1_FEATURE,
         "table_incarnations",
         "topology_barrier",
         "traces",
