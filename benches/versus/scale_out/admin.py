@@ -24,6 +24,9 @@ class Admin:
     def post(self, node: int, path: str) -> None:
         self._request(node, "POST", path)
 
+    def delete(self, node: int, path: str) -> None:
+        self._request(node, "DELETE", path)
+
     def post_to_all(self, path: str, nodes: Collection[int] = ()) -> None:
         """Concurrently, to these nodes or else to every one."""
         nodes = nodes or self.cluster.nodes

@@ -3,7 +3,7 @@
 import contextlib
 import signal
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -18,7 +18,7 @@ from versus.scale_out.options import REPLICAS, ScaleOutOptions
 from versus.scale_out.results import Clients
 from versus.scale_out.timeline import Span
 from versus.servers import Messina
-from versus.workloads import Workload
+from versus.workloads import Script, Workload
 
 # A killed coordinator fails the requests that it has, whatever the cluster does.
 KILL = "a node is killed"
@@ -40,27 +40,30 @@ def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> C
         latte.load(script)
         admin.flush()
         nodes.wait_until_idle()
-        peak = latte.run(Workload(script, "mixed"), seconds)
-
-        report = nodes.directory / "timeline.json"
-        flags = ["--quiet", "--functions=mixed", "--consistency=QUORUM", "--warmup=0"]
-        rate = peak.ops_per_s * options.load / 100
-        flags += [f"--rate={rate}", f"--concurrency={IN_FLIGHT_MAX}"]
-        flags += ["--duration=24h", f"--sampling={SAMPLING_MS}ms", f"--output={report}"]
-        changes = Changes(server, admin, seconds)
-        with latte.spawn("run", script, [*flags, f"--start-cycle={latte.next_cycle}"]) as client:
-            while "Running benchmark" not in client.output():
-                client.check_alive()
-                time.sleep(0.1)
-            changes.run()
-            time.sleep(DRAIN_S)
-            client.check_alive()
-            client.process.send_signal(signal.SIGINT)
-            client.wait(GRACE_S)
+        result = under_load(latte, script, options.load, Changes(server, admin, seconds).run)
         for consistency in "ONE", "ALL":
             latte.check_rows(script, data.SAMPLE_READS, consistency)
-        phases = timeline.cut(report.read_text(), changes.spans)
-    return Clients(peak.ops_per_s, options.load, peak.client_utilization, phases)
+    return result
+
+
+def under_load(latte: Latte, script: Script, load: int, work: Callable[[], list[Span]]) -> Clients:
+    """Runs clients at `load` percent of their peak rate beside `work`, which returns its phases."""
+    peak = latte.run(Workload(script, "mixed"), latte.options.duration)
+    report = latte.cluster.directory / "timeline.json"
+    flags = ["--quiet", "--functions=mixed", "--consistency=QUORUM", "--warmup=0"]
+    flags += [f"--rate={peak.ops_per_s * load / 100}", f"--concurrency={IN_FLIGHT_MAX}"]
+    flags += ["--duration=24h", f"--sampling={SAMPLING_MS}ms", f"--output={report}"]
+    with latte.spawn("run", script, [*flags, f"--start-cycle={latte.next_cycle}"]) as client:
+        while "Running benchmark" not in client.output():
+            client.check_alive()
+            time.sleep(0.1)
+        spans = work()
+        time.sleep(DRAIN_S)
+        client.check_alive()
+        client.process.send_signal(signal.SIGINT)
+        client.wait(GRACE_S)
+    phases = timeline.cut(report.read_text(), spans)
+    return Clients(peak.ops_per_s, load, peak.client_utilization, phases)
 
 
 @dataclass(frozen=True)
@@ -72,7 +75,7 @@ class Changes:
     rest_s: int
     spans: list[Span] = field(default_factory=list)
 
-    def run(self) -> None:
+    def run(self) -> list[Span]:
         self.rest("at rest")
         self.join(3)
         # The nodes share their CPUs, so more nodes or replicas cost latency by themselves.
@@ -84,6 +87,7 @@ class Changes:
         self.replace(2, 4)
         self.join(5)
         self.remove(1)
+        return self.spans
 
     @contextlib.contextmanager
     def phase(self, name: str) -> Iterator[None]:

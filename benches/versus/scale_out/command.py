@@ -10,7 +10,7 @@ from harness.process import BenchmarkError, progress, require
 
 from versus import cluster, install, procfs
 from versus.report import BACKGROUND_UTILIZATION_MAX
-from versus.scale_out import clients, grow, large_partition, report
+from versus.scale_out import clients, grow, large_partition, repair, report
 from versus.scale_out.options import ADDRESSES, parse
 from versus.servers import Cassandra, Messina
 
@@ -23,7 +23,7 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
     common.output.mkdir(parents=True, exist_ok=True)
     binary = cargo.executable(common.binary, "messina", "messina")
     messina, cassandra = Messina(binary, {"api-port": options.api_port}), None
-    if "grow" in options.cases and not common.messina_only:
+    if {"grow", "repair"} & {*options.cases} and not common.messina_only:
         cassandra = Cassandra(install.cassandra())
     versions = [server.version() for server in (messina, cassandra) if server]
     versions.append(f"latte {install.LATTE_VERSION}")
@@ -37,6 +37,12 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
         if case == "clients":
             phases = clients.measure(messina, latte, options)
             return asdict(phases), report.clients(phases, options)
+        if case == "repair":
+            repairs = repair.measure(messina, cassandra, latte, options)
+            return {"repairs": [*map(asdict, repairs)]}, repair.table(repairs, options)
+        if case == "repair-clients":
+            phases = repair.measure_clients(messina, latte, options)
+            return asdict(phases), report.phases(phases)
         memory = large_partition.measure(messina, latte, options)
         return asdict(memory), report.large_partition(memory, options)
 

@@ -12,7 +12,7 @@ from harness.cargo import ROOT
 from versus import options as common
 from versus.options import Options, port, positive
 
-CASES = ("grow", "clients", "large-partition")
+CASES = ("grow", "clients", "large-partition", "repair", "repair-clients")
 REPLICAS = 3
 # A node never takes the address of one that has left.
 ADDRESSES = 6
@@ -20,7 +20,8 @@ ADDRESSES = 6
 DESCRIPTION = """\
 Measures changes of a cluster. grow: the time and CPU to go from three nodes to four, beside
 Apache Cassandra. clients: failed requests and p99 during each change. large-partition: the memory
-to move one partition. In grow and large-partition no client runs meanwhile, so the nodes share
+to move one partition. repair: its time, CPU and traffic, beside Cassandra. repair-clients: p99
+during repairs. Where no client runs meanwhile, the nodes share
 --server-cpus and --client-cpu. Sizes count the bytes of keys and values of all replicas."""
 
 
@@ -62,9 +63,9 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     option = functools.partial(common.add_option, parser)
     megabytes = functools.partial(option, type=positive, metavar="MB")
     option("cases", f"{', '.join(CASES)} (all)", nargs="*", metavar="CASE")
-    option("--messina-only", "leave Cassandra out of grow", action="store_true")
-    megabytes("--size", "data of grow", default=1000)
-    megabytes("--clients-size", "data of clients", default=200)
+    option("--messina-only", "leave Cassandra out of grow and repair", action="store_true")
+    megabytes("--size", "data of grow and repair", default=1000)
+    megabytes("--clients-size", "data of clients and repair-clients", default=200)
     megabytes("--partition-size", "data of large-partition", default=1000)
     option("--load", "rate of clients, in percent of the peak", type=positive, default=50)
     option("--memory", "MiB per node in grow and clients", type=positive, default=1024)

@@ -96,3 +96,18 @@ def large_partition(result: LargePartition, options: ScaleOutOptions) -> str:
 
 def _verdict(target: str, is_met: bool) -> str:
     return f"{target}: {'met' if is_met else 'MISSED'}"
+
+
+def phases(result: Clients) -> str:
+    header = [f"At {result.load_percent} % of the peak", "s", "ops/s", "p99 ms", "Failed"]
+    rows = [
+        [
+            phase.name,
+            number(phase.duration_s),
+            number(phase.ops_per_s),
+            "no sample" if phase.p99_ms is None else number(phase.p99_ms),
+            str(phase.failed),
+        ]
+        for phase in result.phases
+    ]
+    return markdown.table(header, rows)
