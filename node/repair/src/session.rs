@@ -33,6 +33,8 @@ const DURATION_MAX: Duration = Duration::from_secs(300);
 /// An automatic repair pauses so many times as long as it has worked.
 const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// How long a delete gets to reach all replicas of a table that purges at once.
+const DELETE_DELAY: Duration = Duration::from_secs(2);
 /// Values that have expired are left out after so many seconds, as compaction does.
 const EXPIRY_MARGIN_S: u32 = 60;
 
@@ -197,13 +199,10 @@ impl<'s> Session<'s> {
     }
 
     async fn compare(&mut self, is_complete: bool) -> Result<(), RepairError> {
-        let (gc, write_timeout) = (
-            self.table.options.tombstone_gc,
-            (self.node.options)().write_timeout,
-        );
-        if !gc.awaits_repair() && u64::from(self.grace_s()) <= write_timeout.as_secs() {
+        let gc = self.table.options.tombstone_gc;
+        if !gc.awaits_repair() && u64::from(self.grace_s()) <= DELETE_DELAY.as_secs() {
             // One replica may have purged a delete that is still on its way to another.
-            sleep(write_timeout).await;
+            sleep(DELETE_DELAY).await;
         }
         self.client.call_all::<()>(&self.hosts, Step::Flush).await?;
         // A total would count twice if it came back after its tombstone was purged.

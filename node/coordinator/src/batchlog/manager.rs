@@ -64,6 +64,8 @@ pub(crate) struct EntryQueues {
     /// Entries of batches that are to be replayed.
     pub(super) failed: RefCell<Vec<Entry>>,
     pub(super) has_failed: Notify,
+    /// A replay moves entries to another stage, so a flush beside it could miss them.
+    pub(super) scanning: tokio::sync::Mutex<()>,
     /// There until the batches of earlier runs are replayed.
     pub(super) recovery: RefCell<Option<Recovery>>,
 }
