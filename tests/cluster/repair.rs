@@ -10,7 +10,7 @@ use crate::storage::{metric, until};
 use crate::{cluster, inject, post, request};
 
 const ROWS: usize = 6_000;
-const SELECT: &str = "SELECT c FROM k.r";
+const SELECT: &str = "SELECT c FROM k.r WHERE v > '' ALLOW FILTERING";
 
 async fn write(node: &Node, level: Consistency, rows: impl Iterator<Item = usize>, version: usize) {
     for rows in Vec::from_iter(rows).chunks(100) {
@@ -67,7 +67,7 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
         &["--hinted-handoff-enabled=false", "--num-tokens=1"],
     )
     .await;
-    let table = "CREATE TABLE k.r (p int, c int, v text, PRIMARY KEY (p, c)) WITH tombstone_gc = {'mode': 'immediate'}";
+    let table = "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c)) WITH tombstone_gc = {'mode': 'immediate'}";
     request(&nodes[0], One, table).await.unwrap();
     write(&nodes[0], All, 0..ROWS, 0).await;
     let (output, equal) = repair(&nodes).await;
@@ -126,7 +126,27 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
         .write_all_at(b"damage", 80_000)
         .unwrap();
     nodes[2].start_again(1).await;
+    for node in &nodes {
+        post(node, "/v2/config/auto_repair_enabled?value=false").await;
+    }
     nodes[2].nodetool(&["verify"]).await.unwrap_err();
+    nodes[2].nodetool(&["compact"]).await.unwrap();
+    // Without its deletion, an outdated row must not merge with a new write.
+    crate::until_all_are_up(&nodes).await;
+    for rows in Vec::from_iter(deleted.iter().step_by(2).cloned()).chunks(50) {
+        request(
+            &nodes[0],
+            All,
+            &format!(
+                "UPDATE k.r SET w = 1 WHERE p = 0 AND c IN ({})",
+                rows.join(",")
+            ),
+        )
+        .await
+        .unwrap();
+    }
+    post(&nodes[2], "/storage_service/flush").await;
+    post(&nodes[2], "/v2/config/auto_repair_enabled?value=true").await;
     until(async || metric(&nodes[2], "messina_repair_restored_ranges_total").await > 0).await;
     until(async || nodes[2].nodetool(&["verify"]).await.is_ok()).await;
     assert!(repair(&nodes).await.0.contains(" 0 rows written"));

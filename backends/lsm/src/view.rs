@@ -240,7 +240,8 @@ impl View {
         Ok(())
     }
 
-    /// The value of a key in a lost range, if it was written after the loss.
+    /// The value of a key in a lost range, if it was written after the loss. A key is never absent there: repair deletes
+    /// outdated entries before it has their successors.
     #[cold]
     fn get_after(&self, loss: &Loss, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let mut versions = self
@@ -253,9 +254,9 @@ impl View {
             .transpose()
             .map_err(|error| self.failed("read a value", error))?;
         let item = newest
-            .filter(|item| item.key.seqno > loss.seqno)
+            .filter(|item| item.key.seqno > loss.seqno && !item.key.is_tombstone())
             .ok_or_else(|| loss.error())?;
-        Ok((!item.key.is_tombstone()).then(|| item.value.into()))
+        Ok(Some(item.value.into()))
     }
 
     /// The tables that may hold keys of a range.

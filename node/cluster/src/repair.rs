@@ -19,6 +19,8 @@ pub struct RepairRecord {
     pub truncation: WriteTime,
     /// The tablets that lie wholly in these ranges get the times.
     pub ranges: TokenRanges,
+    /// Whether all hints and logged batches were delivered first.
+    pub has_flushed_hints: bool,
     /// What it has established.
     pub times: RepairTimes,
 }

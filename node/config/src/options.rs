@@ -242,8 +242,8 @@ options! {
         /// Host IDs or IP addresses of other dead nodes that a replacement must not wait for.
         /// They can never come back, and must be removed or replaced afterwards.
         ignore_dead_nodes_for_replace: Names = Names::default(), AtStart;
-        /// With `false`, a new cluster has its first node as the only voter of group 0, until every node was restarted
-        /// with `true`. A cluster that has finished this upgrade never goes back.
+        /// With `false`, a new cluster keeps its roles and service levels in the version 1 tables, until it is upgraded.
+        /// It has no effect on an existing cluster.
         consistent_cluster_management: bool = true, AtStart;
     }
     "Addresses and ports" {

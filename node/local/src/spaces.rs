@@ -94,6 +94,7 @@ fn space_options(
                 .map(|column| (column.number, column.dropped_at))
                 .collect(),
             paxos_settled_before: WriteTime::MAX,
+            is_replicated: true,
             ..SpaceOptions::with_grace(gc.grace_s(table.options.gc_grace_seconds))
         });
         let Some(map) = state.tablets.get(table.id) else {
@@ -103,6 +104,7 @@ fn space_options(
             .overlapping(place.first, place.last)
             .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
         {
+            options.is_replicated &= tablet.replicas.len() > 1;
             let times = map.repair_times(tablet.last_token);
             options.paxos_settled_before = options
                 .paxos_settled_before

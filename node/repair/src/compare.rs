@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cql_types::HostId;
+use cql_types::{HostId, Token};
 use futures_util::future::join_all;
 use node_env::spawn::offload;
 use node_env::{InjectionPoint, Stopwatch};
@@ -41,6 +41,7 @@ pub(crate) struct Comparison<'c> {
     fold: Option<Fold>,
     /// For each replica, the size of its difference in the last chunk that had one.
     expected: Vec<Cell<usize>>,
+    last_deleted: Cell<Option<Token>>,
 }
 
 impl<'c> Comparison<'c> {
@@ -53,6 +54,7 @@ impl<'c> Comparison<'c> {
             client,
             hosts,
             fold,
+            last_deleted: Cell::new(None),
             expected: vec![Cell::new(0); hosts.len()],
         }
     }
@@ -212,10 +214,12 @@ impl<'c> Comparison<'c> {
 
     async fn write(&self, differences: Differences) -> Result<u64, RepairError> {
         let env = &self.client.local.node.env;
-        let writes = offload(&env.spawn, "merge rows for repair", move || {
-            differences.into_writes()
+        let deleted = self.last_deleted.get();
+        let (writes, deleted) = offload(&env.spawn, "merge rows for repair", move || {
+            differences.into_writes(deleted)
         })
         .await??;
+        self.last_deleted.set(deleted);
         if writes.iter().any(|writes| !writes.is_empty()) {
             env.injections.pass(BEFORE_WRITE).await?;
         }

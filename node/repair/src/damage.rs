@@ -83,8 +83,18 @@ async fn restore(
             &hosts,
             vec![(range.first.0, range.last.0)],
         );
-        let restored =
-            Box::pin(session.restore(&hosts, storage.erase_outdated(&lost, range))).await;
+        // The session compares whole partitions, which other losses may touch.
+        let erase = async {
+            for lost in storage
+                .lost_ranges()
+                .iter()
+                .filter(|lost| lost.within(range).is_some())
+            {
+                storage.erase_outdated(lost, range).await?;
+            }
+            Ok(())
+        };
+        let restored = Box::pin(session.restore(&hosts, erase)).await;
         node.repairs.end(&task, Ok(()));
         restored?;
         node.repairs.counters.restored_ranges.add(1);

@@ -32,15 +32,19 @@ struct Version {
 type RowKey = (Token, PartitionKey, Option<ClusteringKey>);
 
 impl Differences {
-    /// The encoded mutations for each replica.
-    pub(crate) fn into_writes(mut self) -> Result<Vec<Vec<ByteBuf>>, DecodeError> {
+    /// The encoded mutations for each replica, and the last token so far with a partition or range tombstone that some lacked.
+    /// The next chunk needs that as `last_deleted`, since the tombstone is not in the engine yet.
+    pub(crate) fn into_writes(
+        mut self,
+        last_deleted: Option<Token>,
+    ) -> Result<(Vec<Vec<ByteBuf>>, Option<Token>), DecodeError> {
         let (fold, counters) = self.counters.unzip();
         let foldable = BTreeSet::from_iter(counters.iter().flatten().map(|(hash, _)| *hash));
         self.of_reference
             .retain(|(hash, _)| !foldable.contains(hash));
         self.of_reference.extend(counters.into_iter().flatten());
         // A deletion that only some replicas have may cover a part of the totals.
-        let mut deleted = BTreeSet::new();
+        let mut deleted = BTreeSet::from_iter(last_deleted);
         let mut rows = BTreeMap::<RowKey, Vec<Version>>::new();
         for (is_on_reference, fragments) in [(true, self.of_reference), (false, self.of_others)] {
             for (hash, bytes) in fragments {
@@ -95,7 +99,7 @@ impl Differences {
                 );
             }
         }
-        Ok(writes)
+        Ok((writes, deleted.pop_last()))
     }
 }
 

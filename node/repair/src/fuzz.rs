@@ -36,7 +36,7 @@ pub fn repair(bytes: &[u8]) {
             of_others: fragments.clone(),
             counters: Some((fold.into(), fragments)),
         }
-        .into_writes(),
+        .into_writes(None),
     );
     drop(sketch::difference(bytes, &vec![0; bytes.len()]));
     let hashes = BTreeSet::from_iter(decode_hashes(bytes).take(64));

@@ -205,7 +205,7 @@ impl LocalSession {
                 page.mutations.extend(rest.mutations);
                 page.next = rest.next;
             }
-            let mut undecided = None;
+            let mut found = Vec::new();
             for pieces in page.mutations.chunk_by(|a, b| a.key == b.key) {
                 let rows = pieces
                     .iter()
@@ -223,18 +223,28 @@ impl LocalSession {
                 let proposal = acceptor
                     .in_progress()
                     .filter(|proposal| Some(proposal.ballot.0) >= settled);
-                undecided = proposal
-                    .and_then(|proposal| Some(proposal.value.as_ref()?.origin.0.0))
-                    .into_iter()
-                    .chain(undecided)
-                    .min();
+                found.extend(proposal.and_then(|proposal| {
+                    Some((
+                        first.key.clone(),
+                        proposal.ballot,
+                        proposal.value.as_ref()?.origin,
+                    ))
+                }));
             }
-            Ok(PaxosPage {
-                undecided,
-                next: page.next.or(behind).map(Cursor::from),
-            })
+            Ok::<_, NodeError>((found, page.next.or(behind).map(Cursor::from)))
         };
-        offload(&self.node.env.spawn, "scan Paxos state", scan).await?
+        let (found, next) = offload(&self.node.env.spawn, "scan Paxos state", scan).await??;
+        let undecided = found.iter().map(|(.., origin)| origin.0.0).min();
+        // Nobody else may know of a value that was streamed here.
+        for (key, ballot, _) in found {
+            self.node
+                .coordinator
+                .local_shards()
+                .replica()
+                .undecided()
+                .add(table, key, ballot);
+        }
+        Ok(PaxosPage { undecided, next })
     }
 
     /// `sessions` is how many the node has open.

@@ -168,12 +168,25 @@ impl RepairService {
                 continue;
             }
             let task = node.repairs.begin_automatic(id);
-            let outcome = self.repair(&task, table, &count_into(&task, due)).await;
+            let outcome = self
+                .repair(&task, table, &count_into(&task, due.clone()))
+                .await;
             node.repairs.end(&task, Ok(()));
             match outcome {
                 Err(RepairError::Aborted) => return,
-                outcome => {
-                    schedule.attempted(id, outcome.is_err_and(|error| !error.is_transient()))
+                Err(error) => schedule.attempted(id, !error.is_transient()),
+                Ok(()) => {
+                    // An undecided Paxos value holds the time back.
+                    let maps = state
+                        .tablets
+                        .get(id)
+                        .zip(node.states.load().tablets.get(id).cloned());
+                    let is_stuck = maps.is_some_and(|(old, new)| {
+                        due.iter().all(|(token, _)| {
+                            old.repair_times(*token).repaired == new.repair_times(*token).repaired
+                        })
+                    });
+                    schedule.attempted(id, is_stuck);
                 }
             }
         }

@@ -381,6 +381,7 @@ impl<'s> Session<'s> {
                 .iter()
                 .map(|(first, last)| (Token(*first), Token(*last)))
                 .collect(),
+            has_flushed_hints: self.table.options.tombstone_gc.mode == TombstoneGcMode::Repair,
             times: RepairTimes {
                 repaired: Some(began),
                 paxos_settled_before: Some(settled).filter(|ballot| *ballot > WriteTime::MIN),

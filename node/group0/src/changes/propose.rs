@@ -30,7 +30,7 @@ use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
-use crate::rows::repair::repair_rows;
+use crate::rows::repair::{mode_change_rows, repair_rows};
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
@@ -445,7 +445,9 @@ fn schema_change(
                 });
             }
             Diff::Dropped(table) => draft.spaces.push(discard_spaces(state, table.id)),
-            Diff::Updated { .. } => {}
+            Diff::Updated { before, after } => {
+                draft.rows.add(mode_change_rows(state, before, after, at));
+            }
         }
     }
     Ok(Proposal::Change(draft))

@@ -1,9 +1,12 @@
 //! The repair times in `system.tablets`.
 
+use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{TableId, Token, WriteTime};
 use node_cluster::{ClusterState, RepairRecord, RepairTimes};
 use system_tables::system::tablets;
 use system_tables::{Change, Group0, Timestamp};
+
+use super::tablets::rows_for_each;
 
 /// However short the propagation delay is, a transaction gets so many seconds before its ballot is rejected.
 const BALLOT_AGE_MIN_S: u32 = 60;
@@ -16,7 +19,10 @@ pub(crate) fn repair_rows(
 ) -> Change<Group0> {
     let (id, mut rows) = (record.table, Change::new());
     let found = state.schema.table_by_id(id).zip(state.tablets.get(id));
-    let Some((table, map)) = found.filter(|_| state.truncation(id) == record.truncation) else {
+    let Some((table, map)) = found.filter(|(table, _)| {
+        state.truncation(id) == record.truncation
+            && (record.has_flushed_hints || !needs_flush(table))
+    }) else {
         return rows;
     };
     for (first, tablet) in map.ranges() {
@@ -50,6 +56,39 @@ pub(crate) fn repair_rows(
         ));
     }
     rows
+}
+
+fn needs_flush(table: &Table) -> bool {
+    table.options.tombstone_gc.mode == TombstoneGcMode::Repair
+}
+
+/// A table that enters the mode `repair` forgets its repair times: hints and logged batches may predate them.
+pub(crate) fn mode_change_rows(
+    state: &ClusterState,
+    before: &Table,
+    after: &Table,
+    at: WriteTime,
+) -> Change<Group0> {
+    let Some(map) = state
+        .tablets
+        .get(after.id)
+        .filter(|_| needs_flush(after) && !needs_flush(before))
+    else {
+        return Change::new();
+    };
+    rows_for_each(map.tablets(), &|tablet| {
+        let old = map.repair_times(tablet.last_token);
+        time_rows(
+            after.id,
+            tablet.last_token,
+            old,
+            RepairTimes {
+                repaired: None,
+                ..old
+            },
+            at,
+        )
+    })
 }
 
 /// The cells that change the times of a tablet.

@@ -228,7 +228,7 @@ impl MemtableFlush {
                     // Reads pass these rows until they are gone.
                     Some(self.now)
                 } else {
-                    open.gc_due(self.rules.gc_grace_s(space_token.space()))
+                    open.gc_due(self.rules.gc_grace_s(space_token.space()), self.now)
                 };
                 if let Some(due) = due {
                     self.sink.put_index(encode_gc_index_key(due, &open.prefix));

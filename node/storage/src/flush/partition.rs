@@ -410,8 +410,8 @@ impl OpenPartition {
     }
 
     /// From which second on the tombstones of this partition may be purged; `None` if it has none.
-    pub(super) fn gc_due(&self, gc_grace_s: Option<u32>) -> Option<Seconds> {
-        gc_due(self.deletion, &self.tombstones, gc_grace_s)
+    pub(super) fn gc_due(&self, gc_grace_s: Option<u32>, now: Seconds) -> Option<Seconds> {
+        gc_due(self.deletion, &self.tombstones, gc_grace_s, now)
     }
 }
 
@@ -427,7 +427,10 @@ pub(super) fn gc_due(
     deletion: Option<Deletion>,
     tombstones: &RangeTombstones,
     gc_grace_s: Option<u32>,
+    now: Seconds,
 ) -> Option<Seconds> {
+    /// However long the grace is: it may be shortened, or purging enabled again.
+    const WAIT_MAX_S: u32 = 14 * 86_400;
     let ranges = tombstones.iter().map(|range| range.deletion.deleted_at);
     let first = deletion
         .map(|deletion| deletion.deleted_at)
@@ -435,7 +438,11 @@ pub(super) fn gc_due(
         .chain(ranges)
         .min()?;
     // While nobody has said how long they are to stay, it is tried ever more seldom, and nothing goes.
-    Some(first.after(gc_grace_s.unwrap_or(0)))
+    Some(
+        first
+            .after(gc_grace_s.unwrap_or(0))
+            .min(now.after(WAIT_MAX_S)),
+    )
 }
 
 /// Two versions of a row that lie in one piece.

@@ -19,9 +19,11 @@ use super::FlushContext;
 use super::postings::PostingsBuffer;
 use crate::error::StorageError;
 use crate::layout::VALUE_MAX;
+use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{Reader, Writer};
 use crate::layout::metadata_keys::encode_damaged;
 use crate::layout::value::encode_number;
+use crate::purge::rules::SpaceRules;
 use crate::statistics::observer::Observer;
 use crate::stats::NodeCounters;
 
@@ -29,6 +31,8 @@ use crate::stats::NodeCounters;
 pub(super) struct Sink {
     /// The engine as it was when the merge began; nobody writes it meanwhile.
     pub(super) reader: Reader,
+    /// While some range is lost: a reader that fails for the entries that a damaged block may have superseded.
+    strict: Option<(Reader, Arc<SpaceRules>)>,
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
@@ -86,6 +90,8 @@ impl Sink {
     pub(super) fn new(context: &FlushContext) -> Self {
         Self {
             reader: Reader::for_flush(&*context.engine),
+            strict: (!context.engine.damage().lost.is_empty())
+                .then(|| (Reader::new(&*context.engine), context.spaces.rules())),
             engine: Arc::clone(&context.engine),
             writer: None,
             postings: PostingsBuffer::new(&context.indexes, context.bugs),
@@ -99,6 +105,13 @@ impl Sink {
 
     /// The stored value of a key, if it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        // Merged into a new entry, deleted cells would pass for current ones, and repair would spread them.
+        if let Some((strict, rules)) = &self.strict
+            && parse_space_token(key).is_some_and(|(space, _)| rules.is_replicated(space))
+            && strict.is_lost(key)
+        {
+            return Ok(None);
+        }
         match self.reader.get(key) {
             Err(error) if error.is_damage() => {
                 self.damaged(key, None, &error);

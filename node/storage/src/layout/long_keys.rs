@@ -95,6 +95,14 @@ impl Reader {
         }
     }
 
+    /// Whether a damaged block may have had the newest version of a key.
+    pub(crate) fn is_lost(&self, key: &[u8]) -> bool {
+        matches!(
+            self.get(key),
+            Err(StorageError::Engine(backend::Error::Lost { .. }))
+        )
+    }
+
     /// The value of each key; cheapest if they ascend.
     pub(crate) fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StorageError> {
         if keys.iter().any(|key| is_cut(key)) {

@@ -25,6 +25,8 @@ pub struct SpaceOptions {
     pub repaired_before: Seconds,
     /// Paxos state with only lower ballots is purged.
     pub paxos_settled_before: WriteTime,
+    /// Whether repair can restore all of it from other replicas.
+    pub is_replicated: bool,
     /// Dropped columns, each with the write time up to which its values are void.
     pub dropped: Vec<(ColumnNumber, WriteTime)>,
 }
@@ -37,6 +39,7 @@ impl SpaceOptions {
             gc_grace_s,
             repaired_before: Seconds(i64::MAX),
             paxos_settled_before: WriteTime::MIN,
+            is_replicated: false,
             dropped: Vec::new(),
         }
     }
@@ -51,6 +54,7 @@ pub(crate) struct SpaceRules {
     dead_tokens: BTreeMap<Space, Vec<(Token, Token)>>,
     grace: BTreeMap<Space, Grace>,
     dropped: BTreeMap<Space, Vec<(ColumnNumber, WriteTime)>>,
+    replicated: BTreeSet<Space>,
     /// The second of each [`TombstoneHold`].
     holds: Vec<(Space, Seconds)>,
     /// The second at which this run of the process began.
@@ -105,6 +109,10 @@ impl SpaceRules {
 
     pub(crate) fn dropped_columns(&self, space: Space) -> &[(ColumnNumber, WriteTime)] {
         self.dropped.get(&space).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn is_replicated(&self, space: Space) -> bool {
+        self.replicated.contains(&space)
     }
 
     fn grace(&self, space: Space) -> Option<Grace> {
@@ -190,6 +198,7 @@ impl PurgeRules {
                 gc_grace_s,
                 dropped,
                 repaired_before,
+                is_replicated,
                 paxos_settled_before,
             },
         ) in options
@@ -205,6 +214,11 @@ impl PurgeRules {
                 paxos_settled_before,
             };
             rules.grace.insert(space, grace);
+            if is_replicated {
+                rules.replicated.insert(space);
+            } else {
+                rules.replicated.remove(&space);
+            }
             if !dropped.is_empty() {
                 rules.dropped.insert(space, dropped);
             }
@@ -247,6 +261,7 @@ impl PurgeRules {
             rules.dead.remove(space);
             rules.dead_tokens.remove(space);
             rules.grace.remove(space);
+            rules.replicated.remove(space);
             rules.dropped.remove(space);
         }
     }

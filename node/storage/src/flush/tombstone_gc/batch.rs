@@ -192,7 +192,7 @@ impl GcBatch {
                 let policy = self.rules.policy(due.space, self.now, watermark);
                 let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
                 let grace = self.rules.gc_grace_s(due.space);
-                let next = gc_due(deletion, &tombstones, grace);
+                let next = gc_due(deletion, &tombstones, grace, self.now);
                 Next::At(next.map(|time| match self.now.0.saturating_sub(time.0) {
                     late if late >= 0 => {
                         Seconds(self.now.0.saturating_add(late)).max(self.now.after(RETRY_S))

@@ -146,3 +146,39 @@ fn settled_paxos_state_is_purged_and_an_undecided_value_is_not() {
         });
     }
 }
+
+#[test]
+fn a_fold_revives_no_total_under_a_deletion_of_an_earlier_chunk() {
+    run(1, async {
+        let table =
+            format!("CREATE TABLE k.t (p int, c int, n counter, PRIMARY KEY (p, c)) {OPTIONS}");
+        let mut cluster = Cluster::for_repair(InjectedBugs::NONE, 3, &table).await;
+        let rows = Vec::from_iter((0..90).map(|row| row.to_string())).join(",");
+        for amount in [100, 1] {
+            cluster
+                .node(2)
+                .run(
+                    All,
+                    &format!("UPDATE k.t SET n = n + {amount} WHERE p = 1 AND c IN ({rows})"),
+                )
+                .await;
+            if amount == 100 {
+                cluster
+                    .node(2)
+                    .run_alone(&["DELETE FROM k.t WHERE p = 1"])
+                    .await;
+            }
+            let machine = cluster.kill(2).await;
+            cluster.start(2, machine).await;
+            sleep(3 * SECOND).await;
+        }
+        cluster.node(1).repair_all().await;
+        assert_eq!(
+            cluster
+                .node(3)
+                .run(One, "SELECT CAST(n AS int) FROM k.t")
+                .await,
+            [1; 90]
+        );
+    });
+}

@@ -205,3 +205,23 @@ fn a_young_batch_is_replayed_early_only_in_the_mode_repair() {
         });
     }
 }
+
+#[test]
+fn the_mode_repair_trusts_no_repair_without_a_flush() {
+    run(1, async {
+        let cluster = with_row(InjectedBugs::NONE, false).await;
+        let node = cluster.node(1);
+        node.repair_all().await;
+        node.inject("repair_before_close", HOLD);
+        tokio::join!(node.repair_all(), async {
+            node.hit("repair_before_close").await;
+            node.run(
+                One,
+                "ALTER TABLE k.t WITH tombstone_gc = {'mode': 'repair'}",
+            )
+            .await;
+            node.end_injections();
+        });
+        assert!(node.repair_times().iter().all(Option::is_none));
+    });
+}
