@@ -441,7 +441,7 @@ pub(super) fn gc_due(
     Some(
         first
             .after(gc_grace_s.unwrap_or(0))
-            .min(now.after(WAIT_MAX_S)),
+            .min(now.max(first).after(WAIT_MAX_S)),
     )
 }
 
