@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
+use crate::recovery::RecoveryStatus;
 use crate::reports::{MonitorRequest, Selection};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
@@ -215,6 +216,12 @@ pub trait AdminApi: Send + Sync + 'static {
         task: RaftAdminOp,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Asks all members where they stand in group 0.
+    fn recovery_status(&self) -> BoxFuture<'static, Result<RecoveryStatus, AdminError>>;
+
+    /// Forms a new group 0 without the members that have these host ids or addresses.
+    fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// A time behind the hints of all writes that this node has answered so far.
     fn hint_time(&self) -> BoxFuture<'static, WriteTime>;

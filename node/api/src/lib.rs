@@ -26,6 +26,7 @@ mod metrics;
 pub mod nodetool;
 mod operations;
 mod probes;
+mod recovery;
 pub mod reports;
 mod rest;
 mod serve;
@@ -43,6 +44,7 @@ pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text}
 pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
+pub use recovery::{RecoveryNode, RecoveryStatus};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};

@@ -13,6 +13,7 @@ mod operations;
 mod output;
 mod placement;
 mod progress;
+mod recover;
 mod settings;
 mod table_stats;
 mod top_partitions;
@@ -87,6 +88,7 @@ pub fn command() -> Command {
         .subcommands(logging::commands())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
+        .subcommand(recover::command())
         .subcommands(views::commands())
 }
 
@@ -134,6 +136,7 @@ async fn dispatch(
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,
         "toppartitions" => top_partitions::run(node, given).await,
+        "recover" => recover::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,

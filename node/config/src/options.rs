@@ -245,6 +245,9 @@ options! {
         /// With `false`, a new cluster has its first node as the only voter of group 0, until every node was restarted
         /// with `true`. A cluster that has finished this upgrade never goes back.
         consistent_cluster_management: bool = true, AtStart;
+        /// Host ID of the survivor that founds a new group 0 after the loss of a majority.
+        /// Ignored unless `raft_group0_id` was deleted on this node; `nodetool recover` does not need it.
+        recovery_leader: Option<String> = None, AtStart;
     }
     "Addresses and ports" {
         /// Address to listen on for internode connections.
@@ -300,7 +303,7 @@ options! {
         /// Comma-separated commit logs to replay even though they are missing acknowledged writes.
         /// The startup error names them; their files are kept with the suffix `.damaged`.
         start_without_commitlog: Option<String> = None, AtStart;
-        /// Overrides one startup check that failed because the data directory is an older copy, or because the node formed a second cluster at a member's address.
+        /// Overrides one startup check that failed because the data directory is an older copy, because the cluster was recovered without the node, or because the node formed a second cluster at a member's address.
         /// The error message gives the code to set; it overrides no other check.
         force_start: Option<String> = None, AtStart;
     }

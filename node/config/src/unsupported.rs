@@ -79,10 +79,6 @@ const REJECTED: &[(&str, &str)] = &[
         "nodes authenticate with the certificates of server_encryption_options; use AllowAllInternodeAuthenticator",
     ),
     (
-        "recovery_leader",
-        "a cluster cannot recover from the loss of its Raft quorum yet; remove this option",
-    ),
-    (
         "maintenance_mode",
         "maintenance mode is not supported yet; remove this option",
     ),

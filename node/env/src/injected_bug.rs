@@ -29,6 +29,10 @@ pub enum InjectedBug {
     AdoptRemoteClock,
     /// A node that has lost entries of its Raft log takes part in group 0.
     AcceptStaleDataDirectory,
+    /// A recovery starts from the oldest survivor, so the others install tables older than their own.
+    InstallOlderTables,
+    /// After a recovery, the members of the former group are still accepted.
+    AcceptFormerGroup,
     /// Replicas that differ are reconciled without their partition tombstones.
     ReconcileWithoutTombstones,
     /// The digest of a read by index leaves out the rows that only its driving condition accepts.

@@ -30,6 +30,7 @@ use crate::error::{Group0Error, Rejection, TimeoutCause};
 use crate::event::{Effect, Output};
 use crate::message::Body;
 use crate::raft_group::RESUBMIT_TICKS;
+use crate::recovery::markers::UpgradeState;
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
 use crate::rows::history;
 
@@ -109,6 +110,34 @@ impl PendingChanges {
 
     pub(crate) fn enqueue(&mut self, request: ChangeRequest) {
         self.queue.push_back(request);
+    }
+
+    pub(crate) fn rng(&mut self) -> &mut SeededRng {
+        &mut self.builder.rng
+    }
+
+    /// Fails all changes: the node enters recovery mode.
+    pub(crate) fn abort(&mut self, cx: &mut Context<'_>) {
+        let unknown = || Group0Error::Timeout {
+            cause: TimeoutCause::Recovery,
+            may_commit: true,
+        };
+        let refusal = || UpgradeState::Recovery.refusal();
+        if self.truncate.take().is_some() {
+            cx.out.push(Effect::Respond(Err(unknown())));
+        }
+        match self.in_flight.take() {
+            Some((change, Stage::Commit(_))) => change.respond(Err(unknown()), cx.out),
+            Some((change, _)) => change.respond(Err(refusal()), cx.out),
+            None => {}
+        }
+        for request in self.queue.drain(..) {
+            Change {
+                request,
+                deadline: 0,
+            }
+            .respond(Err(refusal()), cx.out);
+        }
     }
 
     /// The length of the queue.

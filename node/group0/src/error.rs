@@ -128,6 +128,9 @@ pub enum TimeoutCause {
     /// The node has installed a snapshot whose history does not tell whether the change was applied.
     #[error("too many other changes were applied in the meantime")]
     HistoryExpired,
+    /// The node has stopped its group.
+    #[error("the node has entered recovery mode")]
+    Recovery,
     /// The tablets of a keyspace take longer to reach its new replication.
     #[error(
         "the replicas are still being streamed, which goes on; repeat the statement to wait again, or see `nodetool tasks`"

@@ -1,4 +1,4 @@
-//! The bodies of `group0` and `discover`, for the targets in `tests/fuzz`.
+//! The bodies of `group0`, `discover` and the verbs of recovery, for the targets in `tests/fuzz`.
 
 use bytes::Bytes;
 use cql_types::HostId;
@@ -7,6 +7,7 @@ use node_raft::Members;
 use crate::command::Command;
 use crate::discovery::Discovery;
 use crate::message::Message;
+use crate::recovery::{MemberReport, RecoveryStep, Regrouping};
 
 /// Reads the bytes as each of them, and as what they carry.
 pub fn bodies(bytes: &Bytes) {
@@ -15,6 +16,9 @@ pub fn bodies(bytes: &Bytes) {
     drop((
         Message::decode(bytes),
         Command::decode(bytes),
+        node_rpc::body::from_bytes::<MemberReport>(bytes),
+        node_rpc::body::from_bytes::<RecoveryStep>(bytes),
+        String::from_utf8_lossy(bytes).parse::<Regrouping>(),
         Members::decode(bytes.clone()),
     ));
 }

@@ -23,6 +23,8 @@
 //! On a single node a change costs one frame with one sync, and what it changes in the cache and the state. In a cluster every
 //! node writes two frames, and the leader makes two round trips to a quorum.
 
+mod recovery;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -159,7 +161,8 @@ impl Group0 {
 
     /// The leader, if it is known and up.
     pub(crate) fn leader(&self) -> Option<HostId> {
-        let host = self.peers.host(self.raft.status()?.leader?)?;
+        let status = self.raft.status().filter(|_| !self.is_suspended())?;
+        let host = self.peers.host(status.leader?)?;
         // A learner starts no election, so Raft remembers a dead leader forever.
         let ticks = self.peers.down_ticks.max(DOWN_TICKS);
         let is_local = host == self.machine.state().local.host_id;
@@ -219,7 +222,7 @@ impl Group0 {
             "{event:?} while a frame is being persisted"
         );
         match event {
-            Event::Request(request) => self.changes.enqueue(request),
+            Event::Request(request) => self.on_request(request)?,
             Event::SpaceAllocated(space) => {
                 self.machine.spaces.on_allocated(space);
                 self.with_changes(PendingChanges::on_space_allocated);
@@ -244,6 +247,7 @@ impl Group0 {
                 self.report_progress();
             }
             Event::Load(load) => self.report_load(&load),
+            Event::Tick | Event::Received(_) if self.is_suspended() => {}
             Event::Tick => self.on_tick(),
             Event::Received(messages) => self.inbox.extend(messages),
         }
@@ -306,7 +310,7 @@ impl Group0 {
 
     /// Does all that can be done without another event.
     fn advance(&mut self) -> Result<(), FatalError> {
-        while self.persisting.is_none() {
+        while self.persisting.is_none() && !self.is_suspended() {
             self.receive_batch()?;
             let (coordinator, changes, mut cx) = self.split();
             coordinator.poll(changes, &mut cx);
@@ -335,9 +339,10 @@ impl Group0 {
     }
 
     fn poll_raft(&mut self) -> Result<(), FatalError> {
-        while let Some(ready) =
-            self.raft
-                .poll(&mut self.machine, &self.peers, &mut self.out, self.now)?
+        while !self.is_suspended()
+            && let Some(ready) =
+                self.raft
+                    .poll(&mut self.machine, &self.peers, &mut self.out, self.now)?
         {
             for offer in ready.snapshot_offers {
                 match self.peers.host(offer.from) {

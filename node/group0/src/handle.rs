@@ -9,10 +9,12 @@ use node_auth::{AccessChange, Login};
 use node_cluster::{ClusterState, Drain, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
+use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::{Group0Error, RaftTimeout, StopCause, TimeoutCause};
 use crate::options::ChangeTimeouts;
+use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
 use crate::reports::Reports;
 use crate::request::{Author, ChangeKind, ChangeOutcome};
 use crate::rows::history;
@@ -32,6 +34,18 @@ pub(crate) struct Request {
     pub(crate) reply: oneshot::Sender<Result<ChangeOutcome, Group0Error>>,
 }
 
+/// A step of a recovery, and who waits for it.
+pub(crate) type StepRequest = (
+    RecoveryStep,
+    oneshot::Sender<Result<MemberReport, RecoveryError>>,
+);
+
+/// What the control task serves. Recovery steps must not wait behind changes that have no quorum.
+pub(crate) struct Queues {
+    pub(crate) changes: mpsc::Receiver<Request>,
+    pub(crate) steps: mpsc::Receiver<StepRequest>,
+}
+
 /// The leader of group 0; while none is known, the error for a change that times out.
 pub(crate) type Leader = Result<HostId, RaftTimeout>;
 
@@ -39,6 +53,7 @@ pub(crate) type Leader = Result<HostId, RaftTimeout>;
 #[derive(Debug, Clone)]
 pub struct Group0Handle {
     queue: mpsc::Sender<Request>,
+    steps: mpsc::Sender<StepRequest>,
     timeouts: Published<ChangeTimeouts>,
     leader: Published<Leader>,
     writing_since: Published<Option<Duration>>,
@@ -53,12 +68,14 @@ impl Group0Handle {
         timeouts: ChangeTimeouts,
         states: Arc<Published<ClusterState>>,
         reports: Reports,
-    ) -> (Self, mpsc::Receiver<Request>) {
-        let (queue, requests) = mpsc::channel(QUEUE_MAX);
+    ) -> (Self, Queues) {
+        let (queue, changes) = mpsc::channel(QUEUE_MAX);
+        let (step_queue, steps) = mpsc::channel(QUEUE_MAX);
         let timeouts = Published::new(timeouts);
         let leader = Published::new(Ok(HostId::default()));
         let handle = Self {
             queue,
+            steps: step_queue,
             timeouts,
             leader,
             writing_since: Published::new(None),
@@ -66,7 +83,7 @@ impl Group0Handle {
             reports,
             states,
         };
-        (handle, requests)
+        (handle, Queues { changes, steps })
     }
 
     /// How long changes may take; new values count for the next change.
@@ -203,6 +220,16 @@ impl Group0Handle {
         table: TableId,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
+        if [
+            system::discovery::TABLE.id(),
+            system::topology::TABLE.id(),
+            system::group0_history::TABLE.id(),
+        ]
+        .contains(&table)
+        {
+            let outcome = self.truncate_for_recovery(table).await;
+            return outcome.map_err(|error| SchemaError::invalid(error.to_string()).into());
+        }
         let timeout = self.timeouts.load().truncate;
         self.request(ChangeKind::Truncate(table), description, timeout)
             .await
@@ -334,6 +361,51 @@ impl Group0Handle {
         self.request(ChangeKind::Snapshot, "snapshot", timeout)
             .await
             .map(drop)
+    }
+
+    /// Takes a step of a recovery on this node, and reports where it stands then.
+    ///
+    /// # Errors
+    /// The step does not apply, or the node cannot take it now.
+    ///
+    /// # Cancel safety
+    /// A step that has not started yet is not taken.
+    pub async fn recovery_step(&self, step: RecoveryStep) -> Result<MemberReport, RecoveryError> {
+        let (reply, response) = oneshot::channel();
+        self.steps
+            .try_send((step, reply))
+            .map_err(|_| RecoveryError::Busy)?;
+        response.await.unwrap_or(Err(RecoveryError::Busy))
+    }
+
+    /// Stores the next upgrade state, once the changes that were requested before have ended.
+    ///
+    /// # Errors
+    /// Those take too long, or the node is in recovery mode.
+    ///
+    /// # Cancel safety
+    /// It may be stored.
+    pub async fn enter_upgrade_state(&self, state: UpgradeState) -> Result<(), Group0Error> {
+        let timeout = self.timeouts.load().change;
+        self.request(ChangeKind::Upgrade(state), state.name(), timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Runbooks for compatible systems truncate topology and history. Here they are what the new group begins with.
+    async fn truncate_for_recovery(&self, table: TableId) -> Result<ChangeOutcome, RecoveryError> {
+        let mut outcome = ChangeOutcome::default();
+        if table == system::discovery::TABLE.id() {
+            self.recovery_step(RecoveryStep::ForgetDiscovery).await?;
+        } else if UpgradeState::of(&self.states.load().system_cache) == UpgradeState::Recovery {
+            outcome.warnings.push(
+                "the table keeps its rows, because the recovered group 0 starts from them"
+                    .to_owned(),
+            );
+        } else {
+            return Err(RecoveryError::NotInRecovery);
+        }
+        Ok(outcome)
     }
 
     async fn request(

@@ -21,6 +21,7 @@
 //! | what a command does | `state_machine/apply.rs` |
 //! | sending, receiving and installing a Raft snapshot | `snapshot/` |
 //! | nodes that join and leave, voters, tablet transitions | `topology_coordinator.rs`; the decisions are in [`node_topology`] |
+//! | recovery from a lost majority, and the upgrade | [`recovery`], `group/recovery.rs` |
 //! | what is stored in which system table | `rows/` |
 //!
 //! # What the owner does
@@ -53,6 +54,7 @@ mod message;
 mod options;
 mod peers;
 mod raft_group;
+pub mod recovery;
 mod reports;
 mod request;
 mod rows;

@@ -3,6 +3,7 @@
 //! These are rows of `system.scylla_local` that nothing else writes, and that only a start reads. So they are written beside
 //! the frames of group 0, which takes no events while commit logs are replayed.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime};
@@ -14,6 +15,7 @@ use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
 use crate::error::StartError;
+use crate::recovery::markers::Markers;
 use crate::rows::markers::{incomplete_rows, key, read, stored_clock, stored_group};
 
 const LINEAGE_KEY: &str = "lineage";
@@ -46,6 +48,8 @@ pub enum Refusal {
     },
     /// The node has created a cluster at the address of a member of another.
     SecondCluster(MisdirectedCall),
+    /// The node at this address has recovered the cluster without it.
+    Superseded(SocketAddr),
 }
 
 /// Reads and writes those rows.
@@ -107,9 +111,7 @@ impl MembershipStore {
         } else if force_start.is_some() {
             tracing::warn!("force_start is set, but no start was refused; remove the option");
         }
-        if let Some(group) = group_id(system_cache)? {
-            membership.set_group(group);
-        }
+        Markers::read(system_cache)?.announce(group_id(system_cache)?, membership);
         membership.set_lineage(read(system_cache, LINEAGE_KEY)?.unwrap_or_default());
         for (name, _) in scylla_local::scan(&*system_cache)? {
             let host = name.key.strip_prefix(PEER_KEY).map(Uuid::parse_str);
@@ -185,6 +187,15 @@ impl MembershipStore {
                      consistency ALL to repair this node"
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
+            }
+            Refusal::Superseded(witness) => {
+                let code = format!("former-{number:08x}");
+                let reason = format!(
+                    "the cluster was recovered without this node, as the node at {witness} reports. Writes that this node has \
+                     acknowledged since are not in that cluster. Add it again with an empty workdir. To export its data first, \
+                     cut it off from the cluster and its clients, and start once with --force-start {code}"
+                );
+                (code, reason, None)
             }
             Refusal::SecondCluster(MisdirectedCall {
                 caller, expected, ..

@@ -149,6 +149,9 @@ pub(crate) struct SnapshotChunk {
     pub(crate) schema_version: u128,
     /// Of all group 0 tables.
     pub(crate) digest: u128,
+    /// The sender has not finished the upgrade onto group 0, so a new node begins before it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_before_upgrade: bool,
     /// The encoded result of the read.
     pub(crate) rows: ByteBuf,
 }

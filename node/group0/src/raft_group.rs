@@ -76,6 +76,15 @@ impl RaftGroup {
         Ok(self.driver.start(self.id, member, state)?)
     }
 
+    /// Drops the member and its log for another group, which is yet to be started.
+    pub(crate) fn replace(&mut self, id: GroupId, state: &GroupState) {
+        self.driver.stop(self.id);
+        drop(self.driver.poll());
+        self.committed.clear();
+        self.log.restart(state.applied);
+        (self.id, self.members, self.is_snapshot_wanted) = (id, state.members.clone(), false);
+    }
+
     /// `None` before the member is started.
     pub(crate) fn status(&self) -> Option<GroupStatus> {
         self.driver.status(self.id)

@@ -10,6 +10,7 @@ use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::TokenRanges;
 use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
 
+use crate::recovery::markers::UpgradeState;
 use crate::versions::Versions;
 
 /// A requested change.
@@ -56,6 +57,8 @@ pub(crate) enum ChangeKind {
     AdvanceTablets(TabletStep),
     /// Records the request of an operator.
     Operation(NodeOperation),
+    /// Stores the next upgrade state of this node, after the changes that were requested before.
+    Upgrade(UpgradeState),
     /// A read barrier alone.
     Barrier,
     /// Compacts the Raft log up to the applied index.

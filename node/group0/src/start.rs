@@ -27,6 +27,7 @@ use crate::log_retention::RetainedLog;
 use crate::options::{Group0Options, LogRetention};
 use crate::peers::Peers;
 use crate::raft_group::{NO_GROUP, RaftGroup};
+use crate::recovery::markers::UpgradeState;
 use crate::request::ChangeKind;
 use crate::rows::history;
 use crate::rows::local_node::local_rows;
@@ -61,7 +62,7 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
 /// # Cancel safety
 /// Not safe: start the node again.
 pub async fn start(
-    deps: Group0Deps,
+    mut deps: Group0Deps,
     versions: &Versions,
     options: Group0Options,
 ) -> Result<(Group0Task, Group0Handle), StartError> {
@@ -74,6 +75,13 @@ pub async fn start(
         None => Origin::Join(deps.transport.seeds.clone()),
     };
     let is_first_node = matches!(origin, Origin::Create);
+    if is_first_node && !options.consistent_cluster_management {
+        let mut frame = LocalFrame::on(&deps.system_cache);
+        frame.write(UpgradeState::PreRaft.rows(now))?;
+        deps.store.wait_for_capacity(frame.bytes()).await?;
+        deps.store.write(&frame).await?;
+        deps.system_cache = frame.system_cache().clone();
+    }
     let start = Start {
         system_cache: &deps.system_cache,
         local: deps.local,
@@ -128,7 +136,7 @@ async fn first_changes(
     if let Some(cause) = task.stop_cause() {
         return Err(StartError::Stopped(cause));
     }
-    if task.has_peers() {
+    if task.has_peers() || task.is_suspended() {
         task.defer(StartupTask::UpdateNode);
         return Ok(());
     }

@@ -20,6 +20,7 @@ use crate::command::{Command, CommandError};
 use crate::error::{ApplyError, FatalError};
 use crate::event::{Effect, Output};
 use crate::features::check_supported;
+use crate::recovery::markers::UpgradeState;
 use crate::request::ChangeOutcome;
 use crate::rows::markers::clock_rows;
 use crate::state_id::{StateClock, write_time};
@@ -125,6 +126,8 @@ pub(crate) struct StateMachine {
     state_id: Option<Uuid>,
     /// The index of the last entry that is applied to it.
     applied: u64,
+    /// The upgrade state that is stored with it.
+    pub(crate) upgrade: UpgradeState,
     /// The next frame, with rows that are not worth a sync of their own.
     pub(crate) frame: LocalFrame,
     /// Frames sealed since the start.
@@ -156,6 +159,7 @@ impl StateMachine {
         Self {
             state: Arc::new(first.applied.state.clone()),
             state_id: first.state_id,
+            upgrade: UpgradeState::of(frame.system_cache()),
             applied,
             frame,
             frames: 0,
@@ -331,6 +335,7 @@ impl StateMachine {
             new >= old,
             "cluster state version regression {old} -> {new}"
         );
+        self.upgrade = UpgradeState::of(&state.system_cache);
         let events = schema_events(&self.state.schema, &state.schema, &tables);
         (self.state, self.state_id) = (Arc::new(state), update.state_id);
         let state = Arc::clone(&self.state);

@@ -24,10 +24,12 @@ use crate::effect_runner::{
 use crate::error::{FatalError, Group0Error, StartError, StopCause};
 use crate::event::{Effect, Event};
 use crate::group::Group0;
-use crate::handle::{Group0Handle, Leader, Request};
+use crate::handle::{Group0Handle, Leader, Queues, Request};
 use crate::membership::{MembershipStore, Refusal};
 use crate::options::ChangeTimeouts;
 use crate::peers::DOWN_TICKS;
+use crate::recovery::error::{RecoveryError, failed};
+use crate::recovery::message::{MemberReport, RecoveryStep};
 use crate::reports::Reports;
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
 use crate::time::TICK;
@@ -44,6 +46,9 @@ const TRANSITION_GAP: Duration = Duration::from_millis(300);
 
 /// About the most bytes of messages in one event: what they bring is one frame.
 const MESSAGES_BYTES: usize = 4 << 20;
+
+/// More than the applied index and the clock add to a frame.
+const SEAL_BYTES: usize = 1 << 10;
 
 /// The description of [`ChangeKind::UpdateNode`] in the history.
 pub(crate) const UPDATE_NODE: &str = "update node metadata";
@@ -134,7 +139,7 @@ pub struct Group0Task {
     group0: Group0,
     runner: EffectRunner,
     transport: PeerTransport,
-    requests: mpsc::Receiver<Request>,
+    requests: Queues,
     timeouts: Published<ChangeTimeouts>,
     leader: Published<Leader>,
     versions: Versions,
@@ -168,7 +173,7 @@ impl Group0Task {
         group0: Group0,
         runner: EffectRunner,
         transport: PeerTransport,
-        requests: mpsc::Receiver<Request>,
+        requests: Queues,
         handle: &Group0Handle,
         versions: Versions,
     ) -> Self {
@@ -220,6 +225,11 @@ impl Group0Task {
         Some(StopCause::FailStop(reason.to_owned()))
     }
 
+    /// Whether the node is in recovery mode.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.group0.is_suspended()
+    }
+
     /// Whether other nodes have a say.
     pub(crate) fn has_peers(&self) -> bool {
         self.group0.has_peers()
@@ -256,7 +266,7 @@ impl Group0Task {
     /// # Cancel safety
     /// Safe.
     pub async fn catch_up(&mut self, timeout: Duration) {
-        if !self.has_peers() {
+        if !self.has_peers() || self.is_suspended() {
             return;
         }
         let deadline = Deadline::after(timeout);
@@ -338,6 +348,7 @@ impl Group0Task {
         let is_free = serves && self.waiter.is_none();
         // Without a leader it would only keep others waiting.
         let has_startup_task = self.startup_task != StartupTask::Done
+            && !self.is_suspended()
             && (!self.has_peers() || self.group0.leader().is_some());
         let event = tokio::select! {
             biased;
@@ -350,6 +361,12 @@ impl Group0Task {
             }
             progress = self.progress.changed() => Event::Progress(Arc::clone(progress)),
             load = self.load.changed() => Event::Load(Arc::clone(load)),
+            Some((step, reply)) = self.requests.steps.recv() => {
+                if !reply.is_closed() {
+                    drop(reply.send(self.recovery_step(step).await));
+                }
+                return true;
+            }
             first = self.transport.inbox.recv(), if self.is_connected => match first {
                 Some(first) => Event::Received(self.messages(first)),
                 None => {
@@ -361,7 +378,7 @@ impl Group0Task {
                 self.group0.set_down_ticks(self.injected_down_ticks().unwrap_or(DOWN_TICKS));
                 Event::Tick
             }
-            request = self.requests.recv(), if is_free => {
+            request = self.requests.changes.recv(), if is_free => {
                 if let Some(request) = request {
                     self.serve(request).await;
                     return true;
@@ -443,6 +460,24 @@ impl Group0Task {
         }
     }
 
+    async fn recovery_step(&mut self, step: RecoveryStep) -> Result<MemberReport, RecoveryError> {
+        let now = self.runner.env.clock.write_time();
+        if let Some(step) = self.group0.prepare_step(step, now)? {
+            let capacity = self
+                .runner
+                .store
+                .wait_for_capacity(step.frame.bytes() + SEAL_BYTES);
+            capacity.await.map_err(failed)?;
+            let effects = self.group0.take_step(*step);
+            self.run_effects(effects).await;
+            if let Some(cause) = self.stop_cause() {
+                return Err(failed(cause));
+            }
+            self.publish_leader();
+        }
+        self.group0.report()
+    }
+
     async fn run_startup_task(&mut self) {
         let deadline = Deadline::after(self.timeouts.load().change);
         let (kind, description, waiter) = match self.startup_task {
@@ -471,6 +506,9 @@ impl Group0Task {
             // Once more, unless a leader will not have it: until then requests go to the address that it had.
             (Waiter::UpdateNode, Err(Group0Error::Timeout { may_commit, .. }))
                 if !may_commit || self.group0.leader().is_none() => {}
+            // Once more, after the recovery.
+            (Waiter::UpdateNode | Waiter::BalanceShards(_), Err(_))
+                if self.group0.is_entering_recovery() => {}
             (Waiter::UpdateNode, response) => {
                 if let Err(error) = response {
                     tracing::warn!(%error, "failed to update the metadata of this node in the topology; retrying");
@@ -498,6 +536,11 @@ impl Group0Task {
             .set_corrected_time(clock.is_write_time_ahead().then(|| clock.newest_time()));
         let now = clock.write_time();
         let effects = self.group0.step(event, now);
+        self.publish_leader();
+        self.run_effects(effects).await;
+    }
+
+    fn publish_leader(&self) {
         let leader = self
             .group0
             .leader()
@@ -505,7 +548,6 @@ impl Group0Task {
         if leader != *self.leader.load() {
             self.leader.publish(leader);
         }
-        self.run_effects(effects).await;
     }
 
     /// Carries out effects and what follows from them.

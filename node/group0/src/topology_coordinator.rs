@@ -17,6 +17,7 @@ use crate::changes::PendingChanges;
 use crate::context::Context;
 use crate::event::{Effect, Output};
 use crate::message::Body;
+use crate::recovery::markers::UpgradeState;
 use crate::request::{ChangeKind, ChangeRequest, Requester};
 use crate::status::STATUS_TICKS;
 use crate::time::{Now, duration};
@@ -133,6 +134,7 @@ impl TopologyCoordinator {
             oldest_version: versions.fold(self.local.oldest_version, Ord::min),
             ready_to_leave: ready.map(|(host, _)| *host).collect(),
             members: &status.members,
+            keeps_voters: cx.machine.upgrade != UpgradeState::PostRaft,
             leader: status.member,
             caught_up: caught_up.map(|peer| peer.member).collect(),
             unreachable: peers.silent(state, tick, UNREACHABLE_TICKS),

@@ -244,6 +244,10 @@ pub enum Rejection {
         remote_group: Uuid,
     },
     #[error(
+        "the cluster was recovered without the node at {0}; it can only rejoin with an empty workdir"
+    )]
+    FormerGroup(SocketAddr),
+    #[error(
         "the node at {node} runs on an older copy of its data directory than the node at {witness} has seen; see its \
          log for what to do"
     )]

@@ -128,8 +128,10 @@ impl Endpoint {
         };
         if let Some(rejection) = rejection {
             // So that the operator of the other node reads it, too. It may have hung up already.
-            let _ = if is_encryption_ok && peer.generation_lost_to(&local).is_some() {
-                // Words would not end it: it needs the generation that it lacks.
+            let must_stop =
+                peer.generation_lost_to(&local).is_some() || peer.is_superseded_by(&local);
+            let _ = if is_encryption_ok && must_stop {
+                // Words would not end it: it needs the evidence.
                 framed
                     .send_handshake(FrameKind::Hello, &local.to_bytes())
                     .await

@@ -1,6 +1,6 @@
 //! What hellos say about membership, and what they reveal about this node. Acting on that is up to the endpoint's owner.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use cql_types::{HostId, Uuid};
@@ -24,6 +24,12 @@ pub struct Claims {
     pub(crate) expects: Option<u128>,
     /// The last generation of that host that the sender has heard of.
     pub(crate) remembers: Option<Generation>,
+    /// The groups that its own has replaced by recoveries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) former_groups: Vec<u128>,
+    /// Whether the receiver is a survivor of the last recovery, which may not have switched groups yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) awaits_receiver: bool,
 }
 
 impl Claims {
@@ -66,6 +72,9 @@ struct State {
     peers: BTreeMap<HostId, Generation>,
     lost: Option<LostGeneration>,
     misdirected: Option<MisdirectedCall>,
+    former_groups: Vec<u128>,
+    survivors: BTreeSet<HostId>,
+    superseded_by: Option<SocketAddr>,
 }
 
 impl Membership {
@@ -77,6 +86,17 @@ impl Membership {
     /// From now on, nodes of other groups are rejected.
     pub fn set_group(&self, group: Uuid) {
         self.state.lock().group = Some(group);
+    }
+
+    /// Sets the group, or none, with those that it has replaced. Of their members only `survivors` are accepted.
+    pub fn set_groups(&self, group: Option<Uuid>, former: Vec<u128>, survivors: BTreeSet<HostId>) {
+        let mut state = self.state.lock();
+        (state.group, state.former_groups, state.survivors) = (group, former, survivors);
+    }
+
+    /// A node that has recovered the cluster without this one.
+    pub fn superseded_by(&self) -> Option<SocketAddr> {
+        self.state.lock().superseded_by
     }
 
     /// The lineage of this node's data directory.
@@ -109,7 +129,7 @@ impl Membership {
         self.state.lock().misdirected.take()
     }
 
-    /// Waits until there may be a lost generation or a misdirected call. For one waiter.
+    /// Waits until there may be a lost generation, a misdirected call or a newer group. For one waiter.
     ///
     /// # Cancel safety
     /// Safe.
@@ -125,6 +145,8 @@ impl Membership {
             lineage: Some(state.lineage.clone()),
             expects: to.map(|host| host.0.as_u128()),
             remembers: to.and_then(|host| state.peers.get(&host).copied()),
+            former_groups: state.former_groups.clone(),
+            awaits_receiver: to.is_some_and(|host| state.survivors.contains(&host)),
         }
     }
 
@@ -142,6 +164,8 @@ impl Membership {
                 witness: peer.address,
                 generation,
             });
+        } else if own.is_superseded_by(peer) {
+            self.state.lock().superseded_by = Some(peer.address);
         } else if expected != own.host_id && own.claims.group != Some(group) {
             self.state.lock().misdirected = Some(MisdirectedCall {
                 caller: peer.address,
@@ -159,7 +183,30 @@ impl Hello {
     /// The ids of both groups, if the two nodes are known to be in different ones.
     fn other_groups(&self, peer: &Self) -> Option<(u128, u128)> {
         let groups = self.claims.group.zip(peer.claims.group);
-        groups.filter(|(own, other)| own != other)
+        let awaits = |new: &Self, old: &Self| new.succeeds(old) && new.claims.awaits_receiver;
+        groups.filter(|(own, other)| own != other && !awaits(self, peer) && !awaits(peer, self))
+    }
+
+    fn succeeds(&self, old: &Self) -> bool {
+        old.claims
+            .group
+            .is_some_and(|group| self.claims.former_groups.contains(&group))
+    }
+
+    /// Whether `peer` has recovered the cluster without this node. If each side has recovered without the other, neither
+    /// wins: only the operator knows which one to keep.
+    pub(crate) fn is_superseded_by(&self, peer: &Self) -> bool {
+        let (own, other) = (&self.claims, &peer.claims);
+        // This node was given up during its own recovery, before the peer had followed it.
+        let is_abandoned = own.awaits_receiver
+            && own
+                .former_groups
+                .iter()
+                .any(|group| other.former_groups.contains(group));
+        self.other_groups(peer).is_some()
+            && other.expects == Some(self.host_id.0.as_u128())
+            && !other.awaits_receiver
+            && (peer.succeeds(self) || is_abandoned)
     }
 
     /// The generation of this node that `witness` remembers, if this node has not been through it.
@@ -175,6 +222,10 @@ impl Hello {
 
     /// Why two nodes with one cluster name are not members of one cluster.
     pub(crate) fn check_membership(&self, peer: &Self) -> Option<Rejection> {
+        let mut pairs = [(self, peer), (peer, self)].into_iter();
+        if let Some((old, _)) = pairs.clone().find(|(old, new)| old.is_superseded_by(new)) {
+            return Some(Rejection::FormerGroup(old.address));
+        }
         if let Some((local, remote)) = self.other_groups(peer) {
             return Some(Rejection::GroupMismatch {
                 local: self.address,
@@ -184,7 +235,6 @@ impl Hello {
                 remote_group: Uuid::from_u128(remote),
             });
         }
-        let mut pairs = [(self, peer), (peer, self)].into_iter();
         pairs.find_map(|(node, witness)| {
             node.generation_lost_to(witness)
                 .map(|_| Rejection::StaleDataDirectory {
@@ -257,6 +307,31 @@ mod tests {
             own.observe(&says(&own, 1, 2), &says(&witness, 2, 1));
             assert_eq!(own.lost_generation().is_some(), is_lost);
             assert_eq!(says(&witness, 2, 1).check_peer(&hello(1)), None);
+        }
+    }
+
+    #[test]
+    fn a_recovered_group_stops_only_those_that_it_has_given_up() {
+        let recovered = |group, survivors: &[u8]| {
+            let membership = Membership::default();
+            let survivors = survivors.iter().map(|number| hello(*number).host_id);
+            membership.set_groups(Some(Uuid::from_u128(group)), vec![7], survivors.collect());
+            membership
+        };
+        for (first, second, connects, stops) in [
+            (member(7), recovered(8, &[1, 2]), true, false),
+            (member(7), recovered(8, &[2]), false, true),
+            (member(6), recovered(8, &[2]), false, false),
+            (recovered(9, &[1, 2]), recovered(8, &[2]), false, true),
+            (recovered(9, &[1]), recovered(8, &[2]), false, false),
+        ] {
+            let (one, two) = (says(&first, 1, 2), says(&second, 2, 1));
+            first.observe(&one, &two);
+            second.observe(&two, &one);
+            assert_eq!(one.check_peer(&two).is_none(), connects);
+            assert_eq!(two.check_peer(&one).is_none(), connects);
+            assert_eq!(first.superseded_by().is_some(), stops);
+            assert_eq!(second.superseded_by(), None);
         }
     }
 

@@ -143,6 +143,10 @@ verbs! {
     STREAM = 18 "stream" { class: Background, mutates: false, fencing: Token, idempotent: true, feature: Some("tablet_migration") }
     /// Asks for a monitoring report. A release without it says so, and the console shows that.
     REPORT = 19 "report" { class: Background, mutates: false, fencing: None, idempotent: true, feature: None }
+    /// Asks for a node's upgrade state and its position in group 0. A release without it says so, and is waited for.
+    GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
+    /// A step of the recovery of group 0, for a node that has responded to `group0_state`.
+    GROUP0_RECOVERY = 31 "group0_recovery" { class: Control, mutates: true, fencing: None, idempotent: false, feature: None }
 }
 
 /// The verb with that number.

@@ -470,6 +470,16 @@ impl AdminApi for NodeAdmin {
         self.node.group0.leader()
     }
 
+    fn recovery_status(&self) -> BoxedFuture<Result<node_api::RecoveryStatus, AdminError>> {
+        let recovery = self.node.recovery.clone();
+        Box::pin(async move { recovery.status().await })
+    }
+
+    fn recover(&self, dead: Vec<String>) -> BoxedFuture<Result<(), AdminError>> {
+        let recovery = self.node.recovery.clone();
+        Box::pin(async move { recovery.recover(dead).await })
+    }
+
     fn raft_admin(
         &self,
         task: RaftAdminOp,

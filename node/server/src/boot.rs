@@ -21,10 +21,15 @@ mod identity;
 mod leave;
 mod liveness;
 mod load;
+mod member;
 mod membership;
+mod offline;
 mod open;
 mod options;
 mod peers;
+mod recover;
+mod recovery;
+mod recovery_handle;
 mod rollbacks;
 mod shards;
 mod shared;
@@ -53,8 +58,10 @@ pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
 pub use liveness::{Heartbeat, Phase};
+pub(crate) use offline::OfflineTables;
 pub use options::{BalancerOptions, Identity, NodeOptions};
 pub use peers::Transport;
+pub use recovery_handle::RecoveryHandle;
 pub use shards::{Shard, ShardInit};
 pub use shared::NodeShared;
 
@@ -117,6 +124,8 @@ pub(crate) async fn boot_with(
         &env, &endpoint, &options, &published, listener, incoming, &tasks,
     )?;
     let liveness = control.liveness(&env, storage.clone(), senders.events.clone());
+    let (recovery, start_recovery) =
+        recovery::prepare(&env, &options, &opened, &control, &liveness, &tasks)?;
     let is_member = guard.is_member;
     spawn_until_stopped(&tasks, "membership", guard.watch(&liveness))?;
     let seed = if is_member {
@@ -131,10 +140,7 @@ pub(crate) async fn boot_with(
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
     let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
     spawn_until_stopped(&tasks, "liveness", liveness.run())?;
-    let discovery = control.discovery_client();
-    let tracking =
-        discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
-    spawn_until_stopped(&tasks, "address discovery", tracking)?;
+    control.track_addresses(&env, &options, &down, &tasks)?;
     let peer_transport = control.into_transport(seed);
     let raft = group0::start(
         &env,
@@ -143,7 +149,7 @@ pub(crate) async fn boot_with(
         peer_transport,
         &versions,
         options.group0,
-        senders.events,
+        (senders.events, start_recovery),
     );
     let raft = raft.await?;
     crate::storage_limits::apply(&storage, &options.config);
@@ -164,6 +170,7 @@ pub(crate) async fn boot_with(
         storage,
         published: raft.published,
         group0: raft.handle,
+        recovery,
         requests: senders.requests,
         endpoint,
         down,

@@ -20,6 +20,7 @@ mod indexes;
 mod large_data;
 mod lifecycle;
 mod listener;
+mod local;
 mod log;
 mod maintenance;
 mod metrics;

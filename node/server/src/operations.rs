@@ -9,9 +9,10 @@ use cql_types::{HostId, Uuid};
 use node_api::AdminError;
 use node_cluster::{ClusterState, MIGRATION_FEATURE};
 use node_env::Deadline;
+use node_group0::recovery::UpgradeState;
 use node_group0::{NodeOperation, Reports};
 use node_storage::Storage;
-use node_topology::{OperationError, missing_replicas, unreachable_factors};
+use node_topology::{OperationError, check_operation, missing_replicas, unreachable_factors};
 use system_tables::types::NodeState;
 
 use crate::boot::NodeShared;
@@ -49,18 +50,23 @@ pub(crate) async fn remove_node(
             why: OperationError::UnknownNode(name.clone()).to_string(),
         })
     };
-    let ignore = ignore.iter().map(find).collect::<Result<_, _>>()?;
+    let ignore: BTreeSet<_> = ignore.iter().map(find).collect::<Result<_, _>>()?;
     let down = BTreeSet::clone(&node.down.load());
-    request(
-        node,
-        NodeOperation::Remove {
-            host,
-            ignore,
-            force,
-            down,
-        },
-    )
-    .await
+    let dead = &ignore | &BTreeSet::from([host]);
+    let removal = NodeOperation::Remove {
+        host,
+        ignore,
+        force,
+        down,
+    };
+    if UpgradeState::of(&node.published.load().system_cache) != UpgradeState::Recovery {
+        return request(node, removal).await;
+    }
+    let rejected = |error: OperationError| AdminError::Rejected {
+        why: error.to_string(),
+    };
+    check_operation(&node.published.load(), &removal).map_err(rejected)?;
+    node.recovery.mark_removed(dead, force).await
 }
 
 /// Records a request, and waits for its end.

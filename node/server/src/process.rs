@@ -21,7 +21,7 @@ use crate::boot::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::rest_token::read_credentials;
 use crate::run::run;
-use crate::{completions, open_files};
+use crate::{completions, local, open_files};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -38,6 +38,7 @@ const EXIT_FAIL_STOP: i32 = 3;
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
+        Some(command) if command == "local" => return run_local(engines),
         Some(command) if command == "completions" => return print_completions(),
         _ => {}
     }
@@ -103,6 +104,37 @@ fn nodetool() -> ExitCode {
     }
 }
 
+fn run_local(engines: &[Box<dyn Factory>]) -> ExitCode {
+    let matches = local::command()
+        .bin_name("messina local")
+        .get_matches_from(std::env::args_os().skip(1));
+    let run = || -> Result<String, Box<dyn std::error::Error>> {
+        let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
+        let config = match read_arguments(local::node_arguments(&matches), &names)? {
+            Loaded::Run(config) => *config,
+            Loaded::Print(text) => return Ok(text),
+        };
+        let engine = engines
+            .iter()
+            .find(|engine| engine.name() == config.options.backend);
+        let (engine, env) = (
+            engine.ok_or("unknown backend")?,
+            Env::real(RealSpawnOptions::default())?,
+        );
+        local_runtime()?.block_on(local::run(&matches, config, &env, &**engine))
+    };
+    match run() {
+        Ok(text) => {
+            print(&text);
+            ExitCode::SUCCESS
+        }
+        Err(error) => {
+            print_error(&error.to_string());
+            ExitCode::FAILURE
+        }
+    }
+}
+
 fn print_completions() -> ExitCode {
     match completions::script(std::env::args_os().skip(1)) {
         Ok(script) => print(&script),
@@ -116,8 +148,15 @@ fn print_completions() -> ExitCode {
 }
 
 fn read_sources(engines: &[&'static str]) -> Result<Loaded, ConfigError> {
+    read_arguments(std::env::args_os().collect(), engines)
+}
+
+fn read_arguments(
+    arguments: Vec<OsString>,
+    engines: &[&'static str],
+) -> Result<Loaded, ConfigError> {
     load(Sources {
-        arguments: std::env::args_os().collect(),
+        arguments,
         environment: environment(),
         read_file: &read_file,
         own_address: &own_address,

@@ -12,7 +12,7 @@ use system_tables::types::{NodeRequest, NodeState};
 
 use crate::member::member_id;
 use crate::operations::{OperationError, check_dead};
-use crate::removal::check_data_loss;
+use crate::removal::{RemovalError, check_data_loss};
 use crate::tokens::{TokenError, parse_tokens};
 
 /// As in Cassandra.
@@ -322,7 +322,12 @@ fn check_place(
         let (data_center, rack) = (old.data_center.clone(), old.rack.clone());
         return Err(JoinRejection::OtherRack { data_center, rack });
     }
-    check_data_loss(state, &dead).map_err(OperationError::from)?;
+    match check_data_loss(state, &dead) {
+        // The operator has accepted that loss by a recovery or a forced removal, and they cannot come back.
+        Err(RemovalError::Quorum { .. }) if dead.iter().all(|host| topology.is_excluded(*host)) => {
+        }
+        checked => checked.map_err(OperationError::from)?,
+    }
     Ok(Some(replaced))
 }
 

@@ -35,6 +35,8 @@ pub struct LeaderView<'a> {
     pub oldest_version: i64,
     /// Nodes that are being decommissioned, and have handed over their hints and logged batches.
     pub ready_to_leave: BTreeSet<HostId>,
+    /// Before the upgrade onto group 0 the founder stays the only voter.
+    pub keeps_voters: bool,
 }
 
 /// What the leader does next.
@@ -228,6 +230,9 @@ fn abort_reason(
 }
 
 fn voter_changes(topology: &Topology, view: &LeaderView<'_>) -> Option<Vec<MemberStep>> {
+    if view.keeps_voters {
+        return None;
+    }
     let present = topology.present();
     let admitted = present.filter(|(_, node)| {
         matches!(node.state, NodeState::Bootstrapping | NodeState::Normal) && !node.is_excluded
@@ -275,6 +280,7 @@ mod tests {
         (topology.version, topology.requests) = (2, [Uuid::nil()].into());
         let step = |oldest_version| {
             let view = LeaderView {
+                keeps_voters: false,
                 ready_to_leave: BTreeSet::new(),
                 members: &Members::of_voters([leader]),
                 leader,
@@ -300,6 +306,7 @@ mod tests {
                 ..Members::of_voters([leader])
             };
             let view = LeaderView {
+                keeps_voters: false,
                 ready_to_leave: BTreeSet::new(),
                 oldest_version: 0,
                 members: &members,
@@ -338,6 +345,7 @@ mod tests {
                     ..Members::default()
                 };
                 let view = LeaderView {
+                    keeps_voters: false,
                     ready_to_leave: BTreeSet::new(),
                     oldest_version: 0,
                     members: &members,

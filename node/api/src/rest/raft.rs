@@ -44,6 +44,20 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::LongRunning(|services, arguments| run(services, arguments, RaftAdminOp::StepDown)),
     ).unprotected()
     .with(&[GROUP, TIMEOUT]),
+    Endpoint::get(
+        "/raft/recovery",
+        "the upgrade state and applied index of every member, whether there is a quorum, and the best founder of a new group",
+        Handler::LongRunning(|services, _| services.admin().recovery_status().map(|status| json(status?)).boxed()),
+    ).unprotected(),
+    Endpoint::post(
+        "/raft/recovery",
+        "forms a new group 0 from the members that respond; returns when all of them have its tables",
+        Handler::Waiting(|services, arguments| {
+            let dead = arguments.optional("dead_nodes").unwrap_or_default().split_terminator(',');
+            services.admin().recover(dead.map(|name| name.trim().to_owned()).collect()).map(finished).boxed()
+        }),
+    )
+    .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses of all other members, which can never come back")]),
 ];
 
 /// Has a task of the Raft log done.

@@ -497,6 +497,21 @@ impl AdminApi for FakeNode {
         self.work(format!("{task:?} within {timeout:?}"))
     }
 
+    fn recovery_status(&self) -> BoxFuture<'static, Result<node_api::RecoveryStatus, AdminError>> {
+        Box::pin(async {
+            Ok(node_api::RecoveryStatus {
+                has_quorum: true,
+                founder: "a".to_owned(),
+                nodes: Vec::new(),
+                data_loss: None,
+            })
+        })
+    }
+
+    fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("recover without {dead:?}"))
+    }
+
     fn hint_time(&self) -> BoxFuture<'static, WriteTime> {
         Box::pin(async { WriteTime(100) })
     }

@@ -177,7 +177,10 @@ pub(super) fn propose(
         }
         ChangeKind::Operation(operation) => return operation_proposal(operation, state, state_id),
         // The requester has seen by now what is committed.
-        ChangeKind::Barrier | ChangeKind::Snapshot | ChangeKind::StepDown => Draft::default(),
+        ChangeKind::Barrier
+        | ChangeKind::Snapshot
+        | ChangeKind::Upgrade(_)
+        | ChangeKind::StepDown => Draft::default(),
         ChangeKind::Join(host, join, down) => {
             let at = write_time(state_id);
             match check_join(join, *host, state, down, request.at) {

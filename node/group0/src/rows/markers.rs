@@ -12,7 +12,10 @@ use system_tables::{Change, Local, system};
 use crate::error::StartError;
 
 /// The key of the group's id.
-const GROUP_KEY: &str = "raft_group0_id";
+pub(crate) const GROUP_KEY: &str = "raft_group0_id";
+
+/// Has the id once an operator has deleted that: a recovery goes on from the applied index of that group.
+pub(crate) const FORMER_GROUP_KEY: &str = "raft_group0_former_id";
 
 /// The key of a row that is there while the group 0 tables are not, or not whole: the entry that they must have at least.
 const MISSING_KEY: &str = "group0_tables_missing";
@@ -39,7 +42,8 @@ pub(crate) fn group_rows(group: GroupId, at: WriteTime) -> Change<Local> {
 
 /// The group of a node; `None` if it has none yet.
 pub(crate) fn stored_group(system_cache: &SystemTableCache) -> Result<Option<GroupId>, StartError> {
-    Ok(read(system_cache, GROUP_KEY)?.map(|id: Uuid| GroupId(id.as_u128())))
+    let id = read(system_cache, GROUP_KEY)?.or(read(system_cache, FORMER_GROUP_KEY)?);
+    Ok(id.map(|id: Uuid| GroupId(id.as_u128())))
 }
 
 /// From now on the group 0 tables are missing or incomplete.

@@ -42,7 +42,7 @@ pub(super) fn close_node_request(
 }
 
 /// Excludes dead nodes and fences them off. Their own requests end; the row of `keeps_row` is about to get a new one.
-pub(super) fn exclusion_rows(
+pub(crate) fn exclusion_rows(
     old: &Topology,
     dead: &BTreeSet<HostId>,
     keeps_row: Option<HostId>,

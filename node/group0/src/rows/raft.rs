@@ -230,6 +230,28 @@ pub(crate) fn applied_rows(group: GroupId, index: u64, at: WriteTime) -> Change<
     system::raft::set_commit_idx(&group_key(group), signed(index), at)
 }
 
+/// The rows of a group with an empty log, in the place of all those of `old`.
+pub(crate) fn replaced_group_rows(
+    old: GroupId,
+    new: GroupId,
+    state: &GroupState,
+    hosts: &Hosts,
+    at: WriteTime,
+) -> Change<Local> {
+    use system::{raft_snapshot_config as config, raft_snapshots as snapshots};
+    let (group_id, index) = (group_key(old).group_id, state.applied);
+    system::raft::delete_partition(&group_key(old), at)
+        .and(snapshots::delete_partition(
+            &snapshots::Key { group_id },
+            at,
+        ))
+        .and(config::delete_partition(&config::Key { group_id }, at))
+        .and(snapshot_rows(new, (index, state.snapshot.term), index, at))
+        .and(member_rows(new, &state.members, hosts, at))
+        .and(hard_state_rows(new, hosts, &state.hard_state, at))
+        .and(applied_rows(new, index, at))
+}
+
 /// Index and term of the stored entries that are known to be committed, and of the snapshot: what all members must agree on.
 ///
 /// # Errors

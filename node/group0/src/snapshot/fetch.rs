@@ -30,6 +30,7 @@ pub(super) struct SnapshotMeta {
     pub(super) schema_version: Uuid,
     /// Of its tables.
     pub(super) digest: u128,
+    pub(super) is_before_upgrade: bool,
 }
 
 /// Why a snapshot is unusable, and must be fetched again.
@@ -165,6 +166,7 @@ impl SnapshotFetch {
             },
             schema_version: Uuid::from_u128(last.schema_version),
             digest: last.digest,
+            is_before_upgrade: last.is_before_upgrade,
         })
     }
 }

@@ -19,8 +19,9 @@ use super::fetch::SnapshotMeta;
 use crate::error::{ApplyError, FatalError};
 use crate::peers::Peers;
 use crate::raft_group::RaftGroup;
+use crate::recovery::markers::UpgradeState;
 use crate::rows::history;
-use crate::rows::markers::{complete_rows, group_rows, incomplete_rows};
+use crate::rows::markers::{complete_rows, group_rows, incomplete_rows, stored_group};
 use crate::rows::peers::peer_rows;
 use crate::rows::raft::{Hosts, applied_rows, hard_state_rows, member_rows, snapshot_rows};
 use crate::state_id::write_time;
@@ -193,6 +194,9 @@ impl SnapshotInstall {
         frame.write(snapshot_rows(group, (*index, *term), *index, at))?;
         frame.write(member_rows(group, members, hosts, at))?;
         frame.write(applied_rows(group, *index, at))?;
+        if self.meta.is_before_upgrade && matches!(stored_group(frame.system_cache()), Ok(None)) {
+            frame.write(UpgradeState::PreRaft.rows(at))?;
+        }
         frame.write(group_rows(group, at))?;
         if let Some(hard_state) = &self.hard_state {
             frame.write(hard_state_rows(group, hosts, hard_state, at))?;

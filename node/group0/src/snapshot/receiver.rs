@@ -135,6 +135,10 @@ impl SnapshotReceiver {
         }
     }
 
+    pub(crate) fn cancel_fetch(&mut self) {
+        self.fetch = None;
+    }
+
     fn abort_fetch(&mut self, raft: &mut RaftGroup) {
         self.fetch = None;
         raft.on_snapshot_failed();

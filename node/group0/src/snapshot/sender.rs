@@ -11,6 +11,7 @@ use super::fetch::{CHUNK_LIMIT, SnapshotMeta};
 use crate::features;
 use crate::message::{SnapshotChunk, SnapshotRequest};
 use crate::raft_group::RaftGroup;
+use crate::recovery::markers::UpgradeState;
 use crate::state_machine::StateMachine;
 
 /// A snapshot is retained for so many ticks after the last request for it.
@@ -54,6 +55,7 @@ impl SnapshotSender {
                     snapshot,
                     schema_version: machine.state().schema.version(),
                     digest: tables.digest(),
+                    is_before_upgrade: machine.upgrade != UpgradeState::PostRaft,
                 },
                 tables,
                 requested_at: tick,
@@ -93,6 +95,7 @@ impl Transfer {
             members: ByteBuf::from(snapshot.members.encode()),
             schema_version: self.meta.schema_version.as_u128(),
             digest: self.meta.digest,
+            is_before_upgrade: self.meta.is_before_upgrade,
             rows: ByteBuf::from(rows),
         })
     }

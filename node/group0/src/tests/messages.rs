@@ -30,6 +30,7 @@ fn samples() -> Vec<Message> {
             read: ByteBuf::from(*b"read"),
         }),
         Body::SnapshotChunk(SnapshotChunk {
+            is_before_upgrade: false,
             transfer: 5,
             sequence: 6,
             index: 8,

@@ -35,7 +35,10 @@ pub(super) async fn start(
     transport: PeerTransport,
     versions: &Versions,
     options: Group0Options,
-    shards: Vec<mpsc::Sender<Events>>,
+    (shards, on_started): (
+        Vec<mpsc::Sender<Events>>,
+        impl FnOnce(&Group0Handle) -> Result<(), BootError>,
+    ),
 ) -> Result<StartedGroup0, BootError> {
     let parts = Group0Deps {
         store: opened.store,
@@ -51,6 +54,7 @@ pub(super) async fn start(
     let (mut running, handle) = node_group0::start(parts, versions, options)
         .await
         .context("start group 0")?;
+    on_started(&handle)?;
     // A new one, and one that died while it joined or was given the group 0 tables.
     if !running.has_joined() && !node_env::injected_bug!(env.bugs, ServeBeforeJoin) {
         tracing::info!("joining the cluster");

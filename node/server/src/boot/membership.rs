@@ -13,11 +13,13 @@ use std::time::Duration;
 
 use cql_types::{HostId, timeuuid_micros};
 use node_cluster::ClusterState;
-use node_env::{Deadline, Env, Published};
+use node_env::{Deadline, Env, Published, injected_bug};
+use node_group0::recovery::{Id, Markers};
 use node_group0::{MembershipStore, Refusal, group_id, is_standalone};
 use node_rpc::{Endpoint, Generation, MisdirectedCall};
 use tokio::sync::Notify;
 
+use super::discovery::AddressBook;
 use super::error::{BootContext as _, BootError};
 use super::liveness::{Heartbeat, Liveness, Phase};
 use super::open::Opened;
@@ -51,31 +53,32 @@ impl MembershipGuard {
         Ok(Self {
             store,
             endpoint: endpoint.clone(),
-            is_member: endpoint.membership().group().is_some(),
+            is_member: group_id(&opened.system_cache).context(ACTION)?.is_some(),
             is_standalone: is_standalone(&opened.system_cache).context(ACTION)?,
         })
     }
 
     /// Records generations, and ends the node if it must not serve.
     pub(super) fn watch(self, liveness: &Liveness) -> impl Future<Output = ()> + use<> {
-        let published = Arc::clone(&liveness.published);
+        let book = Rc::clone(&liveness.address_book);
         let recorder = Recorder {
             store: self.store.clone(),
             endpoint: self.endpoint.clone(),
-            published: Arc::clone(&published),
+            published: Arc::clone(&liveness.published),
             phase: liveness.phase.clone(),
             reports: liveness.reports.clone(),
             has_advanced: Rc::clone(&liveness.has_advanced),
             unsaved: BTreeMap::new(),
         };
         async move {
-            tokio::join!(self.check(&published), recorder.run());
+            tokio::join!(self.check(&book), recorder.run());
         }
     }
 
-    async fn check(mut self, published: &Published<ClusterState>) {
-        let mut states = published.subscribe();
+    async fn check(mut self, book: &AddressBook) {
+        let mut states = book.published.subscribe();
         loop {
+            self.announce_group(states.load(), book);
             if let Some(refusal) = self.refusal(states.load()) {
                 return self.store.refuse(refusal).await;
             }
@@ -87,12 +90,44 @@ impl MembershipGuard {
         }
     }
 
+    /// Keeps hellos up with the stored group. After a recovery, nodes that it does not await must say hello again.
+    fn announce_group(&self, state: &ClusterState, book: &AddressBook) {
+        let (tables, membership) = (&state.system_cache, self.endpoint.membership());
+        let (Ok(group @ Some(_)), Ok(mut markers)) = (group_id(tables), Markers::read(tables))
+        else {
+            return;
+        };
+        if injected_bug!(state.local.bugs, AcceptFormerGroup)
+            && let Some(new) = &mut markers.regrouping
+        {
+            new.members
+                .extend(state.topology.nodes.keys().map(|host| Id::from(*host)));
+        }
+        let before = membership.group();
+        markers.announce(group, membership);
+        if let Some(new) = markers
+            .regrouping
+            .filter(|_| !markers.is_detached && before != group)
+        {
+            let (awaited, advertised) = (new.awaited(), book.advertised.borrow());
+            let known = state
+                .topology
+                .present()
+                .map(|(host, _)| host)
+                .chain(advertised.keys().copied());
+            for peer in known
+                .filter(|host| !awaited.contains(host))
+                .filter_map(|host| book.peer(host))
+            {
+                self.endpoint.disconnect(peer.address.ip());
+            }
+        }
+    }
+
     fn refusal(&self, state: &ClusterState) -> Option<Refusal> {
         let membership = self.endpoint.membership();
-        if membership.group().is_none()
-            && let Ok(Some(group)) = group_id(&state.system_cache)
-        {
-            membership.set_group(group);
+        if let Some(witness) = membership.superseded_by() {
+            return Some(Refusal::Superseded(witness));
         }
         if let Some(lost) = membership.lost_generation() {
             return Some(Refusal::OlderCopy {
@@ -122,7 +157,7 @@ impl MembershipGuard {
         let group = self.endpoint.membership().group();
         let founded = group.as_ref().and_then(timeuuid_micros);
         let is_newer = !self.is_member || founded > timeuuid_micros(&call.group);
-        members.nth(1).is_none() && is_newer && !self.is_standalone
+        members.nth(1).is_none() && is_newer && !self.is_standalone && group.is_some()
     }
 }
 

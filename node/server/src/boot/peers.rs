@@ -32,6 +32,7 @@ use super::discovery::{AddressBook, DiscoveryClient};
 use super::error::{BootContext as _, BootError, spawn_until_stopped};
 use super::group0::check_not_ended;
 use super::liveness::{Heartbeats, Liveness, Phase};
+use super::member::{self, MemberSlot};
 use super::open::Opened;
 use super::options::NodeOptions;
 use crate::certificates::watch;
@@ -153,6 +154,7 @@ pub(super) struct ControlRpc {
     heartbeats: Rc<Heartbeats>,
     discovery: Rc<RefCell<Discovery>>,
     inbox: mpsc::Receiver<(HostId, Bytes)>,
+    pub(super) member: MemberSlot,
 }
 
 impl ControlRpc {
@@ -194,7 +196,8 @@ impl ControlRpc {
             }
         };
         let (note_raft_hello, note_discovery_hello) = (note_hello.clone(), note_hello.clone());
-        let handlers = Handlers::default()
+        let member = MemberSlot::default();
+        let handlers = member::handlers(&member)
             .with(&verb::ECHO, echo)
             .with(&verb::GROUP0, move |message| {
                 noted.note(&message.from);
@@ -235,6 +238,7 @@ impl ControlRpc {
             heartbeats,
             discovery,
             inbox,
+            member,
         })
     }
 
@@ -244,7 +248,8 @@ impl ControlRpc {
         self.discovery.borrow_mut().mark_member();
         let pinged = self.discovery_client().ping_members(opened).await;
         pinged.context("discover the cluster")?;
-        if self.endpoint.membership().lost_generation().is_some() {
+        let membership = self.endpoint.membership();
+        if membership.lost_generation().is_some() || membership.superseded_by().is_some() {
             // The guard is storing its refusal.
             env.fail_stop.ended().await;
         }
@@ -258,6 +263,20 @@ impl ControlRpc {
             address_book: Rc::clone(&self.address_book),
             discovery: Rc::clone(&self.discovery),
         }
+    }
+
+    /// Starts the search for members that are down at other addresses.
+    pub(super) fn track_addresses(
+        &self,
+        env: &Env,
+        options: &NodeOptions,
+        down: &Published<BTreeSet<HostId>>,
+        tasks: &TaskGroup,
+    ) -> Result<(), BootError> {
+        let discovery = self.discovery_client();
+        let tracking =
+            discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
+        spawn_until_stopped(tasks, "address discovery", tracking)
     }
 
     /// The liveness monitor for the other nodes.

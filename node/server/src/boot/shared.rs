@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::options::BalancerOptions;
+use super::recovery_handle::RecoveryHandle;
 use super::unsynced_file::UnsyncedFile;
 use crate::monitor_queue::MonitorQueue;
 use crate::table_storage::TableStorage;
@@ -37,6 +38,8 @@ pub struct NodeShared {
     pub published: Arc<Published<ClusterState>>,
     /// Proposes changes to group 0.
     pub group0: Group0Handle,
+    /// Recovers group 0 without a quorum.
+    pub recovery: RecoveryHandle,
     /// Requests to the shards, by number.
     pub requests: Vec<ShardHandle>,
     /// This node, as others know it.

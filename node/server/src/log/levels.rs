@@ -30,6 +30,7 @@ const LOGGERS: &[&str] = &[
 const PARTS: &[(&str, &str)] = &[
     ("commitlog", "node_storage::commitlog"),
     ("large_data", node_storage::LARGE_DATA_LOGGER),
+    ("raft_group0_upgrade", node_group0::recovery::UPGRADE_LOGGER),
 ];
 
 /// The name and the target of every logger.

@@ -1,0 +1,197 @@
+//! Takes a node out of recovery mode and through the upgrade onto group 0. [`node_group0::recovery`] decides the steps.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_types::HostId;
+use node_cluster::SystemTableCache;
+use node_env::{Deadline, Env, InjectionPoint, TaskGroup};
+use node_group0::Group0Handle;
+use node_group0::recovery::{
+    Id, Markers, RecoveryError, UPGRADE_LOGGER, UpgradeState, UpgradeStep, next_upgrade_step,
+};
+use system_tables::system::peers;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::error::{BootContext as _, BootError, spawn_until_stopped};
+use super::liveness::Liveness;
+use super::member::Member;
+use super::open::Opened;
+use super::options::NodeOptions;
+use super::peers::ControlRpc;
+use super::recover::{self, AFTER_FOUNDING, BEFORE_FOUNDING};
+use super::recovery_handle::RecoveryHandle;
+
+/// Between two surveys; the second for a node that is configured to stay before the upgrade.
+const RETRY_PERIOD: Duration = Duration::from_millis(250);
+const IDLE_PERIOD: Duration = Duration::from_secs(10);
+
+/// How often the log repeats what the node waits for.
+const WARNING_PERIOD: Duration = Duration::from_secs(5);
+
+const BEFORE_SYNCHRONIZE: InjectionPoint = InjectionPoint::new(
+    "group0_upgrade_before_synchronize",
+    "all peers are ready for the upgrade onto group 0, and this node is about to enter `synchronize`",
+);
+
+type Starter<'a> = Box<dyn FnOnce(&Group0Handle) -> Result<(), BootError> + 'a>;
+
+/// Checks the options. Returns the operator's handle, and what starts the task once group 0 exists.
+pub(super) fn prepare<'a>(
+    env: &Env,
+    options: &NodeOptions,
+    opened: &Opened,
+    control: &ControlRpc,
+    liveness: &Liveness,
+    tasks: &'a TaskGroup,
+) -> Result<(RecoveryHandle, Starter<'a>), BootError> {
+    env.injections
+        .register(&[BEFORE_SYNCHRONIZE, BEFORE_FOUNDING, AFTER_FOUNDING]);
+    let local = liveness.published.load().local.host_id;
+    let markers = Markers::read(&opened.system_cache).context("use the data directory")?;
+    let leader = match &options.config.options.recovery_leader {
+        Some(name) if markers.is_detached => {
+            Some(find_leader(name, local, &opened.system_cache).context("use recovery_leader")?)
+        }
+        Some(_) => {
+            tracing::warn!(
+                "recovery_leader is ignored, because raft_group0_id was not deleted; remove the option"
+            );
+            None
+        }
+        None => None,
+    };
+    let (env, slot, heartbeats) = (
+        env.clone(),
+        Rc::clone(&control.member),
+        liveness.reports.clone(),
+    );
+    let (peers, book) = (
+        Rc::clone(&liveness.peers),
+        Rc::clone(&liveness.address_book),
+    );
+    let may_upgrade = options.group0.consistent_cluster_management;
+    let (handle, requests) = mpsc::channel(1);
+    let start = move |group0: &Group0Handle| {
+        let member = Rc::clone(slot.get_or_init(|| {
+            Rc::new(Member {
+                id: local.into(),
+                env,
+                group0: group0.clone(),
+                peers,
+                book,
+                heartbeats,
+                may_upgrade,
+                recovery_leader: Cell::new(leader),
+                seeks_group: Cell::new(markers.is_detached && markers.stored_state.is_none()),
+            })
+        }));
+        spawn_until_stopped(tasks, "group 0 recovery", async move {
+            tokio::join!(run(&member), recover::serve(&member, requests));
+        })
+    };
+    Ok((RecoveryHandle(handle), Box::new(start)))
+}
+
+fn find_leader(name: &str, local: HostId, tables: &SystemTableCache) -> Result<Id, Box<dyn Error>> {
+    let peers = peers::scan(tables)?
+        .into_iter()
+        .filter_map(|(_, row)| row.host_id.map(HostId));
+    let leader = peers
+        .chain([local])
+        .map(Id::from)
+        .find(|id| name.parse() == Ok(*id));
+    let leader = leader.ok_or_else(|| format!("{name:?} is not the host ID of this node or of one in system.peers; `nodetool recover` shows the best one"))?;
+    tracing::warn!(target: UPGRADE_LOGGER, %leader, "recovering group 0 with a recovery leader");
+    Ok(leader)
+}
+
+/// Never ends.
+async fn run(member: &Member) {
+    let mut states = member.book.published.subscribe();
+    let (mut logged, mut warned) = (
+        UpgradeState::PostRaft,
+        (String::new(), Deadline::after(Duration::ZERO)),
+    );
+    loop {
+        let state = UpgradeState::of(&states.load().system_cache);
+        if std::mem::replace(&mut logged, state) != state {
+            log_state(state, &states.seen().system_cache);
+        }
+        let stepped = match state {
+            UpgradeState::PostRaft => {
+                states.changed().await;
+                continue;
+            }
+            UpgradeState::Recovery => recovery_step(member).await.map_err(Into::into),
+            UpgradeState::PreRaft | UpgradeState::Synchronize => upgrade_step(member).await,
+        };
+        match stepped.map_err(|error| error.to_string()) {
+            Ok(()) => {}
+            Err(_) if state == UpgradeState::PreRaft && !member.may_upgrade => {
+                let change = async {
+                    while UpgradeState::of(&states.changed().await.system_cache) == state {}
+                };
+                let _is_time = Deadline::after(IDLE_PERIOD).run(change).await;
+            }
+            Err(why) => {
+                if why != warned.0 || warned.1.has_passed() {
+                    tracing::warn!(target: UPGRADE_LOGGER, state = state.name(), "{why}");
+                    warned = (why, Deadline::after(WARNING_PERIOD));
+                }
+                sleep(RETRY_PERIOD).await;
+            }
+        }
+    }
+}
+
+fn log_state(state: UpgradeState, tables: &SystemTableCache) {
+    let stored = Markers::read(tables)
+        .ok()
+        .and_then(|markers| markers.stored_state);
+    if let Some(value) = stored.filter(|value| UpgradeState::parse(value).is_none()) {
+        tracing::error!(target: UPGRADE_LOGGER, value, "unknown group0_upgrade_state; treating it as recovery");
+    }
+    match state {
+        UpgradeState::Recovery => {
+            tracing::warn!(target: UPGRADE_LOGGER, "in RECOVERY mode: group 0 does not run, and its changes are refused")
+        }
+        UpgradeState::PreRaft => {
+            tracing::info!(target: UPGRADE_LOGGER, "group 0 has one voter until every node is ready for the upgrade")
+        }
+        UpgradeState::Synchronize => {
+            tracing::warn!(target: UPGRADE_LOGGER, "entered synchronize: changes are refused until all nodes have the same schema")
+        }
+        UpgradeState::PostRaft => {
+            tracing::info!(target: UPGRADE_LOGGER, "upgrade or recovery finished: group 0 runs normally")
+        }
+    }
+}
+
+async fn recovery_step(member: &Member) -> Result<(), RecoveryError> {
+    match member.survey().await?.next_step(member.id)? {
+        Some(step) => drop(member.step(step).await?),
+        None => sleep(4 * RETRY_PERIOD).await,
+    }
+    Ok(())
+}
+
+async fn upgrade_step(member: &Member) -> Result<(), Box<dyn Error>> {
+    let survey = member.survey().await?;
+    let own = survey
+        .reports
+        .get(&member.id)
+        .ok_or("waiting until this node has joined")?;
+    match next_upgrade_step(own, &survey) {
+        UpgradeStep::Wait(names, what) => Err(RecoveryError::Waiting(names, what).into()),
+        UpgradeStep::Enter(state) => {
+            if state == UpgradeState::Synchronize {
+                member.env.injections.pass(BEFORE_SYNCHRONIZE).await?;
+            }
+            Ok(member.group0.enter_upgrade_state(state).await?)
+        }
+    }
+}
