@@ -17,7 +17,9 @@ use serde::Serialize;
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::recovery::RecoveryStatus;
+use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
+use crate::roles::{ImportedRoles, RoleImport};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
 
@@ -160,6 +162,24 @@ pub trait AdminApi: Send + Sync + 'static {
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
 
+    /// How far roles and service levels are upgraded from version 1, as in `system.topology.upgrade_state`.
+    fn role_upgrade_state(&self) -> &'static str;
+
+    /// Begins that upgrade, unless it has begun.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] for invalid rows; [`AdminError::Failed`] without a quorum.
+    fn begin_role_upgrade(&self) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Adds the rows of the version 1 tables to the roles. It stops if the future is dropped; the next one does the rest.
+    ///
+    /// # Errors
+    /// As [`AdminApi::begin_role_upgrade`].
+    fn import_roles(
+        &self,
+        how: RoleImport,
+    ) -> BoxFuture<'static, Result<ImportedRoles, AdminError>>;
+
     /// The materialized views and global indexes of a keyspace.
     ///
     /// # Errors
@@ -188,6 +208,12 @@ pub trait AdminApi: Send + Sync + 'static {
         view: &str,
         repair: bool,
     ) -> BoxFuture<'static, Result<ViewCheckResult, AdminError>>;
+
+    /// Queues a repair, which is then a task of [`TaskModule::Repair`].
+    ///
+    /// # Errors
+    /// It names something unknown, some node is not upgraded, or too many repairs wait.
+    fn repair(&self, request: &RepairRequest) -> Result<RepairId, AdminError>;
 
     /// The running and the latest finished tasks of a module, oldest first.
     fn tasks(&self, module: TaskModule) -> Vec<Task>;

@@ -27,8 +27,10 @@ pub mod nodetool;
 mod operations;
 mod probes;
 mod recovery;
+mod repair;
 pub mod reports;
 mod rest;
+mod roles;
 mod serve;
 mod status;
 mod views;
@@ -45,7 +47,9 @@ pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
 pub use recovery::{RecoveryNode, RecoveryStatus};
+pub use repair::{RepairId, RepairRequest, RepairTablets};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
+pub use roles::{ImportedRoles, RoleImport};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

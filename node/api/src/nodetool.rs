@@ -14,6 +14,8 @@ mod output;
 mod placement;
 mod progress;
 mod recover;
+mod repair;
+mod roles;
 mod settings;
 mod table_stats;
 mod top_partitions;
@@ -86,8 +88,13 @@ pub fn command() -> Command {
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
         .subcommands(logging::commands())
+        .subcommand(roles::command())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
+        .subcommand(repair::command())
+        .mut_subcommand("cluster", |cluster| {
+            cluster.subcommand(repair::cluster_command())
+        })
         .subcommand(recover::command())
         .subcommands(views::commands())
 }
@@ -131,10 +138,15 @@ async fn dispatch(
     console: Console<'_>,
 ) -> Result<Output, String> {
     let is_in = |commands: &[Command]| commands.iter().any(|one| one.get_name() == name);
+    if let ("cluster", Some(("repair", given))) = (name, given.subcommand()) {
+        return repair::run(node, given, true, console).await;
+    }
     match name {
+        "repair" => repair::run(node, given, false, console).await,
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,
+        "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
         "recover" => recover::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,

@@ -53,6 +53,8 @@ pub enum InjectedBug {
     ReplayTruncatedHints,
     /// Requests are authorized with the permissions at login, not with the current ones.
     KeepStalePermissions,
+    /// The version of the role tables is switched before the last row is copied.
+    SwitchVersionEarly,
     /// The flush worker runs two jobs at a time, so the second misses the rows of the first.
     ConcurrentFlushes,
     /// Tombstones above the purge watermark are purged, so a replay resurrects deleted data.
@@ -107,6 +109,16 @@ pub enum InjectedBug {
     SplitInTransition,
     /// While a replication factor changes, consistency levels count from the new one.
     CountFromNewFactor,
+    /// The repair time advances although hints or logged batches were not flushed.
+    RepairTimeAfterFailedFlush,
+    /// The repair time advances although a replica was left out.
+    RepairTimeWithoutReplica,
+    /// The repair time is the end of the repair.
+    RepairTimeAtEnd,
+    /// Tombstones are purged that no repair has covered.
+    IgnoreRepairTime,
+    /// Tombstones are purged between a repair's read and its write.
+    PurgeDuringRepair,
     /// Pending view updates are not in the commit log frame of their base write.
     ViewUpdatesOutsideFrame,
     /// View updates are sent before their base write is durable.

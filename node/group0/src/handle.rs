@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid};
-use node_auth::{AccessChange, Login};
-use node_cluster::{ClusterState, Drain, TokenRanges};
+use node_auth::{AccessChange, AccessVersion, Login};
+use node_cluster::{ClusterState, Drain, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use system_tables::system;
@@ -16,7 +16,7 @@ use crate::error::{Group0Error, RaftTimeout, StopCause, TimeoutCause};
 use crate::options::ChangeTimeouts;
 use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
 use crate::reports::Reports;
-use crate::request::{Author, ChangeKind, ChangeOutcome};
+use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep};
 use crate::rows::history;
 
 /// Changes that may wait. Beyond this, callers wait within their own deadline.
@@ -207,6 +207,30 @@ impl Group0Handle {
         }
     }
 
+    /// Takes a step of the migration of roles and service levels, by as many commands as it needs.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::change_schema`]. A part may be done; the same step again does the rest.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn migrate(
+        &self,
+        step: MigrationStep,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        loop {
+            let (kind, timeout) = (
+                ChangeKind::Migration(step.clone()),
+                self.timeouts.load().change,
+            );
+            let outcome = self.request(kind, description, timeout).await?;
+            if !outcome.is_partial {
+                return Ok(outcome);
+            }
+        }
+    }
+
     /// Removes all rows of a table that were written before.
     ///
     /// # Errors
@@ -220,9 +244,15 @@ impl Group0Handle {
         table: TableId,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
+        if AccessVersion::One.tables().contains(&table) {
+            return self
+                .migrate(MigrationStep::Truncate(table), description)
+                .await;
+        }
         if [
             system::discovery::TABLE.id(),
             system::topology::TABLE.id(),
+            system::scylla_local::TABLE.id(),
             system::group0_history::TABLE.id(),
         ]
         .contains(&table)
@@ -249,6 +279,23 @@ impl Group0Handle {
     ) -> Result<(), Group0Error> {
         let (description, timeout) = (format!("build view {view}"), self.timeouts.load().change);
         self.request(ChangeKind::ViewBuild(view, built), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Advances the repair times of tablets.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::report_view_build`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn record_repair(&self, record: RepairRecord) -> Result<(), Group0Error> {
+        let (description, timeout) = (
+            format!("repair table {}", record.table),
+            self.timeouts.load().change,
+        );
+        self.request(ChangeKind::Repair(record), &description, timeout)
             .await
             .map(drop)
     }
@@ -397,6 +444,8 @@ impl Group0Handle {
         let mut outcome = ChangeOutcome::default();
         if table == system::discovery::TABLE.id() {
             self.recovery_step(RecoveryStep::ForgetDiscovery).await?;
+        } else if table == system::scylla_local::TABLE.id() {
+            return Err(RecoveryError::InvalidWrite);
         } else if UpgradeState::of(&self.states.load().system_cache) == UpgradeState::Recovery {
             outcome.warnings.push(
                 "the table keeps its rows, because the recovered group 0 starts from them"

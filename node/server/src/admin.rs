@@ -26,6 +26,7 @@ use crate::maintenance::Maintainer;
 use crate::metrics::{LocalStatus, node_status};
 use crate::monitor::{MoveProgress, requests, tables};
 use crate::operations;
+use crate::role_migration::{begin_role_upgrade, import_roles};
 use crate::tablets::{from_group0_error, move_tablet_with};
 use crate::tasks::{TaskLog, names, table_name};
 use crate::view_checks::admin::{build_statuses, check_view, view_names};
@@ -275,6 +276,7 @@ impl AdminApi for NodeAdmin {
         Box::pin(async move {
             let mut series = requests::series(&node);
             series.extend(tables::series(&node).await);
+            series.extend(crate::monitor::repairs::series(&node));
             series
         })
     }
@@ -339,7 +341,9 @@ impl AdminApi for NodeAdmin {
             let is_stopping = *node.phase.load() == Phase::Stopping;
             match operation {
                 Operation::Drain => drainer.drain().await,
-                Operation::Abort(id) if node.view_checks.abort(id) => Ok(()),
+                Operation::Abort(id) if node.view_checks.abort(id) || node.repairs.abort(id) => {
+                    Ok(())
+                }
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => operations::decommission(&node, force).await,
@@ -357,6 +361,21 @@ impl AdminApi for NodeAdmin {
                 Operation::Abort(id) => operations::request(&node, NodeOperation::Cancel(id)).await,
             }
         })
+    }
+
+    fn role_upgrade_state(&self) -> &'static str {
+        self.node.published.load().access.upgrade_state().stored()
+    }
+
+    fn begin_role_upgrade(&self) -> BoxedFuture<Result<(), AdminError>> {
+        Box::pin(begin_role_upgrade(self.node.clone()))
+    }
+
+    fn import_roles(
+        &self,
+        how: node_api::RoleImport,
+    ) -> BoxedFuture<Result<node_api::ImportedRoles, AdminError>> {
+        Box::pin(import_roles(self.node.clone(), how))
     }
 
     fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
@@ -379,6 +398,10 @@ impl AdminApi for NodeAdmin {
     ) -> BoxedFuture<Result<ViewCheckResult, AdminError>> {
         let (node, keyspace, view) = (self.node.clone(), keyspace.to_owned(), view.to_owned());
         Box::pin(async move { check_view(&node, &keyspace, &view, repair).await })
+    }
+
+    fn repair(&self, request: &node_api::RepairRequest) -> Result<node_api::RepairId, AdminError> {
+        crate::repair::request_repair(&self.node, request)
     }
 
     fn tasks(&self, module: TaskModule) -> Vec<Task> {

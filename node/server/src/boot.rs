@@ -30,6 +30,7 @@ mod peers;
 mod recover;
 mod recovery;
 mod recovery_handle;
+mod repair;
 mod rollbacks;
 mod shards;
 mod shared;
@@ -161,6 +162,7 @@ pub(crate) async fn boot_with(
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
+        repairs: Arc::new(node_repair::Repairs::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         monitor: Default::default(),
         table_storage: Arc::default(),

@@ -26,7 +26,6 @@ mod load;
 mod page_cache;
 mod protocol_servers;
 mod raft_state;
-mod roles;
 mod runtime_info;
 mod schema;
 mod size_estimates;
@@ -42,13 +41,11 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, ReadCommand, ReadResult};
 use cql_types::TableId;
 use node_coordinator::{
-    ReadCause, ReadError, VirtualRead, VirtualReadPermit, VirtualTables, WriteError,
+    ReadCause, ReadError, SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables, WriteError,
 };
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{
-    ShardLocal, Table, Virtual, system, system_auth, system_views, system_virtual_schema,
-};
+use system_tables::{ShardLocal, Table, Virtual, system, system_views, system_virtual_schema};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
@@ -113,11 +110,6 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (
         &system_views::local_write_latency::TABLE,
         latency::local_write_latency,
-    ),
-    (&system_auth::roles::TABLE, roles::add_roles),
-    (
-        &system_auth::role_permissions::TABLE,
-        roles::add_permissions,
     ),
     (&system_views::caches::TABLE, caches::add_rows),
     (&system_views::disk_usage::TABLE, disk_usage::add_rows),
@@ -249,6 +241,10 @@ impl VirtualTables for NodeVirtualTables {
     fn write(&self, mutations: &[Mutation]) -> Result<(), WriteError> {
         config::update(&self.node, mutations)
     }
+
+    fn write_stored(&self, mutations: &[Mutation]) -> Option<SystemWrite> {
+        crate::system_writes::begin(&self.node, mutations)
+    }
 }
 
 #[cfg(test)]
@@ -261,7 +257,8 @@ mod tests {
     fn every_virtual_table_has_rows() {
         let tables = catalog::tables().iter();
         let tables = tables.filter(|table| table.home() == HomeKind::Virtual);
-        for table in tables {
+        // The coordinator makes its rows.
+        for table in tables.filter(|table| table.id() != system::batchlog::TABLE.id()) {
             assert!(
                 rows_of(table.id()).is_some(),
                 "{table:?} has no line in TABLES"

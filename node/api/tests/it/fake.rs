@@ -356,6 +356,28 @@ impl AdminApi for FakeNode {
         self.work(format!("{operation:?}"))
     }
 
+    fn role_upgrade_state(&self) -> &'static str {
+        "not_upgraded"
+    }
+
+    fn begin_role_upgrade(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work("upgrade roles".to_owned())
+    }
+
+    fn import_roles(
+        &self,
+        how: node_api::RoleImport,
+    ) -> BoxFuture<'static, Result<node_api::ImportedRoles, AdminError>> {
+        let imported = node_api::ImportedRoles {
+            roles: 2,
+            existing_roles: vec!["cassandra".to_owned()],
+            ..Default::default()
+        };
+        self.work(format!("{how:?}"))
+            .map(|done| done.map(|()| imported))
+            .boxed()
+    }
+
     fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
         match keyspace {
             "shop" => Ok(vec!["by_customer".to_owned(), "by_state".to_owned()]),
@@ -396,6 +418,15 @@ impl AdminApi for FakeNode {
         work.map(move |done| done.map(|()| result)).boxed()
     }
 
+    fn repair(&self, request: &node_api::RepairRequest) -> Result<node_api::RepairId, AdminError> {
+        self.operations.lock().unwrap().push(format!("{request:?}"));
+        let number = if request.tables == ["stock"] { 2 } else { 1 };
+        Ok(node_api::RepairId {
+            number,
+            task: Uuid::from_u128(0x10 + u128::from(number)),
+        })
+    }
+
     fn drain_tasks(&self, module: TaskModule) {
         let operation = format!("drain {}", module.as_str());
         self.operations.lock().unwrap().push(operation);
@@ -417,6 +448,17 @@ impl AdminApi for FakeNode {
         };
         let ended = Some(1_700_000_060_000);
         match module {
+            TaskModule::Repair => [
+                (1, TaskState::Done),
+                (2, TaskState::Failed("127.0.0.2 is down".to_owned())),
+            ]
+            .map(|(number, state)| Task {
+                state,
+                ended,
+                entity: number.to_string(),
+                ..task(0x10 + number, "repair", "8 tablets")
+            })
+            .into(),
             _ if self.behavior != Behavior::Leaves => Vec::new(),
             TaskModule::NodeOps => vec![
                 Task {

@@ -8,17 +8,22 @@
 //! # Cost
 //! A round reads what came since the one before, however many batches there were earlier. Without batches it writes nothing.
 
+use std::time::Duration;
+
 use cql_mutation::{Mutation, Partitions, Slices};
-use cql_types::ShardId;
+use cql_schema::TombstoneGcMode;
+use cql_types::{ShardId, TableId};
 use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_replica::batchlog_entry::{age, keys};
+use node_replica::truncation::tables_of;
 use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
 use system_tables::{TableError, Timestamp};
 
 use super::manager::BatchlogManager;
 use super::replay::{ALL_PARTITIONS, PERIOD, ReplayStats, entries_in, is_replicated};
+use super::version_1;
 use crate::clock_check::await_checked_clock;
 use crate::injection_points::REPLAY_ROUND;
 use crate::system_tables::ReplayError;
@@ -51,22 +56,29 @@ impl BatchlogManager {
         self.local
             .await_state(|state| state.topology.nodes.len() > 1)
             .await;
-        let mut cleaned = None;
+        let (mut cleaned, mut is_migrated) = (None, false);
         for round in 1_u32.. {
             self.await_round().await;
             await_checked_clock(&self.clock).await;
+            let _alone = self.queues.scanning.lock().await;
+            is_migrated = is_migrated || version_1::migrate(self).await;
             if self.injections.pass(REPLAY_ROUND).await.is_err() {
                 continue;
             }
-            let cleanup = round.is_multiple_of(self.options.get().replays_per_cleanup);
+            // Rounds after a clean-up do not read all entries of format 1.
+            let cleanup =
+                is_migrated && round.is_multiple_of(self.options.get().replays_per_cleanup);
             tracing::debug!(cleanup, "starting batchlog replay");
             match self.replay_round(&mut cleaned, cleanup).await {
-                Ok(0) => tracing::debug!("batchlog replay found nothing to replay"),
+                Ok(0) => tracing::debug!(
+                    all_replayed = true,
+                    "batchlog replay found nothing to replay"
+                ),
                 Ok(batches) => {
-                    tracing::info!(batches, "batchlog replay completed")
+                    tracing::info!(batches, all_replayed = true, "batchlog replay completed")
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "failed to replay logged batches to all replicas; retrying in the next round")
+                    tracing::warn!(%error, all_replayed = false, "failed to replay logged batches to all replicas; retrying in the next round")
                 }
             }
         }
@@ -88,6 +100,40 @@ impl BatchlogManager {
             tokio::time::sleep(2 * self.options.get().write_timeout).await;
         };
         let _early_or_not = Deadline::after(PERIOD).run(excluded).await;
+    }
+
+    /// The coordinator of a younger batch may still be at it. But a repair counts on those older than its propagation delay.
+    fn replay_age(&self, mutations: &[Mutation]) -> Duration {
+        let state = self.local.state();
+        let options = tables_of(mutations)
+            .filter_map(|id| Some(state.schema.table_by_id(id)?.options.tombstone_gc));
+        let delays = options
+            .filter(|gc| gc.mode == TombstoneGcMode::Repair)
+            .map(|gc| Duration::from_secs(gc.propagation_delay_s.into()));
+        delays.fold(2 * self.options.get().write_timeout, Ord::min)
+    }
+
+    /// Replays the entries that are due and write to a table, before its repair.
+    ///
+    /// # Errors
+    /// Why some are left.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn flush(&self, table: TableId) -> Result<(), String> {
+        let _alone = self.queues.scanning.lock().await;
+        let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
+            tables_of(mutations).any(|one| one == table)
+                && age(&self.clock, row.written_at)
+                    .is_none_or(|age| age >= self.replay_age(mutations))
+        };
+        let stats = self
+            .replay_entries(entries_in(ALL_PARTITIONS), is_due)
+            .await;
+        stats
+            .and_then(ReplayStats::into_result)
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 
     /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.
@@ -113,12 +159,10 @@ impl BatchlogManager {
         cleanup: bool,
     ) -> Result<u64, ReplayError> {
         let horizon = Timestamp(self.clock.newest_time().millis() - CLEANED_MILLIS);
-        // The coordinator of a younger one may still be at it.
-        let min_age = 2 * self.options.get().write_timeout;
         let is_due =
             |row: &batchlog_v2::Row, mutations: &[Mutation]| match age(&self.clock, row.written_at)
             {
-                Some(age) => age > min_age,
+                Some(age) => age > self.replay_age(mutations),
                 // Too early does no harm, but a batch of this node alone is left to the shard that began it.
                 None => mutations.is_empty() || is_replicated(&self.local.state(), mutations),
             };

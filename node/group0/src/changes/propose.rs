@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
+use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, TombstoneGcMode, apply};
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
 use node_cluster::{
-    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, TokenRanges, ViewBuild, rows_of_delta,
-    truncation_id,
+    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, REPAIR_FEATURE, TokenRanges, ViewBuild,
+    rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -21,18 +21,21 @@ use node_topology::{
 use system_tables::{Change, Group0, system};
 
 use super::budget::{Budget, left_for_tablets};
+use super::migration::{self, check_not_copying};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
-use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
+use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
+use crate::rows::repair::repair_rows;
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
+use crate::versions::Versions;
 
 /// The result of preparing a requested change.
 #[derive(Debug)]
@@ -131,6 +134,8 @@ pub(super) fn propose(
                 frame_max,
             );
         }
+        ChangeKind::Migration(step) => migration_draft(step, state, state_id, frame_max)?,
+        ChangeKind::FoundAtVersion1(versions) => founding_draft(versions, state, state_id)?,
         ChangeKind::Schema(change, author) => {
             let mut ids = Ids {
                 state,
@@ -156,6 +161,10 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
+        ChangeKind::Repair(record) => Draft {
+            rows: repair_rows(state, record, write_time(state_id)),
+            ..Draft::default()
+        },
         ChangeKind::UpdateNode(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
@@ -204,6 +213,42 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+fn migration_draft(
+    step: &MigrationStep,
+    state: &ClusterState,
+    state_id: Uuid,
+    frame_max: usize,
+) -> Result<Draft, Group0Error> {
+    let (budget, is_partial) = match step {
+        MigrationStep::BeginUpgrade | MigrationStep::Copy => (Budget::Unbounded, false),
+        MigrationStep::Write(..) => (Budget::Superuser, false),
+        // These end with a request that finds nothing left to do.
+        MigrationStep::Truncate(_) | MigrationStep::Import { .. } => (Budget::Superuser, true),
+    };
+    Ok(Draft {
+        rows: migration::rows(step, state, frame_max, write_time(state_id))?,
+        outcome: ChangeOutcome {
+            is_partial,
+            ..ChangeOutcome::default()
+        },
+        budget,
+        ..Draft::default()
+    })
+}
+
+fn founding_draft(
+    versions: &Versions,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Result<Draft, Group0Error> {
+    let at = write_time(state_id);
+    Ok(Draft {
+        rows: topology_rows(state, versions, at)?
+            .and(migration::founding_rows(state, versions, at)),
+        ..Draft::default()
+    })
 }
 
 fn view_build_draft(
@@ -304,6 +349,7 @@ fn access_change(
     const REMOVALS_MAX: usize = 500;
     // An older node would drop a table and leave its grants to the next one of that name.
     require("roles", state)?;
+    check_not_copying(state)?;
     let user = login.map(|login| User::new(login.clone(), &state.access));
     let AccessRows {
         rows,
@@ -459,6 +505,15 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
             }),
         ),
         (MIGRATION_FEATURE, delta.uses_tablet_options()),
+        (
+            REPAIR_FEATURE,
+            tables().any(|table| {
+                !matches!(
+                    table.options.tombstone_gc.mode,
+                    TombstoneGcMode::TimeoutAndRepair | TombstoneGcMode::Timeout
+                )
+            }),
+        ),
         ("counters", tables().any(|table| table.is_counter())),
         (
             "custom_types",

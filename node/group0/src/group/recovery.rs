@@ -74,6 +74,7 @@ impl Group0 {
             }
             (
                 ChangeKind::Barrier
+                | ChangeKind::FoundAtVersion1(_)
                 | ChangeKind::Snapshot
                 | ChangeKind::StepDown
                 | ChangeKind::UpdateNode(_)

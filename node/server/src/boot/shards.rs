@@ -21,6 +21,7 @@ use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::shared::NodeShared;
 use super::unsynced_file::UnsyncedFile;
 use super::{leave, load, peers, view_builds};
+use crate::role_migration;
 use crate::view_checks::{automatic, losses, requested};
 
 /// Schema changes, with all their events, that may wait for one shard.
@@ -227,6 +228,7 @@ impl ShardInit {
         let answers = coordinator.register_handlers(answers);
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = start_streaming(&shared, &replica, answers, &tasks)?;
+        let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
@@ -262,6 +264,14 @@ fn spawn_background_work(
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     let scheduler = || Rc::clone(coordinator.scheduler());
+    if coordinator.shard() == ShardId(0) {
+        shared
+            .env
+            .injections
+            .register(&[role_migration::BEFORE_COPY]);
+        let upgrading = role_migration::run(shared.clone(), Rc::clone(coordinator));
+        spawn_until_stopped(tasks, "role upgrade", upgrading)?;
+    }
     spawn_until_stopped(
         tasks,
         "view update losses",

@@ -18,6 +18,7 @@ const LOGGERS: &[&str] = &[
     "node_liveness",
     "node_query",
     "node_raft",
+    "node_repair",
     "node_replica",
     "node_rpc",
     "node_storage",
@@ -28,6 +29,7 @@ const LOGGERS: &[&str] = &[
 
 /// Parts of crates, by the names that operators know, and what their lines begin with.
 const PARTS: &[(&str, &str)] = &[
+    ("batchlog_manager", "node_coordinator::batchlog"),
     ("commitlog", "node_storage::commitlog"),
     ("large_data", node_storage::LARGE_DATA_LOGGER),
     ("raft_group0_upgrade", node_group0::recovery::UPGRADE_LOGGER),
