@@ -8,10 +8,12 @@
 
 mod elastic;
 mod fragments;
+mod group0_upgrade;
 mod journal;
 mod migration;
 mod monitoring;
 mod nodetool;
+mod recovery;
 mod released;
 mod repair;
 mod rest;

@@ -23,7 +23,6 @@ use system_tables::system::raft_snapshot_config;
 use system_tables::types::TabletStage;
 use tokio::time::{sleep, timeout};
 
-use crate::scenario::Workload;
 use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
 use crate::{faults, update};
 
@@ -36,7 +35,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// A node that is killed never responds.
 const CALL_TIMEOUT: Duration = Duration::from_secs(7);
 
-const STAGES: [TabletStage; 7] = [
+pub(crate) const STAGES: [TabletStage; 7] = [
     TabletStage::AllowWriteBothReadOld,
     TabletStage::WriteBothReadOld,
     TabletStage::Streaming,
@@ -103,9 +102,15 @@ impl<'a> Operator<'a> {
         }
     }
 
-    pub(crate) async fn run<W: Workload>(&self, workload: &W, kinds: &[String], rng: &SeededRng) {
+    pub(crate) async fn run(
+        &self,
+        name: &str,
+        inject_fault: impl AsyncFn(&str, &mut SeededRng),
+        kinds: &[String],
+        rng: &SeededRng,
+    ) {
         // Or all workloads would see the same operations.
-        let rng = rng.fork(W::COLUMNS.unwrap_or_default());
+        let rng = rng.fork(name);
         for round in 0..ROUNDS {
             let mut rng = rng.fork(&format!("round {round}"));
             let count = 1 + u64::from(rng.one_in(2));
@@ -117,7 +122,7 @@ impl<'a> Operator<'a> {
                     if kind == "all" && !rng.one_in(3) {
                         disturb_transition(self.world, &mut rng).await;
                     } else {
-                        workload.inject_fault(kind, self.world, &mut rng).await;
+                        inject_fault(kind, &mut rng).await;
                     }
                     sleep(random_duration(&mut rng, 1_000)).await;
                 }
@@ -238,7 +243,7 @@ impl<'a> Operator<'a> {
     }
 
     /// The clock of a new node is up to two seconds behind.
-    async fn join(&self, replaced: Option<&Host>, rng: &mut SeededRng) {
+    pub(crate) async fn join(&self, replaced: Option<&Host>, rng: &mut SeededRng) {
         self.last_number.update(|number| number + 1);
         let mut machine =
             Machine::in_network(&self.world.network, self.last_number.get(), rng.next_u64());
@@ -356,7 +361,7 @@ impl<'a> Operator<'a> {
         self.wait_until_rebuilt(host).await;
     }
 
-    async fn remove(&self, host: &Host, force: bool, rng: &mut SeededRng) {
+    pub(crate) async fn remove(&self, host: &Host, force: bool, rng: &mut SeededRng) {
         self.lose(host, rng).await;
         let id = host.id.get().unwrap();
         let attempt = || {
@@ -525,7 +530,7 @@ async fn disturb_transition(world: &World, rng: &mut SeededRng) {
 }
 
 /// Waits until a tablet is in a stage; gives its old and new replicas.
-async fn replicas_in_stage(world: &World, stage: TabletStage) -> Vec<cql_types::HostId> {
+pub(crate) async fn replicas_in_stage(world: &World, stage: TabletStage) -> Vec<cql_types::HostId> {
     loop {
         let state = world.state();
         if let Some((_, _, tablet, _)) = state

@@ -26,10 +26,12 @@ mod hints;
 mod index;
 mod list;
 mod purge;
+mod recovery;
 mod register;
 mod repair;
 mod roles;
 mod scenario;
+mod survivors;
 mod truncate;
 mod update;
 mod voters;
@@ -42,6 +44,7 @@ use node_env::{InjectedBug, InjectedBugs};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
+use recovery::Loss;
 use scenario::{ScenarioConfig, run_scenario};
 use world::Counts;
 
@@ -71,8 +74,24 @@ const CHURN_WORKLOADS: [&str; 12] = [
 
 const CHURN: &str = "churn";
 
+/// Workloads in which most voters die. [`RECOVERY`] stands for all of them.
+const RECOVERY_WORKLOADS: [&str; 10] = [
+    "recovery-survivors",
+    "recovery-register",
+    "recovery-list",
+    "recovery-truncate",
+    "recovery-purge",
+    "recovery-cas",
+    "recovery-cas-list",
+    "recovery-counter",
+    "recovery-index",
+    "recovery-view",
+];
+
+const RECOVERY: &str = "recovery";
+
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(InjectedBug, &str); 21] = [
+const RULES: [(InjectedBug, &str); 23] = [
     (InjectedBug::ForgetMembers, "ddl"),
     (InjectedBug::ForgetCommitIndex, "voters"),
     (InjectedBug::RespondBeforeCommit, "ddl"),
@@ -82,6 +101,8 @@ const RULES: [(InjectedBug, &str); 21] = [
     (InjectedBug::KeepRowsMissingInSnapshot, "ddl"),
     (InjectedBug::SkipPartialSnapshotMark, "ddl"),
     (InjectedBug::AdoptRemoteClock, "ddl"),
+    (InjectedBug::InstallOlderTables, "recovery-survivors"),
+    (InjectedBug::AcceptFormerGroup, "recovery-survivors"),
     (InjectedBug::ReconcileWithoutTombstones, "register"),
     (InjectedBug::SkipReadRepair, "list"),
     (InjectedBug::CountAckTwice, "register"),
@@ -117,13 +138,21 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     if workload.starts_with(CHURN) {
         (config.has_churn, config.nodes) =
             (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
+    } else if workload == "recovery-survivors" {
+        config.loss = Some(Loss::MostReplicas);
+    } else if workload.starts_with(RECOVERY) {
+        (config.loss, config.nodes) = (Some(Loss::OneReplica), 5);
     }
     config
 }
 
 /// Gives what has happened, or what went wrong and how to see it again.
 fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
-    let scenario_result = match workload.trim_start_matches("churn-") {
+    let scenario_result = match workload
+        .trim_start_matches("churn-")
+        .trim_start_matches("recovery-")
+    {
+        "survivors" => run_scenario::<survivors::Survivors>(config),
         "purge" => run_scenario::<purge::Purges>(config),
         "repair" => run_scenario::<repair::Repairs>(config),
         "ddl" => run_scenario::<ddl::Ddl>(config),
@@ -179,7 +208,7 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &[CHURN, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &[CHURN, RECOVERY, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY]].concat()),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
@@ -195,6 +224,8 @@ fn main() -> ExitCode {
     let expand = |name| {
         if name == CHURN {
             CHURN_WORKLOADS.to_vec()
+        } else if name == RECOVERY {
+            RECOVERY_WORKLOADS.to_vec()
         } else {
             vec![name]
         }
@@ -308,6 +339,19 @@ mod tests {
             );
         }
         assert!(counts.contains_key("purges"), "{counts:?}");
+    }
+
+    #[test]
+    fn workloads_go_on_after_the_majority_is_lost() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..).zip(RECOVERY_WORKLOADS.into_iter().step_by(2)) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        assert!(
+            counts.contains_key("majorities lost during moves"),
+            "{counts:?}"
+        );
     }
 
     #[test]

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::churn::{self, Operator};
 use crate::faults;
+use crate::recovery::Loss;
 use crate::world::{Counts, Variant, World, random_duration, until};
 
 const CLIENTS: usize = 4;
@@ -30,6 +31,8 @@ pub(crate) struct ScenarioConfig {
     pub(crate) bugs: InjectedBugs,
     /// Whether nodes come and go, and tablets move.
     pub(crate) has_churn: bool,
+    /// Whether most voters die.
+    pub(crate) loss: Option<Loss>,
 }
 
 impl ScenarioConfig {
@@ -40,6 +43,7 @@ impl ScenarioConfig {
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
             has_churn: false,
+            loss: None,
         }
     }
 }
@@ -129,6 +133,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 if config.has_churn {
                     churn::set_up(&mut machine, config.seed);
                 }
+                if let Some(loss) = config.loss {
+                    loss.set_up(&mut machine);
+                }
                 if W::LONG_RAFT_LOG && !config.seed.is_multiple_of(5) {
                     machine.options.group0.log_retention.trailing_entries = 100;
                 }
@@ -143,9 +150,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 variant = churn::variant(variant, config.nodes, config.seed);
             }
             let nodes = config.nodes + W::SPARE_NODES;
+            let variant = config.loss.map_or(variant, |loss| loss.variant(nodes));
             let world = World::start(config.seed, nodes, variant, set_up, &machines);
-            let operator = config
-                .has_churn
+            let operator = (config.has_churn || config.loss.is_some())
                 .then(|| Operator::new(&world, &machines, &set_up));
             tokio::select! {
                 biased;
@@ -194,7 +201,7 @@ async fn drive<W: Workload>(
     let keyspace = format!(
         "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
         world.variant.replication_factor,
-        if config.has_churn {
+        if operator.is_some() {
             churn::keyspace_options(config.seed)
         } else {
             ""
@@ -224,15 +231,22 @@ async fn drive<W: Workload>(
             sleep(random_duration(&mut rng, W::THINK_TIME_MS)).await;
         }
     });
+    let name = W::COLUMNS.unwrap_or_default();
+    let inject_fault =
+        async |kind: &str, rng: &mut SeededRng| workload.inject_fault(kind, world, rng).await;
     let transient_fault = async {
         match operator {
-            Some(operator) => operator.run(&workload, &config.faults, &rng).await,
+            Some(operator) if let Some(loss) = config.loss => {
+                loss.run(world, operator, &config.faults, rng.fork(name))
+                    .await
+            }
+            Some(operator) => operator.run(name, inject_fault, &config.faults, &rng).await,
             None => inject_faults("faults", W::FAULTS, 1_500, false).await,
         }
         is_over.set(true);
     };
     tokio::join!(join_all(clients), transient_fault);
-    if let Some(operator) = operator {
+    if let Some(operator) = operator.filter(|_| config.loss != Some(Loss::MostReplicas)) {
         operator.finish(&mut rng.fork("finish")).await;
     }
     world.settle().await;

@@ -46,6 +46,9 @@ pub(crate) struct Host {
     pub(crate) is_leaving: Cell<bool>,
     /// Whether it has died for good.
     pub(crate) is_lost: Cell<bool>,
+    /// Whether it is to start once more, after the cluster was recovered without it, and has not stopped yet.
+    pub(crate) will_return: Cell<bool>,
+    pub(crate) revived: Notify,
     /// Until its next run, the node may end by itself.
     expects_crash: Cell<bool>,
     killed: Notify,
@@ -93,8 +96,8 @@ pub(crate) struct World {
     transitions: RefCell<BTreeSet<(Uuid, bool)>>,
     /// Of the group 0 tables, by the id of their state.
     digests: RefCell<BTreeMap<Uuid, u128>>,
-    /// The term of each committed entry of the Raft log, by its index.
-    committed: RefCell<BTreeMap<i64, i64>>,
+    /// The term of each committed entry of the Raft log, by its group and index.
+    committed: RefCell<BTreeMap<(Option<Uuid>, i64), i64>>,
 }
 
 pub(crate) fn random_duration(rng: &mut SeededRng, most_millis: u64) -> Duration {
@@ -211,6 +214,8 @@ impl World {
             id: Cell::new(None),
             is_leaving: Cell::new(false),
             is_lost: Cell::new(false),
+            will_return: Cell::new(false),
+            revived: Notify::new(),
             expects_crash: Cell::new(false),
             killed: Notify::new(),
             node: RefCell::default(),
@@ -228,6 +233,17 @@ impl World {
         host.is_lost.set(true);
         self.forget(host);
         host.kill();
+    }
+
+    /// Machines die together, with the states that only they have.
+    pub(crate) fn lose_majority(&self, dead: &[Rc<Host>]) {
+        for host in dead {
+            host.will_return.set(true);
+            self.lose(host);
+        }
+        let states = self.serving().into_iter().map(|node| node.published.load());
+        self.newest
+            .replace(states.max_by_key(|state| timeuuid_micros(&state.newest_change())));
     }
 
     fn forget(&self, host: &Host) {
@@ -340,6 +356,26 @@ impl World {
             sleep(random_duration(&mut rng, longest)).await;
             is_cut_short = rng.one_in(4);
         }
+        if host.will_return.get() {
+            host.revived.notified().await;
+            let (node, why) = match machine.boot(1).await {
+                Ok(node) => {
+                    let fail_stop = node.shared.env.fail_stop.clone();
+                    let _in_time = timeout(Duration::from_secs(60), fail_stop.ended()).await;
+                    (
+                        Some(node),
+                        fail_stop.reason().unwrap_or("it still serves").to_owned(),
+                    )
+                }
+                Err(error) => (None, error.to_string()),
+            };
+            assert!(
+                why.contains("recovered without this node"),
+                "two groups go on, {address} in the former one: {why}"
+            );
+            machine.crash(node, Crash::Process, 0).await;
+            host.will_return.set(false);
+        }
     }
 
     /// One run of a node; gives why it has ended by itself.
@@ -413,8 +449,13 @@ impl World {
         if state.tablets.has_transitions() && !state.version.is_multiple_of(8) {
             return;
         }
+        let group = node_group0::group_id(&state.system_cache).unwrap();
         for (index, term) in node_group0::committed_terms(&state.system_cache).unwrap() {
-            let known = *self.committed.borrow_mut().entry(index).or_insert(term);
+            let known = *self
+                .committed
+                .borrow_mut()
+                .entry((group, index))
+                .or_insert(term);
             assert_eq!(
                 known, term,
                 "{} has committed index {index} with a different term",
