@@ -70,7 +70,7 @@ async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
         founder: survey.best.to_string(),
         nodes: nodes.collect(),
         data_loss: loss.err().map(|loss| match loss {
-            RemovalError::LastReplica { table, .. } => format!("some tablets, such as one of {table}, have no surviving replica"),
+            RemovalError::LastReplica { table, .. } => format!("some tablets, such as one of {table}, have no surviving replica, and would begin again empty"),
             RemovalError::Quorum { table, lost, replicas, .. } => {
                 format!("some tablets, such as one of {table}, lose {lost} of {replicas} replicas, and the writes that only those have")
             }

@@ -20,7 +20,7 @@ use node_env::{Clock as _, Deadline, Rng as _, SeededRng, TaskGroup};
 use node_group0::{Group0Error, NodeOperation};
 use node_rpc::verb;
 use system_tables::system::raft_snapshot_config;
-use system_tables::types::TabletStage;
+use system_tables::types::{NodeRequest, NodeState, TabletStage};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
@@ -377,8 +377,11 @@ impl<'a> Operator<'a> {
                 },
             ))
         };
-        let is_excluded = || self.world.state().topology.is_excluded(id);
-        self.submit(attempt, is_excluded).await.unwrap();
+        let is_recorded = || {
+            let node = &self.world.state().topology.nodes[&id];
+            node.state == NodeState::Left || node.request == Some(NodeRequest::Remove)
+        };
+        self.submit(attempt, is_recorded).await.unwrap();
         self.wait_until_rebuilt(host).await;
         self.world.count("removals");
     }

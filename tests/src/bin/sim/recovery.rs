@@ -129,9 +129,12 @@ impl Loss {
             dead.iter().all(|host| !host.will_return.get())
         })
         .await;
-        for host in &dead {
-            operator.remove(host, true, &mut rng).await;
-        }
+        let remove = async |host: &Rc<Host>| {
+            operator
+                .remove(host, true, &mut rng.fork(&host.address.to_string()))
+                .await
+        };
+        join_all(dead.iter().map(remove)).await;
     }
 }
 
