@@ -60,6 +60,10 @@ impl Liveness {
             self.clock_skews.publish(Some(skews));
             // A node that is back is asked at once.
             let _is_time = timeout(PERIOD, down.changed()).await;
+            if members(states.load()).next().is_none() {
+                // The only survivor of a recovery would wait for a peer's clock until its next start.
+                self.clock.set_single_node();
+            }
         }
     }
 
@@ -78,10 +82,10 @@ impl Liveness {
     }
 }
 
-/// The other nodes whose clocks have a vote: not those that are still joining, and may never come back.
+/// The other nodes whose clocks have a vote: not those that are excluded, or are still joining and may never come back.
 fn members(state: &ClusterState) -> impl Iterator<Item = HostId> {
     let hosts = others(state).map(|(host, _)| host);
-    hosts.filter(|host| state.topology.is_member(*host))
+    hosts.filter(|host| state.topology.is_member(*host) && !state.topology.is_excluded(*host))
 }
 
 /// The clock's last step of a start: a member that returns is checked as one that joins, before it serves.

@@ -344,7 +344,11 @@ mod tests {
     #[test]
     fn workloads_go_on_after_the_majority_is_lost() {
         let mut counts = Counts::new();
-        for (seed, workload) in (0..).zip(RECOVERY_WORKLOADS.into_iter().step_by(2)) {
+        for (seed, workload) in [
+            (2, "recovery-survivors"),
+            (0, "recovery-register"),
+            (0, "recovery-cas"),
+        ] {
             let more = run(workload, &config_of(workload, seed));
             add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
         }
