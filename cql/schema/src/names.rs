@@ -23,8 +23,12 @@ const SYSTEM_KEYSPACES: [&str; 8] = [
     "system_virtual_schema",
 ];
 
-/// The system tables that take INSERT, UPDATE, DELETE and TRUNCATE from superusers: keyspace and name.
+/// The system tables that take writes from superusers: keyspace and name. Those of `system` take only the steps of a recovery.
 const SUPERUSER_WRITABLE: &[(&str, &str)] = &[
+    ("system", "discovery"),
+    ("system", "group0_history"),
+    ("system", "scylla_local"),
+    ("system", "topology"),
     ("system_auth", "role_attributes"),
     ("system_auth", "role_members"),
     ("system_auth", "role_permissions"),

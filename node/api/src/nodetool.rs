@@ -13,6 +13,7 @@ mod operations;
 mod output;
 mod placement;
 mod progress;
+mod recover;
 mod repair;
 mod roles;
 mod settings;
@@ -94,6 +95,7 @@ pub fn command() -> Command {
         .mut_subcommand("cluster", |cluster| {
             cluster.subcommand(repair::cluster_command())
         })
+        .subcommand(recover::command())
         .subcommands(views::commands())
 }
 
@@ -146,6 +148,7 @@ async fn dispatch(
         "proxyhistograms" => histograms::of_coordinator(node).await,
         "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
+        "recover" => recover::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,

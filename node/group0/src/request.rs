@@ -11,6 +11,7 @@ use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::{RepairRecord, TokenRanges};
 use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
 
+use crate::recovery::markers::UpgradeState;
 use crate::versions::Versions;
 
 /// A requested change.
@@ -63,6 +64,8 @@ pub(crate) enum ChangeKind {
     AdvanceTablets(TabletStep),
     /// Records the request of an operator.
     Operation(NodeOperation),
+    /// Stores the next upgrade state of this node, after the changes that were requested before.
+    Upgrade(UpgradeState),
     /// A read barrier alone.
     Barrier,
     /// Compacts the Raft log up to the applied index.

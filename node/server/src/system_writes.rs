@@ -4,7 +4,8 @@ use cql_mutation::Mutation;
 use cql_schema::is_superuser_writable;
 use node_coordinator::{SystemWrite, WriteCause, WriteError};
 use node_group0::Group0Error;
-use system_tables::{HomeKind, catalog};
+use node_group0::recovery::{MarkerWrite, RecoveryError, RecoveryStep};
+use system_tables::{HomeKind, catalog, system};
 
 use crate::boot::NodeShared;
 
@@ -18,6 +19,19 @@ pub(crate) fn begin(node: &NodeShared, mutations: &[Mutation]) -> Option<SystemW
                 "a batch cannot write to these system tables and to others",
             ));
         }
+        let only_truncated = [
+            system::discovery::TABLE.id(),
+            system::group0_history::TABLE.id(),
+            system::topology::TABLE.id(),
+        ];
+        if mutations
+            .iter()
+            .any(|one| only_truncated.contains(&one.table))
+        {
+            return Err(rejected(
+                "the rows of this system table are not user-modifiable",
+            ));
+        }
         match home {
             HomeKind::Group0 => write_roles(&node, mutations).await,
 
@@ -25,9 +39,16 @@ pub(crate) fn begin(node: &NodeShared, mutations: &[Mutation]) -> Option<SystemW
                 unreachable!("superusers write to no table of home {home}")
             }
 
-            HomeKind::Local => Err(rejected("the table is read-only")),
+            HomeKind::Local => write_marker(&node, &mutations)
+                .await
+                .map_err(|error| rejected(&error.to_string())),
         }
     }))
+}
+
+async fn write_marker(node: &NodeShared, mutations: &[Mutation]) -> Result<(), RecoveryError> {
+    let step = RecoveryStep::Write(MarkerWrite::of(mutations)?);
+    node.group0.recovery_step(step).await.map(drop)
 }
 
 async fn write_roles(node: &NodeShared, mutations: Vec<Mutation>) -> Result<(), WriteError> {

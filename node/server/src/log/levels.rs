@@ -32,6 +32,7 @@ const PARTS: &[(&str, &str)] = &[
     ("batchlog_manager", "node_coordinator::batchlog"),
     ("commitlog", "node_storage::commitlog"),
     ("large_data", node_storage::LARGE_DATA_LOGGER),
+    ("raft_group0_upgrade", node_group0::recovery::UPGRADE_LOGGER),
 ];
 
 /// The name and the target of every logger.
