@@ -3,7 +3,9 @@
 //! Each chunk comes from its own snapshot, and a cursor may stand inside a partition, among its range tombstones, or inside a
 //! large row. So an export keeps no state, and its memory does not depend on the size of a partition.
 
-use backend::{Direction, Engine};
+use std::sync::Arc;
+
+use backend::{Direction, Engine, Snapshot};
 use bytes::Bytes;
 use cql_mutation::{
     ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, liveness_of_parts, row_of_head,
@@ -91,8 +93,23 @@ pub(crate) fn export(
     bytes: usize,
     small_rows: SmallRows,
 ) -> Result<ExportChunk, StorageError> {
+    export_snapshot(engine.snapshot(), table, range, from, bytes, small_rows)
+}
+
+/// As [`Storage::export`](crate::Storage::export), from a snapshot of any engine. Blocks.
+///
+/// # Errors
+/// The engine's; an entry is damaged.
+pub fn export_snapshot(
+    snapshot: Arc<dyn Snapshot>,
+    table: TableId,
+    range: SpaceRange,
+    from: &ExportCursor,
+    bytes: usize,
+    small_rows: SmallRows,
+) -> Result<ExportChunk, StorageError> {
     let mut export = Export {
-        reader: Reader::new(engine),
+        reader: Reader::of(snapshot),
         table,
         mutations: Vec::new(),
         bytes_left: bytes.max(1),

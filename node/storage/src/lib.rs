@@ -86,7 +86,7 @@ pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use error::{StorageError, WriteError};
 pub use estimate::{Estimate, Sample};
-pub use export::{ExportChunk, ExportCursor, SmallRows};
+pub use export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
 pub use import::ImportBatch;
 pub use index::catalog::IndexStatus;
 pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};

@@ -205,9 +205,16 @@ impl Storage {
     /// The large data of this node, from memory: at most 1,000 records.
     #[must_use]
     pub fn large_records(&self) -> Vec<LargeRecord> {
+        self.large_records_in(&|_| true)
+    }
+
+    /// As [`Storage::large_records`], of some spaces only.
+    #[must_use]
+    pub fn large_records_in(&self, is_wanted: &dyn Fn(Space) -> bool) -> Vec<LargeRecord> {
         let large_data = self.node.statistics.large_data.lock();
         large_data
             .records()
+            .filter(|(partition, _)| is_wanted(partition.space()))
             .map(|(_, record)| record.clone())
             .collect()
     }

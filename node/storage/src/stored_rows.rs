@@ -3,7 +3,7 @@
 //! Each is its key without the space, and then its value; both after their length as a u32, little-endian.
 
 use bytes::Bytes;
-use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowRef};
+use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{PartitionKey, Partitioner, Space, Token};
 
 use crate::layout::key::{Kind, SUB_ROW, parse_front};
@@ -115,6 +115,23 @@ impl StoredRows {
     /// The row that begins at an offset, which moves behind it.
     pub(crate) fn row_at(&self, at: &mut usize) -> Option<StoredRow<'_>> {
         StoredRow::take(&self.bytes, at)
+    }
+
+    /// The same keys with other rows, and without those for which there is none.
+    #[must_use]
+    pub fn filter_map(&self, change: &dyn Fn(RowRef<'_>) -> Option<RowBuf>) -> Self {
+        let (mut bytes, mut at, mut last) = (Vec::with_capacity(self.bytes.len()), 0, 0);
+        while let Some(row) = self.row_at(&mut at) {
+            if let Some(changed) = change(RowRef::trusted(row.value)) {
+                last = bytes.len();
+                put_bytes(row.key, &mut bytes);
+                put_bytes(changed.as_bytes(), &mut bytes);
+            }
+        }
+        Self {
+            bytes: bytes.into(),
+            last,
+        }
     }
 
     /// Splits off the rows up to and with a token.

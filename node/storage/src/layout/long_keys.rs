@@ -79,6 +79,10 @@ impl Reader {
         }
     }
 
+    pub(crate) fn of(snapshot: Arc<dyn Snapshot>) -> Self {
+        Self { snapshot }
+    }
+
     /// For merges: where damage has taken the older version of a row, there is none, and the newer one is kept all the same.
     pub(crate) fn for_flush(engine: &dyn Engine) -> Self {
         Self {
