@@ -15,6 +15,7 @@
 
 mod access;
 mod change;
+mod describe;
 mod error;
 mod guardrails;
 mod list;
@@ -27,6 +28,7 @@ mod user;
 
 pub use access::Access;
 pub use change::AccessChange;
+pub use describe::{DescribedGrant, describe_grants, describe_roles, operator_login};
 pub use error::{AccessError, Unauthorized};
 pub use guardrails::{
     GuardrailCheck, GuardrailCounters, GuardrailViolation, Guardrails, Strictness, Thresholds,
