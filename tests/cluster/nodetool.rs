@@ -82,7 +82,7 @@ async fn commands_print_json_and_settings_take_effect() {
             .contains("must be from 1")
     );
     assert!(
-        run(node, "snapshot -t now k")
+        run(node, "enablebackup")
             .await
             .unwrap_err()
             .contains("backup.md")

@@ -97,7 +97,7 @@ fn options(seed: u64) -> NodeOptions {
         memory: node_config::Bytes(1 << 30),
     };
     NodeOptions {
-        config: Config::with(machine, |_| {}).unwrap(),
+        config: Config::with(machine, |options| options.auto_snapshot = false).unwrap(),
         identity: Identity {
             cluster_name: "simulated".to_owned(),
             data_center: "datacenter1".to_owned(),
@@ -201,6 +201,7 @@ impl Machine {
             memory: node_config::Bytes(1 << 30),
         };
         let config = Config::with(size, |options| {
+            options.auto_snapshot = false;
             options.listen_address = Host::Address(address);
             options.rpc_address = Host::Address(address);
             options.seeds = Seeds(vec![Seed {

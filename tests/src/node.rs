@@ -451,9 +451,24 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the command running until it ends, at the latest with the node.
     pub async fn nodetool(&self, arguments: &[&str]) -> Result<String, String> {
+        self.tool("nodetool", arguments, &[]).await
+    }
+
+    /// As [`Node::nodetool`], for any subcommand, with no environment variables but these.
+    ///
+    /// # Errors
+    /// Its standard error, if it fails.
+    pub async fn tool(
+        &self,
+        name: &str,
+        arguments: &[&str],
+        environment: &[(&str, &str)],
+    ) -> Result<String, String> {
         let mut command = Command::new(&self.program);
         command
-            .args(["nodetool", "--host", &self.ip.to_string()])
+            .env_clear()
+            .envs(environment.iter().copied())
+            .args([name, "--host", &self.ip.to_string()])
             .args(["--port", &self.ports.api.to_string()])
             .args(arguments);
         #[expect(

@@ -38,7 +38,12 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("std::net::Tcp", &["node/server/", "node/api/"]),
     (
         "tokio::net",
-        &["node/server/", "node/api/", "node/rpc/src/tcp.rs"],
+        &[
+            "node/server/",
+            "node/api/",
+            "node/backup/",
+            "node/rpc/src/tcp.rs",
+        ],
     ),
     (
         "std::fs",
@@ -46,6 +51,8 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/env/",
             "node/server/",
             "node/config/",
+            "node/backup/",
+            "node/snapshot/src/engine_files.rs",
             "backends/",
             "schema-dsl/",
             "system-tables/build.rs",

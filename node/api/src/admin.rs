@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use axum::body::Bytes;
 use cql_types::{HostId, ShardId, Token, WriteTime};
 use futures_util::future::BoxFuture;
 use node_env::{Published, Sampling};
@@ -17,6 +18,7 @@ use serde::Serialize;
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::reports::{MonitorRequest, Selection};
+use crate::snapshots::{SnapshotRequest, SnapshotTable};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
 
@@ -174,6 +176,27 @@ pub trait AdminApi: Send + Sync + 'static {
         keyspace: &str,
         view: &str,
     ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError>;
+
+    /// The tables of all snapshots, each with the tag.
+    ///
+    /// # Errors
+    /// The node is too busy to measure them.
+    fn snapshots(&self) -> BoxFuture<'static, Result<Vec<(String, SnapshotTable)>, AdminError>>;
+
+    /// Takes or clears snapshots, and returns their tags.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: a name is unknown, or the tag is invalid or taken.
+    fn change_snapshots(
+        &self,
+        request: SnapshotRequest,
+    ) -> BoxFuture<'static, Result<Vec<String>, AdminError>>;
+
+    /// Carries out an encoded step of a backup or restore. The response says whether it has failed.
+    ///
+    /// # Errors
+    /// The node is busy or stopping.
+    fn backup_step(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, AdminError>>;
 
     /// Begins a check of a view or global index, or finds the same one pending, and waits until it has ended.
     ///

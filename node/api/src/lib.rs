@@ -21,6 +21,7 @@ mod aliases;
 mod error;
 pub mod fuzz;
 mod guard;
+pub mod http_client;
 mod maintenance;
 mod metrics;
 pub mod nodetool;
@@ -29,6 +30,7 @@ mod probes;
 pub mod reports;
 mod rest;
 mod serve;
+mod snapshots;
 mod status;
 mod views;
 
@@ -45,5 +47,6 @@ pub use operations::{
 };
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use serve::serve;
+pub use snapshots::{SnapshotRequest, SnapshotTable};
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

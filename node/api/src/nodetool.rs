@@ -13,7 +13,9 @@ mod operations;
 mod output;
 mod placement;
 mod progress;
+pub mod remote;
 mod settings;
+mod snapshots;
 mod table_stats;
 mod top_partitions;
 mod unsupported;
@@ -22,7 +24,7 @@ mod views;
 use std::ffi::OsString;
 
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{ArgMatches, Command};
 
 use arguments::{flag, text};
 use client::Client;
@@ -34,37 +36,10 @@ pub use progress::Console;
 /// The command line of nodetool.
 #[must_use]
 pub fn command() -> Command {
-    Command::new("nodetool")
+    remote::with_connection_arguments(Command::new("nodetool"))
         .bin_name("messina nodetool")
         .about("Inspects and administers a running node and its cluster through the REST API")
         .subcommand_required(true)
-        // As with other tools of this name, `-h` is the host.
-        .disable_help_flag(true)
-        .arg(
-            Arg::new("help")
-                .long("help")
-                .action(clap::ArgAction::Help)
-                .global(true)
-                .help("Print help"),
-        )
-        .arg(
-            Arg::new("host")
-                .short('h')
-                .long("host")
-                .default_value("127.0.0.1")
-                .global(true)
-                .help("Address of the node's REST API"),
-        )
-        .arg(
-            Arg::new("port")
-                .short('p')
-                .long("port")
-                .default_value("10000")
-                .value_parser(value_parser!(u16))
-                .global(true)
-                .help("Port of the node's REST API"),
-        )
-        .args(login::arguments())
         .arg(
             flag(
                 "json",
@@ -84,6 +59,7 @@ pub fn command() -> Command {
         .subcommands([table_stats::command(), top_partitions::command()])
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
+        .subcommands(snapshots::commands())
         .subcommands(logging::commands())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
@@ -139,6 +115,7 @@ async fn dispatch(
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,
         _ if is_in(&node::commands()) => node::run(node, name, given).await,
         _ if is_in(&compaction::commands()) => compaction::run(node, name, given).await,
+        _ if is_in(&snapshots::commands()) => snapshots::run(node, name, given).await,
         _ if is_in(&logging::commands()) => logging::run(node, name, given).await,
         _ if is_in(&settings::commands()) => settings::run(node, name, given).await,
         _ => operations::run(node, name, given, console).await,

@@ -30,6 +30,7 @@ mod raft;
 pub(crate) mod ring;
 mod router;
 mod services;
+mod snapshots;
 mod status_page;
 mod storage_service;
 mod system;

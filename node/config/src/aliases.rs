@@ -124,7 +124,7 @@ const DURATIONS: [(&str, u64); 8] = [
     ("d", 86_400 * 1_000_000_000),
 ];
 
-fn milliseconds(text: &str) -> Result<String, String> {
+pub(crate) fn milliseconds(text: &str) -> Result<String, String> {
     let text = text.trim();
     let digits = text
         .find(|c: char| !c.is_ascii_digit())

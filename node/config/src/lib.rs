@@ -37,6 +37,7 @@ mod policy;
 mod problem;
 mod properties;
 mod snitch;
+mod ttl;
 mod unsupported;
 mod upgrade;
 mod value;
@@ -60,6 +61,7 @@ pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, usable_memory
 pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};
+pub use ttl::Ttl;
 pub use value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
     InternodeCompression, InternodeEncryption, LogFormat, LogLevel, Partitioner, Restriction,

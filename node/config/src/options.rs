@@ -12,6 +12,7 @@ use crate::injections::StartupInjections;
 use crate::policy::{
     AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies,
 };
+use crate::ttl::Ttl;
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex, Fraction,
     InternodeCompression, LogFormat, LogLevel, OptionValue, Partitioner, Restriction, RoleManager,
@@ -294,6 +295,10 @@ options! {
         /// Size of a commit log segment.
         /// The maximum mutation size is half a segment.
         commitlog_segment_size_in_mb: u32 = 32, AtStart, in 1..=1024;
+        /// Whether DROP and TRUNCATE keep the data as a snapshot, so that `messina restore --undo` can bring it back.
+        auto_snapshot: bool = true, Yes;
+        /// How long a new automatic snapshot keeps its disk space, in seconds or with a unit (`12h`); 0 means until it is cleared.
+        auto_snapshot_ttl: Ttl = Ttl(864_000), Yes;
         /// Comma-separated commit logs to replay even though they are missing acknowledged writes.
         /// The startup error names them; their files are kept with the suffix `.damaged`.
         start_without_commitlog: Option<String> = None, AtStart;
@@ -455,7 +460,7 @@ options! {
         /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.
         /// Cannot be changed once the node has data.
         murmur3_partitioner_ignore_msb_bits: u8 = 12, AtStart, in 0..=63;
-        /// Maximum throughput of this node's tablet streams, in MiB per second; 0 means unthrottled.
+        /// Maximum throughput of this node's tablet streams, backups and restores, in MiB per second; 0 means unthrottled.
         stream_io_throughput_mb_per_sec: u32 = 0, Yes, in 0..=1_048_576;
         /// Tablet size that splits and merges aim at, before compression.
         /// The value of the Raft leader counts, so set it on all nodes.

@@ -13,6 +13,7 @@ use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator};
 
 use crate::error::{FatalError, Rejection};
 use crate::event::Event;
+use crate::retention::Retention;
 use crate::state_machine::spaces::DeadSpace;
 
 /// A frame that is not durable after this time never will be: the disk is stalled.
@@ -46,6 +47,7 @@ pub(crate) type PendingEvent = Pin<Box<dyn Future<Output = Event>>>;
 pub(crate) struct EffectRunner {
     pub(crate) store: LocalStore,
     pub(crate) spaces: SpaceAllocator,
+    pub(crate) retention: Box<dyn Retention>,
     pub(crate) env: Env,
     pub(crate) published: Arc<Published<ClusterState>>,
     /// Since when a frame is being persisted, by the monotonic clock.
@@ -106,6 +108,9 @@ impl EffectRunner {
     /// Makes a frame durable. After an error the change may come back with the next start, so the node must stop.
     pub(crate) async fn persist(&mut self, frame: &LocalFrame) -> Result<(), FatalError> {
         self.writing_since.publish(Some(self.env.clock.monotonic()));
+        self.retention
+            .before_persist(&self.published.load(), frame)
+            .await;
         let written = Deadline::after(PERSIST_TIMEOUT)
             .run(self.write(frame))
             .await;

@@ -90,6 +90,7 @@ pub async fn start(
     let runner = EffectRunner {
         store: deps.store,
         spaces: deps.spaces,
+        retention: deps.retention,
         env: deps.env,
         published: deps.published,
         writing_since: handle.writing_since().clone(),

@@ -30,6 +30,7 @@ use crate::options::ChangeTimeouts;
 use crate::peers::DOWN_TICKS;
 use crate::reports::Reports;
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
+use crate::retention::{KeptRanges, Retention};
 use crate::time::TICK;
 use crate::versions::Versions;
 
@@ -96,6 +97,8 @@ pub struct Group0Deps {
     pub system_cache: SystemTableCache,
     /// Creates and discards spaces.
     pub spaces: SpaceAllocator,
+    /// Keeps some of them for snapshots.
+    pub retention: Box<dyn Retention>,
     /// Clock, RNG, and the fail-stop for fatal errors.
     pub env: Env,
     /// This node's identity.
@@ -143,6 +146,7 @@ pub struct Group0Task {
     space: Option<PendingEvent>,
     capacity: Option<PendingEvent>,
     discarding: Option<PendingEvent>,
+    kept: KeptRanges,
     /// When dead ranges are discarded although tablets still move.
     discard_at: Option<Deadline>,
     /// Until when tablets count as moving.
@@ -177,6 +181,7 @@ impl Group0Task {
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             group0,
+            kept: KeptRanges::new(&*runner.retention),
             runner,
             transport,
             requests,
@@ -342,6 +347,10 @@ impl Group0Task {
         let event = tokio::select! {
             biased;
             event = wait_for(&mut self.discarding) => event,
+            _ = self.kept.spaces.changed() => {
+                self.kept.release(None, &mut self.runner.dead);
+                return true;
+            }
             event = wait_for(&mut self.space) => event,
             event = wait_for(&mut self.capacity) => event,
             oldest = self.drain.wait_past(self.oldest_version), if self.group0.needs_ticks() => {
@@ -527,6 +536,7 @@ impl Group0Task {
                     Err(error) => return self.fail_stop(&error),
                 },
                 Effect::Publish { state, tables } => {
+                    self.runner.retention.before_publish(&state, &tables);
                     self.runner
                         .spaces
                         .configure(&state, &tables, self.runner.env.bugs);
@@ -536,7 +546,7 @@ impl Group0Task {
                 }
                 Effect::NotifyClients(changes) => (self.runner.listener)(&changes),
                 Effect::Respond(result) => self.respond(result),
-                Effect::Discard(dead) => self.runner.dead.push_back(dead),
+                Effect::Discard(dead) => self.kept.release(Some(dead), &mut self.runner.dead),
                 Effect::Send { to, message } => (self.transport.outbox)(to, message),
                 Effect::PublishLoad(host, load) => {
                     self.reports
@@ -605,7 +615,11 @@ impl Group0Task {
 
     /// Spaces of tables that are gone, and that are still to be discarded.
     pub fn dead_spaces(&self) -> impl Iterator<Item = Space> {
-        self.runner.dead.iter().map(|dead| dead.range.space)
+        self.runner
+            .dead
+            .iter()
+            .chain(&self.kept.ranges)
+            .map(|dead| dead.range.space)
     }
 
     /// The node's system tables, for their maintenance.

@@ -139,6 +139,8 @@ verbs! {
     CONDITIONAL_UPDATE = 16 "conditional_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("lightweight_transactions") }
     /// Has a replica lead a counter update, and return its new totals.
     COUNTER_UPDATE = 17 "counter_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("counters") }
+    /// A step of a backup or a restore. An import carries the placement of its tablets.
+    BACKUP = 25 "backup" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("backup") }
     /// Reads the next chunk of a tablet that is streamed under a session.
     STREAM = 18 "stream" { class: Background, mutates: false, fencing: Token, idempotent: true, feature: Some("tablet_migration") }
     /// Asks for a monitoring report. A release without it says so, and the console shows that.

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::reports::{MonitorRequest, Selection};
@@ -17,15 +18,16 @@ use node_config::Source;
 use node_env::{Deadline, Published, Sampling};
 use node_group0::NodeOperation;
 use node_topology::{missing_replicas, unreachable_factors};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, mpsc};
 
-use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
+use crate::boot::{NodeShared, PROGRAM, Phase, QueuedStep, VERSIONS};
 use crate::health::HealthMonitor;
 use crate::lifecycle::{Drainer, membership, own_membership};
 use crate::maintenance::Maintainer;
 use crate::metrics::{LocalStatus, node_status};
 use crate::monitor::{MoveProgress, requests, tables};
 use crate::operations;
+use crate::snapshots;
 use crate::tablets::{from_group0_error, move_tablet_with};
 use crate::tasks::{TaskLog, names, table_name};
 use crate::view_checks::admin::{build_statuses, check_view, view_names};
@@ -47,6 +49,7 @@ pub(crate) struct NodeAdmin {
     pub(crate) health: HealthMonitor,
     pub(crate) task_log: TaskLog,
     pub(crate) maintainer: Maintainer,
+    pub(crate) backup_steps: mpsc::Sender<QueuedStep>,
     pub(crate) drainer: Drainer,
     pub(crate) moves: MoveProgress,
     pub(crate) plan_waits: Arc<PlanWaits>,
@@ -369,6 +372,21 @@ impl AdminApi for NodeAdmin {
         view: &str,
     ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError> {
         build_statuses(&self.node.published.load(), keyspace, view)
+    }
+
+    fn snapshots(&self) -> BoxedFuture<Result<Vec<(String, node_api::SnapshotTable)>, AdminError>> {
+        Box::pin(snapshots::list(self.node.clone()))
+    }
+
+    fn change_snapshots(
+        &self,
+        request: node_api::SnapshotRequest,
+    ) -> BoxedFuture<Result<Vec<String>, AdminError>> {
+        Box::pin(snapshots::change(self.node.clone(), request))
+    }
+
+    fn backup_step(&self, request: Bytes) -> BoxedFuture<Result<Bytes, AdminError>> {
+        Box::pin(snapshots::step(self.backup_steps.clone(), request))
     }
 
     fn check_view(

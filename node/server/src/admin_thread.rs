@@ -10,7 +10,7 @@ use node_env::{Env, LoopHandle};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::boot::{BootContext as _, BootError};
+use crate::boot::{BootContext as _, BootError, StepRouter};
 use crate::monitor::MonitorInit;
 
 /// Serves where there are listeners, until `closing` is cancelled.
@@ -19,7 +19,7 @@ pub(crate) fn start_admin_thread(
     services: Services,
     api: Option<TcpListener>,
     metrics: Option<TcpListener>,
-    monitor: oneshot::Receiver<MonitorInit>,
+    monitor: oneshot::Receiver<(MonitorInit, StepRouter)>,
     closing: CancellationToken,
 ) -> Result<LoopHandle, BootError> {
     if let Some(listener) = &api {
@@ -45,8 +45,8 @@ pub(crate) fn start_admin_thread(
         let rest = router(services, Limits::default());
         let work = async move {
             let monitoring = closing.clone().run_until_cancelled_owned(async {
-                if let Ok(monitor) = monitor.await {
-                    monitor.run().await;
+                if let Ok((monitor, steps)) = monitor.await {
+                    tokio::join!(monitor.run(), steps.run());
                 }
             });
             let (metrics_listener, stop) = (registered("metrics", metrics), closing.clone());

@@ -10,6 +10,7 @@
 //!
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
 
+mod backups;
 mod balancer;
 mod clock_file;
 mod clock_readings;
@@ -46,6 +47,7 @@ use node_storage::Replayed;
 use node_streaming::Streams;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use backups::{QueuedStep, StepRouter};
 pub use clock_file::ClockFile;
 pub use clock_readings::ClockSkews;
 pub(crate) use clock_readings::clock_problems;
@@ -135,21 +137,21 @@ pub(crate) async fn boot_with(
     let tracking =
         discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
     spawn_until_stopped(&tasks, "address discovery", tracking)?;
-    let peer_transport = control.into_transport(seed);
+    let (snapshots, config) = (opened.snapshots.clone(), Published::new(options.config));
     let raft = group0::start(
         &env,
         opened,
         (published, group0_reports),
-        peer_transport,
+        control.into_transport(seed),
         &versions,
-        options.group0,
+        (options.group0, config.clone()),
         senders.events,
     );
     let raft = raft.await?;
-    crate::storage_limits::apply(&storage, &options.config);
+    crate::storage_limits::apply(&storage, &config.load());
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
-    let (replayed, report) = shards::replay(&storage, &raft.published, &raft.running).await?;
+    let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;
     let unsynced_file =
         UnsyncedFile::open(&env.files, &options.storage).context("record the commit log mode")?;
     let shared = NodeShared {
@@ -162,6 +164,8 @@ pub(crate) async fn boot_with(
         balancing: Published::new(options.balancing),
         env,
         storage,
+        snapshots,
+        backups: Arc::default(),
         published: raft.published,
         group0: raft.handle,
         requests: senders.requests,
@@ -180,7 +184,7 @@ pub(crate) async fn boot_with(
         unsynced_file,
         large_responses: options.large_responses,
         counters: senders.counters,
-        config: Published::new(options.config),
+        config,
         started,
     };
     clocks::check_at_start(&shared, is_member).await;
@@ -207,6 +211,11 @@ fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootE
         "clock maintenance",
         clocks::run_maintenance(shared.clone()),
     )?;
+    spawn_until_stopped(
+        tasks,
+        "snapshot expiry",
+        Arc::clone(&shared.snapshots).run_expiry(),
+    )?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))
 }
@@ -220,8 +229,12 @@ fn shard_inits(
 ) -> Vec<ShardInit> {
     let mut batchlog_pin = Some(batchlog_pin);
     let virtual_tables = NodeVirtualTables::new(Arc::new(shared.clone()));
-    let inits = inboxes.into_iter().zip(replayed);
-    let inits = inits.map(|(inbox, replayed)| ShardInit {
+    let inits = inboxes
+        .into_iter()
+        .zip(replayed)
+        .zip(backups::start_service(shared));
+    let inits = inits.map(|((inbox, replayed), backups)| ShardInit {
+        backups,
         shared: shared.clone(),
         inbox,
         replayed,

@@ -8,7 +8,10 @@ use crate::boot::NodeShared;
 
 /// All records, the largest first. Copies at most 1,000 from memory.
 pub(crate) fn records(node: &NodeShared) -> Vec<LargeRecord> {
-    let mut records = node.storage.large_records();
+    let kept = node.snapshots.kept().load();
+    let mut records = node
+        .storage
+        .large_records_in(&|space| !kept.contains(&space));
     records.sort_by_key(|record| Reverse(record.bytes));
     records
 }

@@ -36,6 +36,7 @@ mod rest_token;
 mod run;
 mod shard_thread;
 mod signals;
+mod snapshots;
 mod sockets;
 mod storage_limits;
 mod systemd;

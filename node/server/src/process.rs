@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use backend::Factory;
 use cql_types::length_u32;
+use node_api::nodetool::Console;
 use node_config::{
     Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit, load,
     usable_memory,
@@ -38,6 +39,7 @@ const EXIT_FAIL_STOP: i32 = 3;
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
+        Some(command) if command == "backup" || command == "restore" => return backup(),
         Some(command) if command == "completions" => return print_completions(),
         _ => {}
     }
@@ -79,18 +81,34 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     }
 }
 
+fn console() -> Console<'static> {
+    Console {
+        write: &|text| drop(io::stderr().write_all(text.as_bytes())),
+        is_terminal: io::IsTerminal::is_terminal(&io::stderr()),
+    }
+}
+
 fn nodetool() -> ExitCode {
+    run_tool(node_api::nodetool::run(
+        std::env::args_os().skip(1),
+        &read_credentials,
+        console(),
+    ))
+}
+
+fn backup() -> ExitCode {
+    // It often runs beside a node, whose clients come first.
+    let _is_lowered = rustix::process::nice(19);
+    run_tool(node_backup::run(
+        std::env::args_os().collect(),
+        &read_credentials,
+        console(),
+    ))
+}
+
+fn run_tool(tool: impl Future<Output = Result<String, String>>) -> ExitCode {
     let runtime = local_runtime().map_err(|error| error.to_string());
-    match runtime.and_then(|runtime| {
-        runtime.block_on(node_api::nodetool::run(
-            std::env::args_os().skip(1),
-            &read_credentials,
-            node_api::nodetool::Console {
-                write: &|text| drop(io::stderr().write_all(text.as_bytes())),
-                is_terminal: io::IsTerminal::is_terminal(&io::stderr()),
-            },
-        ))
-    }) {
+    match runtime.and_then(|runtime| runtime.block_on(tool)) {
         Ok(text) if text.is_empty() => ExitCode::SUCCESS,
         Ok(text) => {
             print(&text);

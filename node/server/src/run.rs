@@ -23,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 use crate::admin::NodeAdmin;
 use crate::admin_thread::start_admin_thread;
 use crate::boot::{
-    BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, Transport, boot_with,
-    spawn_until_stopped,
+    BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, StepRouter, Transport,
+    boot_with, spawn_until_stopped,
 };
 use crate::certificates::watch;
 use crate::config_reload::{ReadConfig, follow_log_level};
@@ -232,7 +232,7 @@ fn admin_api(
     local: &ShardStore,
     shards: &[ShardThread],
     stops_cql: &CancellationToken,
-    monitor: oneshot::Sender<MonitorInit>,
+    monitor: oneshot::Sender<(MonitorInit, StepRouter)>,
     tasks: &TaskGroup,
 ) -> Result<Arc<dyn AdminApi>, BootError> {
     let local_status = Published::new(LocalStatus::from(local));
@@ -245,6 +245,7 @@ fn admin_api(
     let closed = shards.iter().map(|shard| shard.clients_closed.clone());
     let (drainer, draining) = Drainer::new(node.clone(), stops_cql.clone(), closed.collect());
     spawn_until_stopped(tasks, "drain", draining)?;
+    let (backup_steps, router) = StepRouter::new(node);
     let moves = MoveProgress::default();
     let admin: Arc<dyn AdminApi> = Arc::new(NodeAdmin {
         moves: moves.clone(),
@@ -253,15 +254,17 @@ fn admin_api(
         health,
         task_log,
         maintainer,
+        backup_steps,
         drainer,
         plan_waits: Arc::default(),
     });
-    let _stopping = monitor.send(MonitorInit {
+    let init = MonitorInit {
         node: node.clone(),
         admin: Arc::clone(&admin),
         moves,
         queues: node.monitor.open(),
-    });
+    };
+    let _stopping = monitor.send((init, router));
     Ok(admin)
 }
 

@@ -30,6 +30,7 @@ mod roles;
 mod runtime_info;
 mod schema;
 mod size_estimates;
+mod snapshots;
 mod system_properties;
 mod token_ring;
 mod unsupported_features;
@@ -71,6 +72,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::raft_state::TABLE, raft_state::add_rows),
     (&system::runtime_info::TABLE, runtime_info::add_rows),
     (&system::size_estimates::TABLE, size_estimates::add_rows),
+    (&system::snapshots::TABLE, snapshots::add_rows),
     (
         &system::table_estimates::TABLE,
         size_estimates::add_table_estimates,

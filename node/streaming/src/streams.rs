@@ -145,7 +145,7 @@ impl Streams {
     }
 
     /// How long to wait after so many bytes, for all streams together to keep to a rate. 0 is no limit.
-    pub(crate) fn throttle(&self, bytes: u64, bytes_per_second: u64) -> Duration {
+    pub fn throttle(&self, bytes: u64, bytes_per_second: u64) -> Duration {
         let (mut paid_at, now) = (self.0.paid_at.lock(), self.0.clock.monotonic());
         *paid_at = match bytes
             .saturating_mul(1_000_000)

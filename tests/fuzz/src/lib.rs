@@ -21,6 +21,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
         "stream" => node_streaming::fuzz::stream(bytes),
+        "backup" => node_snapshot::fuzz::backup(bytes),
         "requests" => clients::requests(bytes),
         "segments" => clients::segments(bytes),
         "cql" => clients::cql(bytes),
@@ -53,6 +54,7 @@ mod tests {
             "options",
             "dsl",
             "statistics",
+            "backup",
             "http",
             "sasl",
             "certificates",

@@ -15,7 +15,7 @@ pub(super) fn warning(name: &str, options: &TableOptions) -> Option<String> {
     }
     let why = reason! {
         additional_write_policy => "writes go to all replicas",
-        allow_auto_snapshot | incremental_backups => "nodes take no snapshots",
+        incremental_backups => "every backup is incremental",
         bloom_filter_fp_chance | compression | max_index_interval | min_index_interval => "all tables share their data files",
         caching => "all tables share one block cache",
         compaction => "all tables are compacted together, and expired data is reclaimed automatically",

@@ -3,12 +3,10 @@
 use std::error::Error;
 use std::time::Duration;
 
-use axum::Json;
-use axum::body::{Body, Bytes, to_bytes};
-use axum::http::header::{AUTHORIZATION, CONNECTION, HOST};
-use axum::http::{Method, Request, StatusCode};
-use hyper::client::conn::http1::handshake;
-use hyper_util::rt::TokioIo;
+use axum::body::{Body, Bytes};
+use axum::http::header::AUTHORIZATION;
+use axum::http::{Method, Request, Response, StatusCode};
+use axum::{BoxError, Json};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
@@ -16,11 +14,12 @@ use tokio::time::timeout;
 
 use super::output::Output;
 use crate::guard::Credentials;
+use crate::http_client::exchange;
 
 /// The node answers all other questions than [`Client::wait`] from its memory.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-const RESPONSE_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 288 << 20;
 
 /// The way to one node.
 pub(super) struct Client<'h> {
@@ -68,19 +67,33 @@ impl Client<'_> {
 
     /// The same without a timeout, for an operation that takes as long as its data.
     pub(super) async fn wait(&self, method: Method, path: &str) -> Result<Bytes, String> {
+        let response = self.send(method, path, Bytes::new()).await?;
+        self.body_of(response)
+    }
+
+    pub(super) async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, String> {
         let connected = timeout(TIMEOUT, TcpStream::connect((self.host, self.port))).await;
         let stream = connected
             .map_err(|elapsed| self.no_node(&elapsed))?
             .map_err(|error| self.no_node(&error))?;
         let is_change = method != Method::GET;
-        let (status, body) = self.exchange(stream, method, path).await.map_err(|error| {
+        self.exchange(stream, method, path, body).await.map_err(|error| {
             if is_change {
                 let Self { host, port, .. } = self;
                 format!("lost the connection to {host}:{port}: {error}; the operation may go on, so repeat the command")
             } else {
                 self.no_node(&*error)
             }
-        })?;
+        })
+    }
+
+    pub(super) fn body_of(&self, response: Response<Bytes>) -> Result<Bytes, String> {
+        let (status, body) = (response.status(), response.into_body());
         if !status.is_success() {
             let Json(Message { message }) =
                 Json::from_bytes(&body).map_err(|error| self.no_node(&error))?;
@@ -99,28 +112,18 @@ impl Client<'_> {
         stream: TcpStream,
         method: Method,
         path: &str,
-    ) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
+        body: Bytes,
+    ) -> Result<Response<Bytes>, BoxError> {
         let mut request = Request::builder()
             .method(method)
-            .uri(path)
-            .header(HOST, stream.peer_addr()?.to_string())
-            .header(CONNECTION, "close")
-            .body(Body::empty())?;
+            .uri(format!("http://{}{path}", stream.peer_addr()?))
+            .body(Body::from(body))?;
         if let Some(credentials) = &self.credentials {
             request
                 .headers_mut()
                 .insert(AUTHORIZATION, credentials.header().try_into()?);
         }
-        let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-        let response = async move {
-            let (head, body) = sender.send_request(request).await?.into_parts();
-            Ok((
-                head.status,
-                to_bytes(Body::new(body), RESPONSE_BYTES_MAX).await?,
-            ))
-        };
-        // A connection that fails makes the answer fail.
-        tokio::join!(response, connection).0
+        exchange(stream, request, RESPONSE_BYTES_MAX).await
     }
 }
 

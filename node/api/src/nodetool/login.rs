@@ -28,8 +28,8 @@ pub(super) fn arguments() -> [Arg; 4] {
     ]
 }
 
-/// Spells out `-pw` and `-pwf`, which would be read as `-p` with a value.
-pub(super) fn with_long_flags(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+/// Spells out `-pw`, `-pwf` and the like, which would be read as one letter with a value.
+pub fn with_long_flags(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut spelled: Vec<OsString> = Vec::new();
     for argument in arguments {
         let is_value = spelled.last().is_some_and(|last| last == "--password")
@@ -39,6 +39,9 @@ pub(super) fn with_long_flags(arguments: impl IntoIterator<Item = OsString>) -> 
         spelled.push(match flag {
             "-pw" => format!("--password{value}").into(),
             "-pwf" => format!("--password-file{value}").into(),
+            "-cf" => format!("--table{value}").into(),
+            "-kt" | "-kc" => format!("--kt-list{value}").into(),
+            "-sf" => "--skip-flush".into(),
             _ => argument,
         });
     }

@@ -143,7 +143,9 @@ fn format_duration(duration: Duration) -> String {
     }
 }
 
-pub(super) fn size(bytes: u64) -> String {
+/// Bytes in the largest unit that fits.
+#[must_use]
+pub fn size(bytes: u64) -> String {
     let unit = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")]
         .into_iter()
         .find(|(bits, _)| bytes >> bits > 0);

@@ -9,8 +9,8 @@ const REASONS: &[(&str, &str)] = &[
         "there is no anti-entropy repair; hints and read repair heal replicas",
     ),
     (
-        "snapshot clearsnapshot listsnapshots backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
-        "a running node makes no snapshots or backups; see docs/operations/backup.md",
+        "backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
+        "use `messina backup` and `messina restore`, which `setstreamthroughput` limits; see docs/operations/backup.md",
     ),
     (
         "refresh import",

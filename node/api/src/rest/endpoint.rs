@@ -61,6 +61,8 @@ pub(crate) enum Handler {
     Waiting(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
     /// Returns immediately, and needs the request body.
     WithBody(fn(&Services, &Arguments, &Bytes) -> HandlerResult),
+    /// As `LongRunning`, with a large binary body. Too frequent to be logged.
+    Transfer(fn(&Services, Bytes) -> BoxFuture<'static, HandlerResult>),
 }
 
 /// A response, or an error with its status.

@@ -5,7 +5,8 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, ring, status_page, storage_service, system, tasks, topology, traces, views,
+    openapi, raft, ring, snapshots, status_page, storage_service, system, tasks, topology, traces,
+    views,
 };
 
 /// The listing itself.
@@ -35,6 +36,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         ENDPOINTS,
         storage_service::ENDPOINTS,
         maintenance::ENDPOINTS,
+        snapshots::ENDPOINTS,
         topology::ENDPOINTS,
         views::ENDPOINTS,
         tasks::ENDPOINTS,

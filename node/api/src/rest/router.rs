@@ -21,6 +21,9 @@ use super::services::Services;
 use super::{listing, not_found};
 use crate::error::ApiError;
 
+/// The rows of one import, which may end with the largest value.
+const TRANSFER_BYTES_MAX: usize = 288 << 20;
+
 /// Timeouts and size limits of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -54,6 +57,7 @@ struct RouterState {
     limits: Limits,
     permits: Semaphore,
     operation_permits: Semaphore,
+    transfer_permits: Semaphore,
     /// Waits have no end, so those that anybody may begin must not keep out an operator's.
     protected_wait_permits: Semaphore,
     open_wait_permits: Semaphore,
@@ -67,6 +71,7 @@ pub fn router(services: Services, limits: Limits) -> Router {
         limits,
         permits: Semaphore::new(limits.concurrent),
         operation_permits: Semaphore::new(limits.concurrent_operations),
+        transfer_permits: Semaphore::new(limits.concurrent_operations),
         protected_wait_permits: Semaphore::new(limits.concurrent),
         open_wait_permits: Semaphore::new(limits.concurrent),
     });
@@ -149,6 +154,11 @@ impl RouterState {
                 &self.operation_permits,
                 limits.concurrent_operations,
             ),
+            Handler::Transfer(_) => (
+                Some(limits.operation_timeout),
+                &self.transfer_permits,
+                limits.concurrent_operations,
+            ),
             Handler::Waiting(_) if endpoint.is_protected => {
                 (None, &self.protected_wait_permits, limits.concurrent)
             }
@@ -182,7 +192,7 @@ impl RouterState {
         mut parts: Parts,
         body: Body,
     ) -> HandlerResult {
-        if endpoint.method != Method::Get {
+        if endpoint.method != Method::Get && !matches!(endpoint.handler, Handler::Transfer(_)) {
             tracing::info!(request = operation(endpoint, &parts.uri), "REST request");
         }
         let arguments = Arguments::of(endpoint, &mut parts).await?;
@@ -190,6 +200,14 @@ impl RouterState {
             Handler::Sync(run) => run(&self.services, &arguments),
             Handler::Async(run) | Handler::LongRunning(run) | Handler::Waiting(run) => {
                 run(&self.services, &arguments).await
+            }
+            Handler::Transfer(run) => {
+                let body = to_bytes(body, TRANSFER_BYTES_MAX).await;
+                run(
+                    &self.services,
+                    body.map_err(|_| ApiError::too_large(TRANSFER_BYTES_MAX))?,
+                )
+                .await
             }
             Handler::WithBody(run) => run(&self.services, &arguments, &self.read(body).await?),
         }

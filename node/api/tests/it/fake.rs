@@ -378,6 +378,35 @@ impl AdminApi for FakeNode {
         Ok(vec![(node(1), ViewBuildStatus::Success), (node(2), second)])
     }
 
+    fn snapshots(
+        &self,
+    ) -> BoxFuture<'static, Result<Vec<(String, node_api::SnapshotTable)>, AdminError>> {
+        let table = node_api::SnapshotTable {
+            keyspace: "shop".to_owned(),
+            table: "orders".to_owned(),
+            total: 4_096,
+            live: 1_024,
+            created_at: 1_700_000_000_000,
+            expires_at: None,
+        };
+        Box::pin(async { Ok(vec![("monday".to_owned(), table)]) })
+    }
+
+    fn change_snapshots(
+        &self,
+        request: node_api::SnapshotRequest,
+    ) -> BoxFuture<'static, Result<Vec<String>, AdminError>> {
+        let work = self.work(format!("{request:?}"));
+        Box::pin(async { work.await.map(|()| vec!["monday".to_owned()]) })
+    }
+
+    fn backup_step(
+        &self,
+        request: axum::body::Bytes,
+    ) -> BoxFuture<'static, Result<axum::body::Bytes, AdminError>> {
+        Box::pin(async { Ok(request) })
+    }
+
     fn check_view(
         &self,
         keyspace: &str,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
+use node_config::Config;
 use node_env::{Env, InjectionPoint, Published};
 use node_group0::{
     Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, Reports, SchemaListener,
@@ -14,6 +15,7 @@ use node_local::SpaceAllocator;
 use node_query::Events;
 use tokio::sync::mpsc;
 
+use super::backups::retention;
 use super::error::{BootContext, BootError};
 use super::identity::VERSIONS;
 use super::open::Opened;
@@ -34,13 +36,14 @@ pub(super) async fn start(
     (published, reports): (Arc<Published<ClusterState>>, Reports),
     transport: PeerTransport,
     versions: &Versions,
-    options: Group0Options,
+    (options, config): (Group0Options, Published<Config>),
     shards: Vec<mpsc::Sender<Events>>,
 ) -> Result<StartedGroup0, BootError> {
     let parts = Group0Deps {
         store: opened.store,
         system_cache: opened.system_cache,
         spaces: SpaceAllocator::new(opened.storage),
+        retention: retention(opened.snapshots, config),
         env: env.clone(),
         local: Arc::clone(&published.load().local),
         published: Arc::clone(&published),

@@ -42,6 +42,7 @@ pub const VERSIONS: Versions = Versions {
     features: &[
         "added_fields",
         "agreed_tables_by_difference",
+        node_snapshot::BACKUP_FEATURE,
         "batch_log_copies",
         node_group0::COMMAND_FORMAT_2,
         "counters",

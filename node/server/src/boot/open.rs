@@ -8,14 +8,17 @@ use node_cluster::{
 };
 use node_env::{Env, TaskGroup};
 use node_local::{LocalStore, LocalTable};
+use node_snapshot::Snapshots;
 use node_storage::{Storage, StorageOptions};
 
+use super::backups::open_snapshots;
 use super::clock_file::ClockFile;
 use super::error::{BootContext, BootError, spawn_until_stopped};
 
 /// A node's opened storage and tables, before it agrees with other nodes.
 pub(super) struct Opened {
     pub(super) storage: Storage,
+    pub(super) snapshots: Arc<Snapshots>,
     /// The system tables.
     pub(super) store: LocalStore,
     /// Their content, and the definitions of all system tables.
@@ -63,6 +66,7 @@ pub(super) async fn open(
     let later = missing_option_defaults(&system_cache, now).context("read the table schemas")?;
     let system_cache = system_cache.with(&later);
     Ok(Opened {
+        snapshots: open_snapshots(env, &storage, factory)?,
         storage,
         store,
         system_cache,

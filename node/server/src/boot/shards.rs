@@ -6,18 +6,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{ShardId, Space, TableId};
-use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, CoordinatorParts, VirtualTables};
-use node_env::{Env, Published, Setting, TaskGroup, injected_bug};
-use node_group0::Group0Task;
+use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_query::{EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
+use node_snapshot::Snapshots;
 use node_storage::{Owner, ReplayReport, Replayed, Storage};
 use node_streaming::{StreamReceiver, StreamSource};
 use tokio::sync::mpsc;
 
+use super::backups::ShardBackups;
 use super::error::{BootContext, BootError, spawn_until_stopped};
+use super::group0::StartedGroup0;
 use super::shared::NodeShared;
 use super::unsynced_file::UnsyncedFile;
 use super::{leave, load, peers, view_builds};
@@ -31,6 +32,7 @@ pub struct ShardInit {
     pub(super) shared: NodeShared,
     pub(super) inbox: Inbox,
     pub(super) replayed: Replayed,
+    pub(super) backups: ShardBackups,
     /// For the one shard that finishes the logged batches of earlier runs.
     pub(super) batchlog_pin: Option<AllPinned>,
     pub(super) virtual_tables: Box<dyn VirtualTables + Send>,
@@ -104,11 +106,15 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, Vec<Inbox>) {
 /// Gives the frames of older logs to the shards that own their partitions now.
 pub(super) async fn replay(
     storage: &Storage,
-    published: &Published<ClusterState>,
-    group0: &Group0Task,
+    snapshots: &Snapshots,
+    group0: &StartedGroup0,
 ) -> Result<(Vec<Replayed>, ReplayReport), BootError> {
-    let state = published.load();
-    let dead: BTreeSet<Space> = group0.dead_spaces().collect();
+    let state = group0.published.load();
+    let dead: BTreeSet<Space> = group0.running.dead_spaces().collect();
+    snapshots
+        .forget_stale(&dead)
+        .context("check the snapshots")?;
+    let kept = snapshots.kept().load();
     let tables: BTreeMap<Space, TableId> = state
         .spaces
         .iter()
@@ -122,6 +128,7 @@ pub(super) async fn replay(
         ranges.any(|range| range.space == space && range.is_pending)
     };
     let owner = |space: Space, table, token| match tables.get(&space) {
+        None if kept.contains(&space) => Owner::Shard(ShardId(0)),
         None if dead.contains(&space) => Owner::Gone,
         None => Owner::Unknown,
         Some(other) if *other != table => Owner::Foreign,
@@ -175,6 +182,7 @@ impl ShardInit {
             shared,
             inbox,
             replayed,
+            backups,
             batchlog_pin,
             virtual_tables,
         } = self;
@@ -225,6 +233,7 @@ impl ShardInit {
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.register_handlers(answers);
+        let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = start_streaming(&shared, &replica, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);

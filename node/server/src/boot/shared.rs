@@ -1,7 +1,7 @@
 //! State shared by all threads of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_types::HostId;
@@ -14,6 +14,7 @@ use node_liveness::{Heartbeat, Phase};
 use node_query::{Clients, RequestCounters};
 use node_replica::ShardHandle;
 use node_rpc::Endpoint;
+use node_snapshot::{BackupService, Snapshots};
 use node_storage::Storage;
 use node_streaming::Streams;
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,9 @@ pub struct NodeShared {
     pub env: Env,
     /// The storage of all shards.
     pub storage: Storage,
+    /// Its snapshots.
+    pub snapshots: Arc<Snapshots>,
+    pub(super) backups: Arc<OnceLock<Arc<BackupService>>>,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
     /// Proposes changes to group 0.
@@ -86,6 +90,15 @@ pub struct NodeShared {
 }
 
 impl NodeShared {
+    /// Its part in backups and restores.
+    #[must_use]
+    pub fn backups(&self) -> &BackupService {
+        let Some(service) = self.backups.get() else {
+            unreachable!("it is set before the node has booted")
+        };
+        service
+    }
+
     /// Bytes of the engine's files on any node that is heard.
     pub(crate) fn disk_bytes_of(&self, host: HostId) -> Option<u64> {
         if host == self.published.load().local.host_id {

@@ -1,0 +1,169 @@
+//! What other commands share with `nodetool`: its connection flags, client and progress bar.
+
+use std::cell::RefCell;
+
+use axum::body::Bytes;
+use axum::http::Method;
+use clap::{Arg, ArgMatches, Command, value_parser};
+use node_env::Stopwatch;
+
+use super::arguments::text;
+use super::client::{Client, escaped};
+pub use super::login::with_long_flags;
+use super::login::{self, ReadFile};
+pub use super::progress::size;
+use super::progress::{Console, Meter, Sample};
+use crate::views::ViewCheckResult;
+
+/// Adds the flags that name a node and the credentials for it.
+#[must_use]
+pub fn with_connection_arguments(command: Command) -> Command {
+    command
+        // As with other tools of this name, `-h` is the host.
+        .disable_help_flag(true)
+        .arg(
+            Arg::new("help")
+                .long("help")
+                .action(clap::ArgAction::Help)
+                .global(true)
+                .help("Print help"),
+        )
+        .arg(
+            Arg::new("host")
+                .short('h')
+                .long("host")
+                .default_value("127.0.0.1")
+                .global(true)
+                .help("Address of the node's REST API"),
+        )
+        .arg(
+            Arg::new("port")
+                .short('p')
+                .long("port")
+                .default_value("10000")
+                .value_parser(value_parser!(u16))
+                .global(true)
+                .help("Port of the node's REST API"),
+        )
+        .args(login::arguments())
+}
+
+/// Why a request has failed.
+#[derive(Debug)]
+pub enum RemoteError {
+    /// The node is unreachable, starting or busy, or its operation was interrupted.
+    Unavailable(String),
+    /// Asking again would not help.
+    Refused(String),
+}
+
+/// The REST API of the node that a command line names.
+pub struct Remote<'m>(Client<'m>);
+
+impl<'m> Remote<'m> {
+    /// Reads the flags of [`with_connection_arguments`].
+    ///
+    /// # Errors
+    /// The credentials are incomplete or cannot be read.
+    pub fn new(given: &'m ArgMatches, read_file: ReadFile<'_>) -> Result<Self, String> {
+        let Some(port) = given.get_one("port") else {
+            unreachable!("the port has a default")
+        };
+        Ok(Self(Client {
+            host: text(given, "host"),
+            port: *port,
+            credentials: login::credentials(given, read_file)?,
+        }))
+    }
+
+    /// Sends a POST request, and waits without a timeout.
+    ///
+    /// # Errors
+    /// What to tell the operator.
+    ///
+    /// # Cancel safety
+    /// The operation may go on.
+    pub async fn post(&self, path: &str, body: Bytes) -> Result<Bytes, RemoteError> {
+        let response = self
+            .0
+            .send(Method::POST, path, body)
+            .await
+            .map_err(RemoteError::Unavailable)?;
+        let kind = if response.status().is_server_error() {
+            RemoteError::Unavailable
+        } else {
+            RemoteError::Refused
+        };
+        self.0.body_of(response).map_err(kind)
+    }
+
+    /// As `nodetool viewcheck --repair`.
+    ///
+    /// # Errors
+    /// As [`Remote::post`].
+    ///
+    /// # Cancel safety
+    /// The check goes on.
+    pub async fn repair_view(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<ViewCheckResult, RemoteError> {
+        let path = format!(
+            "/storage_service/view_check/{}/{}?repair=true",
+            escaped(keyspace),
+            escaped(view)
+        );
+        Client::parse(&self.post(&path, Bytes::new()).await?).map_err(RemoteError::Refused)
+    }
+}
+
+/// The progress of concurrent work, in phases.
+pub struct ProgressBar {
+    state: RefCell<(Meter<'static>, Sample)>,
+    started: Stopwatch,
+}
+
+impl ProgressBar {
+    /// Shows nothing yet.
+    #[must_use]
+    pub fn new(console: Console<'static>) -> Self {
+        Self {
+            state: RefCell::new((Meter::new(console), Sample::default())),
+            started: Stopwatch::start(),
+        }
+    }
+
+    /// Writes a line that stays.
+    pub fn note(&self, text: &str) {
+        self.state.borrow().0.note(text);
+    }
+
+    /// Begins a phase of `total` units.
+    pub fn begin(&self, units: &str, total: usize) {
+        let total = total as u64;
+        self.state.borrow_mut().1 = Sample {
+            units: units.to_owned(),
+            left: total,
+            total,
+            ..Sample::default()
+        };
+        self.advance(0, 0);
+    }
+
+    /// Counts finished units, and bytes for the rate.
+    pub fn advance(&self, units: usize, bytes: usize) {
+        let (meter, sample) = &mut *self.state.borrow_mut();
+        sample.left = sample.left.saturating_sub(units as u64);
+        sample.streamed_bytes += bytes as u64;
+        if sample.left > 0 {
+            meter.show(sample.clone(), self.started.elapsed());
+        }
+    }
+}
+
+impl Drop for ProgressBar {
+    fn drop(&mut self) {
+        self.state.get_mut().0.clear();
+    }
+}

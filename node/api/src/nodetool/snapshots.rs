@@ -1,0 +1,128 @@
+//! The commands for the snapshots of one node.
+
+use axum::http::Method;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Arg, ArgGroup, ArgMatches, Command};
+use serde_json::json;
+
+use super::arguments::{flag, list_of, text};
+use super::client::{Client, escaped};
+use super::output::{Output, table};
+use super::progress::size;
+use crate::rest::gossip::Pair;
+use crate::snapshots::SnapshotTable;
+
+const PATH: &str = "/storage_service/snapshots";
+
+pub(super) fn commands() -> [Command; 3] {
+    // An empty variable of a script must not mean all.
+    let value = |name| Arg::new(name).value_parser(NonEmptyStringValueParser::new());
+    let keyspaces = || {
+        value("keyspaces")
+            .num_args(0..)
+            .help("KEYSPACE or KEYSPACE.TABLE; default: all user keyspaces")
+    };
+    let tag = || {
+        value("tag")
+            .short('t')
+            .long("tag")
+            .help("Name of the snapshot")
+    };
+    [
+        Command::new("snapshot")
+            .about("Take a snapshot of this node's data")
+            .args([
+                keyspaces(),
+                tag(),
+                value("table")
+                    .long("table")
+                    .alias("column-family")
+                    .help("A table of the one keyspace; also -cf"),
+                value("kt-list")
+                    .long("kt-list")
+                    .conflicts_with_all(["keyspaces", "table"])
+                    .help("KEYSPACE.TABLE, separated by commas; also -kt"),
+                flag("skip-flush", "Leave out what is not flushed; also -sf"),
+                value("ttl")
+                    .long("ttl")
+                    .help("Clear it after this time, such as 12h or 30d"),
+            ]),
+        Command::new("listsnapshots").about("Print this node's snapshots and their sizes"),
+        Command::new("clearsnapshot")
+            .about("Remove snapshots from this node")
+            .args([keyspaces(), tag(), flag("all", "Remove all snapshots")])
+            .group(ArgGroup::new("which").args(["tag", "all"]).required(true)),
+    ]
+}
+
+pub(super) async fn run(
+    node: &Client<'_>,
+    name: &str,
+    given: &ArgMatches,
+) -> Result<Output, String> {
+    if name == "listsnapshots" {
+        return list(node).await;
+    }
+    let [tag, tables, listed, ttl] =
+        ["tag", "table", "kt-list", "ttl"].map(|name| escaped(text(given, name)));
+    let path = format!(
+        "{PATH}?tag={tag}&kn={}{listed}&cf={tables}",
+        list_of(given, "keyspaces")
+    );
+    let (response, label) = if name == "snapshot" {
+        let path = format!("{path}&ttl={ttl}&sf={}", given.get_flag("skip-flush"));
+        (node.wait(Method::POST, &path).await?, "Snapshot directory")
+    } else {
+        (node.wait(Method::DELETE, &path).await?, "Cleared")
+    };
+    let tags: Vec<String> = Client::parse(&response)?;
+    let lines = tags.iter().map(|tag| format!("{label}: {tag}"));
+    let none = tags.is_empty().then(|| "No snapshot matches.".to_owned());
+    Ok(Output::new(lines.chain(none), json!({"tags": tags})))
+}
+
+async fn list(node: &Client<'_>) -> Result<Output, String> {
+    let snapshots: Vec<Pair<Vec<SnapshotTable>>> = node.get(PATH).await?;
+    let mut lines = vec!["Snapshot Details:".to_owned()];
+    if snapshots.is_empty() {
+        lines.push("There are no snapshots".to_owned());
+        return Ok(Output::new(lines, snapshots));
+    }
+    let time = |millis| {
+        format!(
+            "{:.3}",
+            jiff::Timestamp::from_millisecond(millis).unwrap_or_default()
+        )
+    };
+    let all = || {
+        snapshots
+            .iter()
+            .flat_map(|snapshot| snapshot.value.iter().map(|one| (&snapshot.key, one)))
+    };
+    let header = [
+        "Snapshot name",
+        "Keyspace name",
+        "Column family name",
+        "True size",
+        "Size on disk",
+        "Creation time",
+        "Expiration time",
+    ];
+    let rows = all().map(|(tag, one)| {
+        [
+            tag.clone(),
+            one.keyspace.clone(),
+            one.table.clone(),
+            size(one.live),
+            size(one.total),
+            time(one.created_at),
+            one.expires_at.map(time).unwrap_or_default(),
+        ]
+    });
+    lines.extend(table(" ", header, rows));
+    lines.push(format!(
+        "\nTotal TrueDiskSpaceUsed: {}",
+        size(all().map(|(_, one)| one.live).sum())
+    ));
+    Ok(Output::new(lines, snapshots))
+}

@@ -1,0 +1,229 @@
+//! The command lines.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
+use node_api::nodetool::remote::{ProgressBar, Remote, with_connection_arguments, with_long_flags};
+use node_api::nodetool::{Console, ReadFile};
+use node_snapshot::Names;
+
+use crate::backup::{self, BackupOptions};
+use crate::cluster::Cluster;
+use crate::location::Location;
+use crate::maintenance;
+use crate::repository::Repository;
+use crate::restore::{self, RestoreOptions};
+use crate::source::Source;
+
+fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
+    Arg::new(name)
+        .long(name)
+        .value_name(value)
+        .value_parser(NonEmptyStringValueParser::new())
+        .help(help)
+}
+
+fn flag(name: &'static str, help: &'static str) -> Arg {
+    Arg::new(name)
+        .long(name)
+        .action(ArgAction::SetTrue)
+        .help(help)
+}
+
+fn location() -> Arg {
+    Arg::new("location")
+        .value_name("LOCATION")
+        .value_parser(NonEmptyStringValueParser::new())
+        .help("A directory, or s3://BUCKET/PREFIX")
+}
+
+fn with_common_arguments(command: Command) -> Command {
+    with_connection_arguments(command)
+        .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the region from AWS_REGION.")
+        .args([
+            option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append),
+            option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
+            flag("instance-credentials", "Get S3 credentials from the cloud's instance, container or web identity service").global(true),
+            option("retry-timeout", "SECONDS", "How long to wait for a node that is down").value_parser(value_parser!(u32)).default_value("120"),
+        ])
+}
+
+/// `backup` and `restore`.
+#[must_use]
+pub fn commands() -> [Command; 2] {
+    let id = || {
+        option(
+            "id",
+            "ID",
+            "A backup, as `messina backup list` prints it; default: the newest",
+        )
+    };
+    let on_location = |name, about| {
+        Command::new(name)
+            .about(about)
+            .arg(location().required(true))
+    };
+    let backup = on_location("backup", "Saves a running cluster, with schema and roles")
+        .subcommand_negates_reqs(true)
+        .args([
+            flag(
+                "resume",
+                "Finish the interrupted backup, which has the data of the time when it began",
+            )
+            .conflicts_with_all(["only", "skip-down-nodes"]),
+            flag(
+                "skip-down-nodes",
+                "Save the other replicas; writes that only down nodes have are left out",
+            ),
+        ])
+        .subcommands([
+            on_location("list", "Print the backups in a location"),
+            on_location("verify", "Read a backup through, and check every row").arg(id()),
+            on_location(
+                "prune",
+                "Delete old backups, and the files that only they use",
+            )
+            .arg(
+                option("keep", "COUNT", "How many of the newest stay")
+                    .value_parser(value_parser!(u32).range(1..))
+                    .required(true),
+            ),
+        ]);
+    let restore = Command::new("restore")
+        .about("Loads a backup or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
+        .args([
+            location(),
+            id().conflicts_with_all(["snapshot", "undo"]),
+            option(
+                "snapshot",
+                "TAG",
+                "Load the snapshots with this tag from the nodes",
+            ),
+            option(
+                "undo",
+                "NAME",
+                "Undo the last DROP or TRUNCATE of KEYSPACE or KEYSPACE.TABLE",
+            )
+            .conflicts_with("only"),
+            option(
+                "as",
+                "NAME",
+                "Another KEYSPACE for one keyspace, or KEYSPACE.TABLE for one table",
+            ),
+            option(
+                "replication",
+                "MAP",
+                "For the keyspaces that are created, as in CREATE KEYSPACE; default: as saved",
+            ),
+            flag(
+                "merge",
+                "Also load into tables that have data; the newer write or deletion wins",
+            ),
+            flag(
+                "roles",
+                "Restore roles, permissions and service levels despite --only or --as",
+            )
+            .conflicts_with_all(["snapshot", "undo"]),
+            flag(
+                "no-roles",
+                "Restore no roles, permissions or service levels",
+            )
+            .conflicts_with("roles"),
+        ])
+        .group(
+            ArgGroup::new("source")
+                .args(["location", "snapshot", "undo"])
+                .required(true),
+        );
+    [backup, restore].map(with_common_arguments)
+}
+
+fn text<'m>(given: &'m ArgMatches, name: &str) -> Option<&'m str> {
+    given.get_one::<String>(name).map(String::as_str)
+}
+
+fn number(given: &ArgMatches, name: &str) -> u32 {
+    let Some(number) = given.get_one(name) else {
+        unreachable!("--{name} is required or has a default")
+    };
+    *number
+}
+
+fn repository(given: &ArgMatches, creates: bool) -> Result<Repository, String> {
+    let location = Location {
+        name: text(given, "location").unwrap_or_default(),
+        endpoint: text(given, "endpoint"),
+        uses_instance_credentials: given.get_flag("instance-credentials"),
+    };
+    Ok(Repository::new(location.open(creates)?, location.name))
+}
+
+/// Carries out a command line, the program first, and returns the text to print. Progress goes to `console`.
+///
+/// # Errors
+/// For standard error.
+///
+/// # Cancel safety
+/// Safe; a backup or restore can be resumed.
+pub async fn run(
+    arguments: Vec<OsString>,
+    read_file: ReadFile<'_>,
+    console: Console<'static>,
+) -> Result<String, String> {
+    let parser = Command::new("messina")
+        .subcommands(commands())
+        .subcommand_required(true);
+    let matches = match parser.try_get_matches_from(with_long_flags(arguments)) {
+        Ok(matches) => matches,
+        Err(error) if error.use_stderr() => return Err(error.to_string()),
+        Err(help) => return Ok(help.to_string()),
+    };
+    let Some((command, given)) = matches.subcommand() else {
+        unreachable!("a command is required")
+    };
+    let progress = ProgressBar::new(console);
+    if let Some((command, given)) = given.subcommand() {
+        let repository = repository(given, false)?;
+        return match command {
+            "list" => maintenance::list(&repository).await,
+            "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
+            _ => maintenance::prune(&repository, number(given, "keep") as usize).await,
+        };
+    }
+    let retry_timeout = Duration::from_secs(number(given, "retry-timeout").into());
+    let cluster = Cluster::new(Remote::new(given, read_file)?, progress, retry_timeout);
+    let mut names = Names(
+        given
+            .get_many::<String>("only")
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect(),
+    );
+    if command == "backup" {
+        let options = BackupOptions {
+            names,
+            resumes: given.get_flag("resume"),
+            skips_down_nodes: given.get_flag("skip-down-nodes"),
+        };
+        return backup::run(&cluster, &repository(given, true)?, &options).await;
+    }
+    let (undo, rename) = (text(given, "undo"), text(given, "as"));
+    names.0.extend(undo.map(str::to_owned));
+    let source = match text(given, "location") {
+        Some(_) => Source::backup(repository(given, false)?, text(given, "id"), &names).await?,
+        None => Source::snapshot(&cluster, text(given, "snapshot"), &names).await?,
+    };
+    let is_whole = given.contains_id("location") && names.0.is_empty() && rename.is_none();
+    let options = RestoreOptions {
+        restores_roles: given.get_flag("roles") || is_whole && !given.get_flag("no-roles"),
+        grants_on_created: !given.get_flag("no-roles"),
+        merges: given.get_flag("merge"),
+        undoes: undo.is_some(),
+        replication: text(given, "replication"),
+        rename,
+    };
+    restore::run(&cluster, source, &options).await
+}

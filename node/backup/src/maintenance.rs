@@ -1,0 +1,93 @@
+//! `messina backup list`, `verify` and `prune`, which need no cluster.
+
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_api::nodetool::remote::{ProgressBar, size};
+
+use crate::repository::{Backup, Repository, backup_path, chunk_path, contents};
+
+const DELETES_AT_ONCE: usize = 16;
+
+fn summary(backup: &Backup) -> String {
+    let keyspaces = Vec::from_iter(backup.catalog.keyspaces.keys().map(String::as_str)).join(", ");
+    let skipped = String::from_iter(
+        backup
+            .skipped
+            .iter()
+            .map(|node| format!(", without node {node}")),
+    );
+    format!(
+        "{}, from cluster `{}` ({keyspaces}){skipped}",
+        contents(&backup.catalog),
+        backup.cluster
+    )
+}
+
+pub(crate) async fn list(repository: &Repository) -> Result<String, String> {
+    let mut lines = Vec::new();
+    for id in repository.ids().await? {
+        let about = repository
+            .backup(Some(&id))
+            .await
+            .map_or_else(|why| why, |backup| summary(&backup));
+        lines.push(format!("{id}  {about}"));
+    }
+    let pending = repository.pending().await.transpose();
+    lines.extend(pending.map(|pending| {
+        pending.map_or_else(|why| why, |backup| format!("{}  incomplete", backup.id))
+    }));
+    Ok(if lines.is_empty() {
+        format!("{} has no backups.", repository.name)
+    } else {
+        lines.join("\n")
+    })
+}
+
+pub(crate) async fn verify(
+    repository: &Repository,
+    id: Option<&str>,
+    progress: &ProgressBar,
+) -> Result<String, String> {
+    let backup = repository.backup(id).await?;
+    repository.verify(&backup.catalog, true, progress).await?;
+    Ok(format!(
+        "Backup {} is intact: {}.",
+        backup.id,
+        summary(&backup)
+    ))
+}
+
+pub(crate) async fn prune(repository: &Repository, keep: usize) -> Result<String, String> {
+    // In this order, the files of a backup that begins or ends meanwhile are not among them.
+    let mut unused = repository.stored_chunks().await?;
+    if let Some(pending) = repository.pending().await? {
+        return Err(format!(
+            "backup {} is running or was interrupted; prune after the next complete one",
+            pending.id
+        ));
+    }
+    let ids = repository.ids().await?;
+    if ids.is_empty() {
+        return Err(format!("{} has no complete backup", repository.name));
+    }
+    let (old, kept) = ids.split_at(ids.len().saturating_sub(keep));
+    for id in kept {
+        for chunk in repository.backup(Some(id)).await?.catalog.chunks() {
+            unused.remove(&chunk.id);
+        }
+    }
+    for id in old {
+        repository.delete(&backup_path(id)).await?;
+    }
+    let deletes =
+        stream::iter(unused.keys()).map(async |id| repository.delete(&chunk_path(*id)).await);
+    deletes
+        .buffer_unordered(DELETES_AT_ONCE)
+        .try_collect::<()>()
+        .await?;
+    Ok(format!(
+        "Deleted {} of {} backups, and {} of data.",
+        old.len(),
+        ids.len(),
+        size(unused.values().sum())
+    ))
+}

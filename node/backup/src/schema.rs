@@ -1,0 +1,225 @@
+//! Renames what is restored, and creates its keyspaces, types, tables and roles.
+
+use std::collections::BTreeSet;
+
+use cql_types::quoted;
+use node_snapshot::{Catalog, Description, SavedKeyspace, SavedTable, Step, StepError};
+
+use crate::cluster::Cluster;
+
+pub(crate) fn qualified(keyspace: &str, name: &str) -> String {
+    format!("{}.{}", quoted(keyspace), quoted(name))
+}
+
+/// The saved statements are those of DESCRIBE, where a name comes before any text of a user.
+fn replace_name(statement: &mut String, keyword: &str, old: &str, new: &str) -> bool {
+    let old = format!("{keyword} {old}");
+    statement
+        .find(&old)
+        .map(|at| statement.replace_range(at..at + old.len(), &format!("{keyword} {new}")))
+        .is_some()
+}
+
+/// Gives the one keyspace, or the one table, another name. Permissions do not follow.
+pub(crate) fn rename(catalog: &mut Catalog, name: &str) -> Result<(), String> {
+    let (keyspace, new_table) = name
+        .split_once('.')
+        .map_or((name, None), |(keyspace, table)| (keyspace, Some(table)));
+    let is_name = |name: &str| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    };
+    if !is_name(keyspace) || !new_table.is_none_or(is_name) {
+        return Err(
+            "--as takes KEYSPACE or KEYSPACE.TABLE, of letters, digits and underscores".to_owned(),
+        );
+    }
+    let only = catalog.keyspaces.pop_first().filter(|_| {
+        catalog.keyspaces.is_empty() && (new_table.is_none() || catalog.tables.len() == 1)
+    });
+    let (old_keyspace, mut saved) =
+        only.ok_or("--as renames one keyspace or one table; choose it with --only")?;
+    let mut is_renamed = replace_name(
+        &mut saved.create,
+        "CREATE KEYSPACE",
+        &quoted(&old_keyspace),
+        &quoted(keyspace),
+    );
+    saved.grants.clear();
+    catalog.keyspaces.insert(keyspace.to_owned(), saved);
+    for table in &mut catalog.tables {
+        let name = new_table.unwrap_or(&table.name).to_owned();
+        let (old, new) = (
+            qualified(&old_keyspace, &table.name),
+            qualified(keyspace, &name),
+        );
+        is_renamed &= replace_name(&mut table.create, "CREATE TABLE", &old, &new);
+        for dependent in &mut table.dependents {
+            // Those of the original table may still have their names.
+            let own = if name == table.name {
+                dependent.name.clone()
+            } else {
+                format!("{name}_{}", dependent.name)
+            };
+            let create = &mut dependent.create;
+            is_renamed &= if replace_name(
+                create,
+                "CREATE MATERIALIZED VIEW",
+                &qualified(&old_keyspace, &dependent.name),
+                &qualified(keyspace, &own),
+            ) {
+                replace_name(create, "\n    FROM", &old, &new)
+            } else {
+                replace_name(
+                    create,
+                    "INDEX",
+                    &format!("{} ON {old}", quoted(&dependent.name)),
+                    &format!("{} ON {new}", quoted(&own)),
+                )
+            };
+            dependent.name = own;
+        }
+        (table.keyspace, table.name, table.grants) = (keyspace.to_owned(), name, Vec::new());
+    }
+    if is_renamed {
+        Ok(())
+    } else {
+        Err("the saved schema cannot be renamed: a statement lacks its name".to_owned())
+    }
+}
+
+pub(crate) fn set_replication(keyspace: &mut SavedKeyspace, map: &str) -> Result<(), String> {
+    let parts = keyspace
+        .create
+        .split_once('{')
+        .and_then(|(before, rest)| Some((before, rest.rsplit_once("AND durable_writes")?.1)));
+    let create = parts.map(|(before, after)| format!("{before}{map} AND durable_writes{after}"));
+    let create = create.filter(|create| {
+        map.trim_start().starts_with('{') && cql_syntax::parse_statement(create).is_ok()
+    });
+    keyspace.create = create.ok_or("--replication takes a map such as \"{'class': 'NetworkTopologyStrategy', 'replication_factor': 1}\"")?;
+    Ok(())
+}
+
+/// Values are not converted, so a type that exists must encode them alike. Either may have more added fields.
+pub(crate) fn check_types(saved: &Catalog, live: &Catalog) -> Result<(), String> {
+    for (name, keyspace) in &saved.keyspaces {
+        for theirs in live.keyspaces.get(name).iter().flat_map(|live| &live.types) {
+            let ours = keyspace.types.iter().find(|one| one.name == theirs.name);
+            if ours.is_some_and(|ours| {
+                ours.fields != theirs.fields
+                    || ours.added.iter().zip(&theirs.added).any(|(a, b)| a != b)
+            }) {
+                return Err(format!(
+                    "type {name}.{} was created or altered with other fields than the saved one; restore into another keyspace with --as",
+                    theirs.name
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Creates the keyspaces, types and tables that are missing.
+pub(crate) async fn create(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    live: &Catalog,
+) -> Result<(), String> {
+    let field = |(name, ty): &(String, String)| format!("{} {ty}", quoted(name));
+    for (name, keyspace) in &saved.keyspaces {
+        if !live.keyspaces.contains_key(name) {
+            let created = cluster.execute(keyspace.create.clone()).await;
+            let warnings = created.map_err(|error| format!("cannot create keyspace {name}: {error}\nTo choose another replication, use --replication."))?;
+            warnings.iter().for_each(|warning| cluster.warn(warning));
+        }
+        for one in &keyspace.types {
+            let (name, fields) = (
+                qualified(name, &one.name),
+                Vec::from_iter(one.fields.iter().map(field)),
+            );
+            cluster
+                .execute(format!("CREATE TYPE {name} ({})", fields.join(", ")))
+                .await?;
+            for added in &one.added {
+                cluster
+                    .execute(format!(
+                        "ALTER TYPE {name} ADD IF NOT EXISTS {}",
+                        field(added)
+                    ))
+                    .await?;
+            }
+        }
+    }
+    for table in saved
+        .tables
+        .iter()
+        .filter(|table| live.table(&table.keyspace, &table.name).is_none())
+    {
+        create_table(cluster, table)
+            .await
+            .map_err(|error| format!("cannot create {}: {error}", table.full_name()))?;
+    }
+    Ok(())
+}
+
+/// With the saved column numbers, if none was dropped: then rows need no decoding.
+async fn create_table(cluster: &Cluster<'_>, table: &SavedTable) -> Result<(), StepError> {
+    let mut columns = Vec::from_iter(&table.columns);
+    columns.sort_by_key(|column| column.number);
+    let column_order = columns.iter().map(|column| column.name.clone()).collect();
+    let (warnings, _) = cluster
+        .step::<Vec<String>>(
+            Step::Execute {
+                statement: table.create.clone(),
+                column_order,
+            },
+            Vec::new(),
+        )
+        .await?;
+    warnings.iter().for_each(|warning| cluster.warn(warning));
+    Ok(())
+}
+
+/// The permissions on the keyspaces and tables that `except` lacks.
+pub(crate) fn grants<'c>(saved: &'c Catalog, except: &Catalog) -> Vec<&'c String> {
+    let keyspaces = saved
+        .keyspaces
+        .iter()
+        .filter(|(name, _)| !except.keyspaces.contains_key(*name));
+    let tables = saved
+        .tables
+        .iter()
+        .filter(|table| except.table(&table.keyspace, &table.name).is_none());
+    keyspaces
+        .flat_map(|(_, keyspace)| &keyspace.grants)
+        .chain(tables.flat_map(|table| &table.grants))
+        .collect()
+}
+
+/// Runs the statements that do not hold yet. One that conflicts with the cluster's own roles only warns.
+pub(crate) async fn restore_access(
+    cluster: &Cluster<'_>,
+    statements: Vec<&String>,
+    live: &Description,
+) -> Result<(), String> {
+    let present = BTreeSet::from_iter(
+        live.roles
+            .iter()
+            .chain(grants(&live.catalog, &Catalog::default())),
+    );
+    cluster.progress.begin("role statements", statements.len());
+    for statement in statements {
+        if !present.contains(statement) {
+            match cluster.execute(statement.clone()).await {
+                Ok(_) => {}
+                Err(StepError::Permanent(why)) => cluster.warn(&format!(
+                    "skipped `{}`: {why}",
+                    statement.split(" WITH ").next().unwrap_or_default()
+                )),
+                Err(StepError::Transient(why)) => return Err(why),
+            }
+        }
+        cluster.progress.advance(1, 0);
+    }
+    Ok(())
+}

@@ -1,0 +1,162 @@
+//! Wires up snapshots, and the node's part in backups and restores.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use backend::{Capability, Factory};
+use bytes::Bytes;
+use cql_types::{ShardId, Token};
+use futures_util::{StreamExt as _, stream};
+use node_config::{Authenticator, Config};
+use node_coordinator::Coordinator;
+use node_env::{Env, Published, TaskGroup};
+use node_rpc::{Handlers, Peers, Reply, verb};
+use node_snapshot::{AutoSnapshots, BackupService, Settlement, Snapshots, route};
+use node_storage::Storage;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+use super::error::{BootContext as _, BootError, spawn_until_stopped};
+use super::shared::NodeShared;
+
+/// As many as a shard has streams.
+const CHUNKS_AT_ONCE: usize = 2;
+const IMPORT_BYTES_MAX: u64 = 32 << 20;
+
+/// Steps that wait, and steps that are being routed.
+const STEPS_MAX: usize = 8;
+
+/// An encoded step from REST, and where its response goes.
+pub(crate) type QueuedStep = (Bytes, oneshot::Sender<Bytes>);
+
+pub(super) fn open_snapshots(
+    env: &Env,
+    storage: &Storage,
+    factory: &dyn Factory,
+) -> Result<Arc<Snapshots>, BootError> {
+    let has_checkpoints = |one: &dyn Factory| {
+        [Capability::Checkpoints, Capability::Persistent]
+            .iter()
+            .all(|needed| one.capabilities().contains(needed))
+    };
+    // The caller's factory is only borrowed, so the engine of another program writes exports.
+    let own = backend_engines::engines()
+        .into_iter()
+        .find(|one| one.name() == factory.name() && has_checkpoints(&**one));
+    Snapshots::open(env, storage, own).context("read the snapshots")
+}
+
+pub(super) fn retention(
+    snapshots: Arc<Snapshots>,
+    config: Published<Config>,
+) -> Box<AutoSnapshots> {
+    let ttl = move || {
+        let options = &config.load().options;
+        options.auto_snapshot.then_some(options.auto_snapshot_ttl.0)
+    };
+    Box::new(AutoSnapshots::new(snapshots, Box::new(ttl)))
+}
+
+/// What a shard needs to take part.
+pub(super) struct ShardBackups {
+    service: Arc<BackupService>,
+    settlements: mpsc::Receiver<Settlement>,
+}
+
+/// Gives the node its service, and returns a part for each shard.
+pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
+    node.env.injections.register(BackupService::POINTS);
+    let (settlers, queues): (_, Vec<_>) = node.requests.iter().map(|_| mpsc::channel(1)).unzip();
+    let (streams, options) = (node.streams.clone(), node.balancing.clone());
+    let request_bytes = node.config.load().memory_split().large_requests;
+    let service = Arc::new(BackupService {
+        snapshots: Arc::clone(&node.snapshots),
+        states: Arc::clone(&node.published),
+        group0: node.group0.clone(),
+        shards: node.requests.clone(),
+        settlers,
+        has_authenticator: node.config.load().options.authenticator != Authenticator::AllowAll,
+        down: node.down.clone(),
+        throttle: Box::new(move |bytes| {
+            streams.throttle(bytes, options.load().stream_bytes_per_second)
+        }),
+        import_bytes: (node.storage.memtable_bytes() / 16)
+            .min(request_bytes / 4)
+            .min(IMPORT_BYTES_MAX),
+        permits: Semaphore::new(CHUNKS_AT_ONCE),
+    });
+    let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
+        service: Arc::clone(&service),
+        settlements,
+    }));
+    assert!(node.backups.set(service).is_ok(), "a node starts once");
+    shards
+}
+
+impl ShardBackups {
+    /// Lets the shard settle Paxos state, and adds the verb for steps.
+    pub(super) fn start(
+        self,
+        coordinator: &Coordinator,
+        handlers: Handlers,
+        tasks: &TaskGroup,
+    ) -> Result<Handlers, BootError> {
+        let (
+            Self {
+                service,
+                mut settlements,
+            },
+            paxos,
+        ) = (self, Rc::clone(coordinator.paxos()));
+        spawn_until_stopped(tasks, "Paxos for backups", async move {
+            while let Some((tables, done)) = settlements.recv().await {
+                let mut result = Ok(());
+                for table in tables {
+                    if let Err(error) = paxos.settle(table, Token::MIN..=Token::MAX).await {
+                        result = Err(format!("failed to finish a conditional write: {error}"));
+                    }
+                }
+                let _is_awaited = done.send(result);
+            }
+        })?;
+        Ok(handlers.with(&verb::BACKUP, move |request| {
+            let service = Arc::clone(&service);
+            Reply::later(async move { Ok(service.serve(request.body).await) })
+        }))
+    }
+}
+
+/// Routes the steps that come by REST, on the operator's thread: no shard should copy the data of other nodes.
+pub(crate) struct StepRouter {
+    node: NodeShared,
+    steps: mpsc::Receiver<QueuedStep>,
+}
+
+impl StepRouter {
+    pub(crate) fn new(node: &NodeShared) -> (mpsc::Sender<QueuedStep>, Self) {
+        let (queue, steps) = mpsc::channel(STEPS_MAX);
+        (
+            queue,
+            Self {
+                node: node.clone(),
+                steps,
+            },
+        )
+    }
+
+    pub(crate) async fn run(mut self) {
+        let (peers, service) = (
+            Peers::new(self.node.endpoint.clone(), ShardId(0)),
+            self.node.backups(),
+        );
+        let serve = async |(request, mut response): QueuedStep| {
+            tokio::select! {
+                biased;
+                () = response.closed() => {}
+                routed = route(service, &peers, request) => drop(response.send(routed)),
+            }
+        };
+        stream::poll_fn(|context| self.steps.poll_recv(context))
+            .for_each_concurrent(STEPS_MAX, serve)
+            .await;
+    }
+}

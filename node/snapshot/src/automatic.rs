@@ -1,0 +1,187 @@
+//! Follows group 0: keeps the spaces of dropped and truncated tables, and the tombstones of tables that are being restored.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_micros};
+use futures_util::future::LocalBoxFuture;
+use node_cluster::ClusterState;
+use node_env::{Deadline, Reader};
+use node_group0::Retention;
+use node_local::LocalFrame;
+use node_storage::watermark::WatermarkPin;
+use system_tables::system::{messina_spaces, tablets};
+use system_tables::types::SpaceState;
+
+use crate::catalog::{Catalog, Names, local_ranges};
+use crate::error::StepError;
+use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
+use crate::marker::RestoreMarker;
+use crate::store::Snapshots;
+
+/// Group 0 waits no longer for a manifest, which is then written in the background.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The [`Retention`] of a node.
+pub struct AutoSnapshots {
+    snapshots: Arc<Snapshots>,
+    ttl: Box<dyn Fn() -> Option<u32>>,
+    pins: RefCell<BTreeMap<TableId, Vec<WatermarkPin>>>,
+}
+
+impl AutoSnapshots {
+    /// `ttl` gives the time to live of a new snapshot in seconds, or `None` to take none.
+    #[must_use]
+    pub fn new(snapshots: Arc<Snapshots>, ttl: Box<dyn Fn() -> Option<u32>>) -> Self {
+        Self {
+            snapshots,
+            ttl,
+            pins: RefCell::default(),
+        }
+    }
+
+    /// The snapshot of what a frame drops or truncates.
+    fn manifest(&self, before: &ClusterState, frame: &LocalFrame) -> Option<Manifest> {
+        let spaces = messina_spaces::TABLE.schema().id;
+        let changed = frame.mutations().iter().filter(|one| one.table == spaces);
+        let changed = BTreeSet::from_iter(
+            changed.filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok()),
+        );
+        changed.first()?;
+        let ttl = (self.ttl)()?;
+        let after = ClusterState {
+            system_cache: Arc::new(frame.system_cache().clone()),
+            ..before.clone()
+        };
+        let (mut names, mut verb) = (Names::default(), "truncated");
+        for table in changed
+            .into_iter()
+            .filter_map(|id| before.schema.table_by_id(TableId(id)))
+        {
+            let statics = tablets::read_static(
+                frame.system_cache(),
+                &tablets::Key {
+                    table_id: table.id.0,
+                },
+            );
+            match statics {
+                _ if !has_lost_spaces(before, frame, table.id) => continue,
+                Ok(None) => verb = "dropped",
+                Ok(Some(_)) if after.truncation(table.id) != before.truncation(table.id) => {}
+                // Its last tablet has left this node.
+                Ok(Some(_)) | Err(_) => continue,
+            }
+            if table.options.allow_auto_snapshot {
+                names.0.push(format!("{}.{}", table.keyspace, table.name));
+            }
+        }
+        names.0.first()?;
+        let catalog = Catalog::of(before, &names, local_ranges);
+        let subject = match &catalog.tables[..] {
+            [] => return None,
+            [only] => &only.name,
+            [first, ..] => &first.keyspace,
+        };
+        // The time of the command, so that all nodes choose the same tag.
+        let created_at = timeuuid_micros(&after.newest_change())?;
+        let tag = format!("{verb}-{created_at}-{subject}")
+            .chars()
+            .take(TAG_BYTES_MAX)
+            .collect();
+        Some(Manifest {
+            tag,
+            created_at,
+            ttl,
+            content: Content::Kept,
+            catalog,
+        })
+    }
+}
+
+impl Retention for AutoSnapshots {
+    fn before_persist<'a>(
+        &'a self,
+        before: &'a ClusterState,
+        frame: &'a LocalFrame,
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some(manifest) = self.manifest(before, frame).map(Arc::new) else {
+                return;
+            };
+            let (snapshots, tag) = (Arc::clone(&self.snapshots), manifest.tag.clone());
+            snapshots.register(&manifest);
+            let (done, saved) = tokio::sync::oneshot::channel();
+            let save = move || {
+                if let Err(error) = snapshots.save(&manifest) {
+                    warn_unsaved(&manifest.tag, &error.into());
+                }
+                let _is_awaited = done.send(());
+            };
+            if let Err(error) = self
+                .snapshots
+                .env
+                .spawn
+                .offload_job("save a snapshot", Box::new(save))
+            {
+                warn_unsaved(&tag, &error.into());
+            }
+            let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
+            tracing::info!(
+                tag,
+                "took an automatic snapshot; `nodetool clearsnapshot` frees its disk space"
+            );
+        })
+    }
+
+    fn before_publish(&self, state: &ClusterState, tables: &BTreeSet<TableId>) {
+        let (mut pins, watermarks) = (self.pins.borrow_mut(), self.snapshots.storage.watermarks());
+        let is_restoring = |id: &TableId| {
+            state
+                .schema
+                .table_by_id(*id)
+                .is_some_and(|table| RestoreMarker::split(&table.options.comment).1.is_some())
+        };
+        pins.retain(|id, _| is_restoring(id));
+        for id in tables.iter().copied().filter(is_restoring) {
+            let spaces = state
+                .space_assignments(id)
+                .into_iter()
+                .flat_map(|all| all.iter());
+            pins.insert(
+                id,
+                spaces
+                    .map(|one| watermarks.pin(one.space, WriteTime::MIN))
+                    .collect(),
+            );
+        }
+    }
+
+    fn kept(&self) -> Reader<BTreeSet<Space>> {
+        self.snapshots.kept().subscribe()
+    }
+}
+
+/// Whether a frame gives up all spaces of a table. Its tablets alone cannot tell: a Raft snapshot replaces them over several frames.
+fn has_lost_spaces(before: &ClusterState, frame: &LocalFrame, table: TableId) -> bool {
+    let old = before
+        .space_assignments(table)
+        .into_iter()
+        .flat_map(|all| all.iter());
+    let old = BTreeSet::from_iter(old.map(|one| i64::from(one.space.0)));
+    let rows = messina_spaces::read(
+        frame.system_cache(),
+        &messina_spaces::Key { table_id: table.0 },
+    );
+    !old.is_empty()
+        && rows.is_ok_and(|rows| {
+            rows.iter()
+                .all(|row| row.state == SpaceState::Dead || !old.contains(&row.space))
+        })
+}
+
+/// The command is committed, so it cannot fail for its snapshot.
+fn warn_unsaved(tag: &str, error: &StepError) {
+    tracing::warn!(tag, %error, "failed to save an automatic snapshot; it lasts until the node stops");
+}

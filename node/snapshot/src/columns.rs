@@ -1,0 +1,105 @@
+//! Gives saved rows the column numbers of the table that they are restored into.
+
+use std::collections::BTreeMap;
+
+use cql_mutation::{Purged, Row, RowBuf, RowRef, purge_dropped};
+use cql_schema::ColumnNumber;
+use cql_types::WriteTime;
+use node_storage::ExportChunk;
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::SavedTable;
+
+/// From the columns of a saved table to those of the same names in another.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ColumnMap {
+    /// Columns that are not here are left out.
+    pub(crate) numbers: BTreeMap<u16, u16>,
+    /// By saved number, the write time up to which values are left out.
+    pub(crate) void: Vec<(u16, i64)>,
+    /// Whether rows can be copied without decoding.
+    pub(crate) is_identity: bool,
+}
+
+impl ColumnMap {
+    /// Leaves out what either table has dropped.
+    ///
+    /// # Errors
+    /// The keys differ, or a column is missing or has another type.
+    pub fn new(saved: &SavedTable, target: &SavedTable) -> Result<Self, String> {
+        let [saved_key, key] = [saved, target].map(|table| {
+            let columns = table
+                .columns
+                .iter()
+                .filter(|column| column.number.is_none());
+            Vec::from_iter(columns.map(|column| format!("{} {}", column.name, column.definition)))
+                .join(", ")
+        });
+        if saved_key != key {
+            return Err(format!(
+                "its primary key is ({key}), but was saved as ({saved_key})"
+            ));
+        }
+        let mut map = Self {
+            is_identity: saved.dropped.is_empty(),
+            ..Self::default()
+        };
+        for column in &saved.columns {
+            let (Some(from), name) = (column.number, &column.name) else {
+                continue;
+            };
+            let to = match target.columns.iter().find(|other| other.name == *name) {
+                Some(other) if other.definition == column.definition => other.number,
+                Some(other) => {
+                    return Err(format!(
+                        "column `{name}` is `{}`, but was saved as `{}`",
+                        other.definition, column.definition
+                    ));
+                }
+                None if target.dropped.contains(name) => None,
+                None => return Err(format!("it lacks the saved column `{name}`")),
+            };
+            map.is_identity &= to == Some(from);
+            map.numbers.extend(to.map(|to| (from, to)));
+            map.void
+                .extend(column.void_until.map(|until| (from, until)));
+        }
+        Ok(map)
+    }
+
+    pub(crate) fn apply(&self, chunk: &mut ExportChunk) {
+        if self.is_identity {
+            return;
+        }
+        let void = Vec::from_iter(
+            self.void
+                .iter()
+                .map(|(number, until)| (ColumnNumber(*number), WriteTime(*until))),
+        );
+        let renumber = |row: RowRef<'_>| {
+            let mut row = match purge_dropped(row, &void) {
+                Purged::Unchanged => Row::from(row),
+                Purged::Changed(row) => Row::from(row.as_ref()),
+                Purged::Nothing => return None,
+            };
+            row.columns = row
+                .columns
+                .into_iter()
+                .filter_map(|(from, column)| Some((*self.numbers.get(&from)?, column)))
+                .collect();
+            Some(RowBuf::from(&row)).filter(|row| !row.as_ref().is_empty())
+        };
+        chunk.rows = chunk.rows.filter_map(&renumber);
+        chunk.mutations.retain_mut(|mutation| {
+            let update = &mut mutation.update;
+            update.static_row = update
+                .static_row
+                .take()
+                .and_then(|row| renumber(row.as_ref()));
+            update
+                .rows
+                .retain_mut(|(_, row)| renumber(row.as_ref()).map(|new| *row = new).is_some());
+            !update.is_empty()
+        });
+    }
+}

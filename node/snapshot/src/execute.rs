@@ -1,0 +1,95 @@
+//! Runs the statements by which a restore creates schema and roles.
+
+use cql_plan::{PreparedKind, prepare};
+use cql_schema::Change;
+use cql_syntax::parse_statement;
+use node_auth::{AccessStatement, operator_login};
+use node_cluster::ClusterState;
+use node_group0::{Author, Group0Error, Group0Handle};
+
+use crate::error::StepError;
+
+/// Returns the warnings. Creating what exists does nothing, so that a statement can be repeated.
+pub(crate) async fn execute(
+    group0: &Group0Handle,
+    state: &ClusterState,
+    is_authenticated: bool,
+    text: &str,
+    column_order: &[String],
+) -> Result<Vec<String>, StepError> {
+    // Neither errors nor the history of group 0 may quote a password hash.
+    let statement = parse_statement(text).map_err(|_| {
+        StepError::Permanent(format!(
+            "invalid syntax in `{}`",
+            cql_syntax::without_passwords(text)
+        ))
+    })?;
+    let description = format!("restore: {}", statement.kind.verb());
+    let refused =
+        || StepError::Permanent(format!("a restore runs no such {}", statement.kind.verb()));
+    let outcome = if statement.kind.is_about_access() {
+        match node_auth::plan(&statement.kind, None)? {
+            AccessStatement::Change(change) if !change.needs_hash() && !change.is_removal() => {
+                // A node that anybody may ask must not make superusers for the others.
+                let login = operator_login(&state.access, &change).filter(|_| is_authenticated);
+                group0
+                    .change_access(&change, login.as_ref(), &description)
+                    .await
+            }
+            AccessStatement::Change(_) | AccessStatement::List(_) => return Err(refused()),
+        }
+    } else {
+        let prepared = prepare(&statement, &state.schema, None)
+            .map_err(|error| StepError::Permanent(error.to_string()))?;
+        let PreparedKind::Schema(change) = prepared.kind else {
+            return Err(refused());
+        };
+        let change = repeatable(change, column_order).ok_or_else(refused)?;
+        group0
+            .change_schema(change, Author::default(), &description)
+            .await
+    };
+    outcome.map(|outcome| outcome.warnings).map_err(|error| {
+        let is_transient = matches!(
+            error,
+            Group0Error::Rejected(_)
+                | Group0Error::QueueTimeout { .. }
+                | Group0Error::Timeout { .. }
+                | Group0Error::OutcomeUnknown(_)
+                | Group0Error::Stopping
+        );
+        if is_transient {
+            StepError::Transient(error.to_string())
+        } else {
+            StepError::Permanent(error.to_string())
+        }
+    })
+}
+
+/// `None` for a change that no restore makes.
+fn repeatable(mut change: Change, column_order: &[String]) -> Option<Change> {
+    match &mut change {
+        Change::CreateKeyspace(create) => create.if_not_exists = true,
+        Change::CreateType(create) => create.if_not_exists = true,
+        Change::CreateTable(create) => {
+            create.if_not_exists = true;
+            create.columns.sort_by_cached_key(|column| {
+                column_order.iter().position(|name| *name == column.name)
+            });
+        }
+        Change::CreateIndex(create) => create.if_not_exists = true,
+        Change::CreateView(create) => create.if_not_exists = true,
+        Change::AlterTable(alter)
+            if matches!(alter.action, cql_schema::AlterTableAction::With { .. }) => {}
+        Change::AlterType(_) => {}
+        Change::AlterTable(_)
+        | Change::AlterKeyspace(_)
+        | Change::AlterView(_)
+        | Change::DropKeyspace(_)
+        | Change::DropTable(_)
+        | Change::DropType(_)
+        | Change::DropIndex(_)
+        | Change::DropView(_) => return None,
+    }
+    Some(change)
+}

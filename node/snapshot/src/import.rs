@@ -1,0 +1,170 @@
+//! Imports chunks on one replica.
+//!
+//! Chunks go to the old and the new replicas of their tablets. Each checks, before and after its import, that it sees the
+//! placement by which they were routed. So a move that begins later streams the rows, and any other has got them directly.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_types::{HostId, TableId, Token};
+use node_cluster::{ClusterState, Tablet};
+use node_env::{Deadline, Published, offload};
+use node_storage::ImportBatch;
+
+use crate::chunk::Chunk;
+use crate::columns::ColumnMap;
+use crate::error::StepError;
+use crate::format::Id;
+use crate::marker::RestoreMarker;
+use crate::store::Snapshots;
+use crate::take::check_disk;
+
+/// The sender may have applied a change a moment earlier.
+const STATE_TIMEOUT: Duration = Duration::from_secs(1);
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The table of an import, as the restore has found it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Target {
+    pub(crate) table: TableId,
+    pub(crate) truncation: i64,
+    pub(crate) restore: Id,
+}
+
+impl Target {
+    pub(crate) fn is_open(self, state: &ClusterState) -> bool {
+        let table = state.schema.table_by_id(self.table);
+        let marker = table.and_then(|table| RestoreMarker::split(&table.options.comment).1);
+        marker.is_some_and(|marker| marker.id == self.restore)
+            && state.truncation(self.table).0 == self.truncation
+    }
+
+    fn tablets<'s>(self, state: &'s ClusterState, chunk: &Chunk) -> &'s [Tablet] {
+        let map = state.tablets.get(self.table);
+        map.and_then(|map| {
+            map.tablets()
+                .get(map.index(chunk.first)..=map.index(chunk.last))
+        })
+        .unwrap_or_default()
+    }
+
+    /// The nodes that must import a chunk; `None` if some of its rows would be stored nowhere.
+    pub(crate) fn hosts(self, state: &ClusterState, chunk: &Chunk) -> Option<BTreeSet<HostId>> {
+        let mut hosts = BTreeSet::new();
+        for tablet in self.tablets(state, chunk) {
+            let all = tablet.all_replicas().map(|replica| replica.host);
+            let mut usable = all
+                .filter(|host| !state.topology.is_excluded(*host))
+                .peekable();
+            usable.peek()?;
+            hosts.extend(usable);
+        }
+        Some(hosts)
+    }
+
+    /// Changes when a move of one of their tablets begins or ends.
+    pub(crate) fn placement(self, state: &ClusterState, chunks: &[Chunk]) -> Id {
+        let mut bytes = Vec::new();
+        for tablet in chunks.iter().flat_map(|chunk| self.tablets(state, chunk)) {
+            bytes.extend(tablet.last_token.0.to_le_bytes());
+            bytes.extend(
+                tablet
+                    .all_replicas()
+                    .flat_map(|replica| replica.host.0.as_bytes()),
+            );
+            bytes.extend(
+                tablet
+                    .transition
+                    .iter()
+                    .flat_map(|transition| transition.id.as_bytes()),
+            );
+        }
+        Id::checksum(&bytes)
+    }
+
+    /// The rows are durable when it returns.
+    pub(crate) async fn import(
+        self,
+        snapshots: &Arc<Snapshots>,
+        states: &Published<ClusterState>,
+        placement: Id,
+        columns: ColumnMap,
+        chunks: &[Chunk],
+    ) -> Result<(), StepError> {
+        while snapshots.storage.is_compaction_behind() {
+            tokio::time::sleep(BACKLOG_INTERVAL).await;
+        }
+        let moved = || StepError::Transient("the tablets or the table have changed".to_owned());
+        let agrees = |state: &ClusterState| {
+            self.is_open(state) && self.placement(state, chunks) == placement
+        };
+        let (mut states, deadline) = (states.subscribe(), Deadline::after(STATE_TIMEOUT));
+        while !agrees(states.load()) {
+            deadline.run(states.changed()).await.map_err(|_| moved())?;
+        }
+        let (mut batch, columns) = (snapshots.storage.import_batch(), Arc::new(columns));
+        // A job for each chunk, so that clients get the offload threads in between.
+        for chunk in chunks {
+            let (node, state, columns, chunk) = (
+                Arc::clone(snapshots),
+                Arc::clone(states.seen()),
+                Arc::clone(&columns),
+                chunk.clone(),
+            );
+            let add = move || {
+                self.add(&mut batch, &state, &columns, &chunk)?;
+                check_disk(&node, batch.bytes() as u64).map(|()| batch)
+            };
+            batch = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
+        }
+        if !agrees(states.load()) {
+            return Err(moved());
+        }
+        snapshots.storage.install(batch).await?;
+        if agrees(states.load()) {
+            Ok(())
+        } else {
+            Err(moved())
+        }
+    }
+
+    /// Adds the rows that belong on this node.
+    fn add(
+        self,
+        batch: &mut ImportBatch,
+        state: &ClusterState,
+        columns: &ColumnMap,
+        chunk: &Chunk,
+    ) -> Result<(), StepError> {
+        // The space of a token, if it is stored here, and the last token for which that holds.
+        let place = |token: Token| {
+            let tablet = state.tablets.get(self.table)?.tablet(token)?;
+            if tablet.storage_on(state.local.host_id).is_none() {
+                return Some((None, tablet.last_token));
+            }
+            let spaces = state.space_assignments(self.table)?;
+            let found = spaces.get(spaces.partition_point(|one| one.last < token))?;
+            (found.first <= token).then_some((Some(found.space), found.last.min(tablet.last_token)))
+        };
+        let place = |token| {
+            place(token)
+                .ok_or_else(|| StepError::Transient(format!("token {token} has no space yet")))
+        };
+        let mut rows = chunk.decode()?;
+        columns.apply(&mut rows);
+        for mutation in rows.mutations {
+            if let (Some(space), _) = place(mutation.token)? {
+                batch.add(space, mutation);
+            }
+        }
+        while let Some((first, _)) = rows.rows.tokens() {
+            let (space, last) = place(first)?;
+            let part = rows.rows.split_to(last);
+            if let Some(space) = space {
+                batch.add_stored(space, part);
+            }
+        }
+        Ok(())
+    }
+}

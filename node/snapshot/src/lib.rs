@@ -1,0 +1,51 @@
+//! Snapshots, and a node's part in backup and restore.
+//!
+//! ```text
+//! messina backup / restore ─ REST: step ─► any node ─ RPC: step ─► the node that has the snapshot, or all replicas
+//! ```
+//!
+//! The commands drive everything, and only they touch the backup's storage. Every [`Step`] can be repeated, and a node keeps
+//! nothing between steps but its snapshots, so any process may be killed at any time.
+//!
+//! # Cost
+//! A node works on two exports or imports at a time, on offload threads and the flush worker.
+
+mod automatic;
+mod catalog;
+mod chunk;
+mod columns;
+mod engine_files;
+mod error;
+mod execute;
+mod format;
+#[doc(hidden)]
+pub mod fuzz;
+mod import;
+mod manifest;
+mod marker;
+mod reader;
+mod router;
+mod service;
+mod step;
+mod store;
+mod take;
+mod usage;
+
+pub use automatic::AutoSnapshots;
+pub use catalog::{
+    Catalog, Dependent, Names, SavedColumn, SavedKeyspace, SavedRange, SavedTable, SavedType,
+    covers,
+};
+pub use chunk::{Chunk, ChunkInfo};
+pub use columns::ColumnMap;
+pub use error::StepError;
+pub use format::{FormatError, Id, decode_document, encode_document};
+pub use manifest::{Content, Manifest};
+pub use marker::RestoreMarker;
+pub use router::route;
+pub use service::{BackupService, Settlement};
+pub use step::{
+    BACKUP_FEATURE, Cursor, Description, Exported, Member, Message, Request, Step, Take,
+};
+pub use store::{SYNC_SNAPSHOT, Snapshots};
+pub use usage::{TableUsage, usage};

@@ -1,0 +1,59 @@
+//! What a node records of a snapshot. Field names are file format.
+
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::Catalog;
+use crate::error::StepError;
+
+/// With its suffix, a tag is a file name.
+pub(crate) const TAG_BYTES_MAX: usize = 200;
+
+/// Where the rows of a snapshot are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    /// In the node's engine, in spaces that a DROP or TRUNCATE has given up.
+    Kept,
+    /// In a checkpoint of the engine.
+    Checkpoint,
+    /// In chunk files.
+    Export,
+}
+
+/// A snapshot on one node.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Manifest {
+    /// Its name.
+    pub tag: String,
+    /// In microseconds since the epoch.
+    pub created_at: i64,
+    /// In seconds; 0 is for ever.
+    pub ttl: u32,
+    /// Where its rows are.
+    pub content: Content,
+    /// Its tables.
+    pub catalog: Catalog,
+}
+
+impl Manifest {
+    /// In microseconds since the epoch.
+    pub(crate) fn expires_at(&self) -> Option<i64> {
+        (self.ttl > 0).then(|| {
+            self.created_at
+                .saturating_add(i64::from(self.ttl) * 1_000_000)
+        })
+    }
+}
+
+/// A tag cannot name a path outside of the directory of snapshots.
+pub(crate) fn check_tag(tag: &str) -> Result<(), StepError> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.:+".contains(c);
+    if (1..=TAG_BYTES_MAX).contains(&tag.len())
+        && !tag.starts_with('.')
+        && tag.chars().all(is_allowed)
+    {
+        return Ok(());
+    }
+    Err(StepError::Permanent(format!(
+        "invalid snapshot tag: use up to {TAG_BYTES_MAX} letters, digits and `_-.:+`, and no leading dot"
+    )))
+}

@@ -1,0 +1,186 @@
+//! Passes the steps of a command on to the nodes that they are meant for.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cql_types::{HostId, TableId};
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_env::Deadline;
+use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
+use serde_json::value::RawValue;
+
+use crate::chunk::Chunk;
+use crate::error::StepError;
+use crate::import::Target;
+use crate::service::{BackupService, fail, respond};
+use crate::step::{BACKUP_FEATURE, Message, Request, Step};
+
+/// Each replica that is sent an import has a copy of it in memory here.
+const REPLICAS_AT_ONCE: usize = 4;
+
+/// Carries out an encoded [`Request`], and encodes its result.
+///
+/// # Cancel safety
+/// Safe; a step can be repeated.
+pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> Bytes {
+    Router { service, peers }
+        .route(request)
+        .await
+        .unwrap_or_else(fail)
+}
+
+struct Router<'r> {
+    service: &'r BackupService,
+    peers: &'r Peers,
+}
+
+fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
+    Message::decode(response)?.value
+}
+
+impl Router<'_> {
+    async fn route(&self, request: Bytes) -> Result<Bytes, StepError> {
+        let request = Message::decode(request)
+            .map_err(|error| StepError::from(error).context("the request"))?;
+        let (Request { hosts, step }, state) = (request.value, self.service.states.load());
+        if !state.feature_enabled(BACKUP_FEATURE) {
+            return Err(StepError::Permanent(
+                "some nodes run a release without backups; finish the upgrade first".to_owned(),
+            ));
+        }
+        if let Step::Export { host, .. } = step {
+            return self.call(HostId(host.uuid()), step, &[]).await;
+        }
+        if let Step::Import {
+            table,
+            truncation,
+            restore,
+            ..
+        } = step
+        {
+            let target = Target {
+                table: TableId(table.uuid()),
+                truncation,
+                restore,
+            };
+            return self
+                .import(target, &step, &request.chunks)
+                .await
+                .map(respond);
+        }
+        if hosts.is_empty() {
+            return self.service.take_step(step, &[]).await;
+        }
+        if hosts.len() > state.topology.nodes.len() {
+            return Err(StepError::Permanent(
+                "the request names more nodes than the cluster has".to_owned(),
+            ));
+        }
+        let calls = hosts
+            .iter()
+            .map(async |host| value_of(self.call(HostId(host.uuid()), step.clone(), &[]).await?));
+        Ok(respond(join_all(calls).await))
+    }
+
+    async fn import(&self, target: Target, step: &Step, chunks: &[Chunk]) -> Result<(), StepError> {
+        if !target.is_open(&self.service.states.load()) {
+            self.service.barrier().await?;
+        }
+        let (state, mut by_host) = (self.service.states.load(), BTreeMap::<_, Vec<_>>::new());
+        if !target.is_open(&state) {
+            return Err(StepError::Permanent("the table was dropped or truncated, or its comment was changed, which ends its restore".to_owned()));
+        }
+        for chunk in chunks {
+            let nowhere = || {
+                StepError::Permanent(
+                    "a tablet has no replicas; check the replication of the keyspace".to_owned(),
+                )
+            };
+            for host in target.hosts(&state, chunk).ok_or_else(nowhere)? {
+                by_host.entry(host).or_default().push(chunk.clone());
+            }
+        }
+        // Or each retry would import the same rows on the others.
+        if let Some(host) = self
+            .service
+            .down
+            .load()
+            .iter()
+            .find(|host| by_host.contains_key(host))
+        {
+            return Err(StepError::Transient(format!(
+                "{} is down",
+                self.name(*host)
+            )));
+        }
+        let import = async |(host, chunks): (HostId, Vec<Chunk>)| {
+            let mut step = step.clone();
+            if let Step::Import { placement, .. } = &mut step {
+                *placement = Some(target.placement(&state, &chunks));
+            }
+            self.call(host, step, &chunks).await.map(drop)
+        };
+        stream::iter(by_host)
+            .map(import)
+            .buffer_unordered(REPLICAS_AT_ONCE)
+            .try_collect()
+            .await
+    }
+
+    fn name(&self, host: HostId) -> String {
+        let address = self.service.states.load().topology.format_addresses([host]);
+        format!("node {}", address.unwrap_or_else(|| host.to_string()))
+    }
+
+    /// The response of a step that has succeeded.
+    async fn call(&self, host: HostId, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
+        let response = if host == self.service.states.load().local.host_id {
+            self.service.take_step(step, chunks).await
+        } else {
+            self.call_peer(host, step, chunks).await
+        };
+        response.map_err(|error| error.context(&self.name(host)))
+    }
+
+    async fn call_peer(
+        &self,
+        host: HostId,
+        step: Step,
+        chunks: &[Chunk],
+    ) -> Result<Bytes, StepError> {
+        let state = self.service.states.load();
+        let node = state
+            .topology
+            .present()
+            .find(|(other, node)| *other == host && !node.is_excluded);
+        let addresses = node.and_then(|(_, node)| node.addresses);
+        let addresses = addresses
+            .ok_or_else(|| StepError::Permanent("it is no member of this cluster".to_owned()))?;
+        let peer = Peer {
+            address: (addresses.internal, state.local.storage_port).into(),
+            host_id: Some(host),
+        };
+        let deadline = Deadline::after(step.timeout());
+        let request = Message::encode(
+            &Request {
+                hosts: Vec::new(),
+                step,
+            },
+            chunks,
+        );
+        match self
+            .peers
+            .call(peer, &verb::BACKUP, &request, deadline)
+            .await
+        {
+            Ok(response) => value_of(response.clone()).map(|_| response),
+            Err(error @ (CallError::TooLarge(_) | CallError::Remote(RemoteError::TooLarge(_)))) => {
+                Err(StepError::Permanent(format!(
+                    "{error}; raise the option `memory`"
+                )))
+            }
+            Err(error) => Err(StepError::Transient(error.to_string())),
+        }
+    }
+}

@@ -1,0 +1,431 @@
+//! Takes the steps that are meant for this node, on any thread.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_schema::KeyspaceKind;
+use cql_types::{HostId, TableId};
+use futures_util::future::try_join_all;
+use node_auth::{describe_grants, describe_roles};
+use node_cluster::ClusterState;
+use node_env::{InjectionPoint, Published, offload};
+use node_group0::Group0Handle;
+use node_replica::ShardHandle;
+use node_storage::{ExportCursor, SmallRows, SpaceRange};
+use serde::Serialize;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+
+use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
+use crate::chunk::{Chunk, RAW_BYTES_MAX};
+use crate::error::StepError;
+use crate::execute::execute;
+use crate::format::Id;
+use crate::import::Target;
+use crate::manifest::{Content, Manifest, check_tag};
+use crate::reader::{Read, find_range, gone, read};
+use crate::step::{Cursor, Description, Exported, Member, Message, Request, Step, Take};
+use crate::store::{SNAPSHOTS_MAX, Snapshots};
+use crate::take::write_snapshot;
+
+const BEFORE_SNAPSHOT: InjectionPoint = InjectionPoint::new(
+    "snapshot_before_write",
+    "a snapshot has flushed, and is about to write its files",
+);
+const BEFORE_EXPORT: InjectionPoint = InjectionPoint::new(
+    "backup_before_export",
+    "a chunk of a snapshot is about to be read; a failure is retried",
+);
+const AFTER_STATEMENT: InjectionPoint = InjectionPoint::new(
+    "restore_after_statement",
+    "a restore has changed schema or roles; a failure is retried",
+);
+const BEFORE_IMPORT: InjectionPoint = InjectionPoint::new(
+    "restore_before_import",
+    "a replica is about to import restored rows; a failure is retried",
+);
+
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Asks a shard to finish the undecided Paxos proposals of some tables.
+pub type Settlement = (Vec<TableId>, oneshot::Sender<Result<(), String>>);
+
+/// A node's part in snapshots, backups and restores.
+pub struct BackupService {
+    /// Its snapshots.
+    pub snapshots: Arc<Snapshots>,
+    /// The states of the cluster.
+    pub states: Arc<Published<ClusterState>>,
+    /// For schema and roles.
+    pub group0: Group0Handle,
+    /// Whether REST admits only superusers.
+    pub has_authenticator: bool,
+    /// All shards, to flush.
+    pub shards: Vec<ShardHandle>,
+    /// All shards, for Paxos.
+    pub settlers: Vec<mpsc::Sender<Settlement>>,
+    /// The nodes that are silent.
+    pub down: Published<BTreeSet<HostId>>,
+    /// How long to pause after so many bytes.
+    pub throttle: Box<dyn Fn(u64) -> Duration + Send + Sync>,
+    /// The bytes that an import should have at most.
+    pub import_bytes: u64,
+    /// One for each export or import in progress.
+    pub permits: Semaphore,
+}
+
+pub(crate) fn respond(value: impl Serialize) -> Bytes {
+    Message::encode(&Ok::<_, StepError>(value), &[])
+}
+
+pub(crate) fn fail(error: StepError) -> Bytes {
+    Message::encode(&Err::<(), _>(error), &[])
+}
+
+impl BackupService {
+    /// To be registered at the start.
+    pub const POINTS: &[InjectionPoint] = &[
+        BEFORE_SNAPSHOT,
+        BEFORE_EXPORT,
+        AFTER_STATEMENT,
+        BEFORE_IMPORT,
+    ];
+
+    /// Takes an encoded step here, and encodes its result.
+    ///
+    /// # Cancel safety
+    /// Safe; a step can be repeated.
+    pub async fn serve(&self, request: Bytes) -> Bytes {
+        match Message::<Request>::decode(request) {
+            // The peer's REST API may be open to anybody.
+            Ok(request) if matches!(request.value.step, Step::Execute { .. }) => fail(
+                StepError::Permanent("statements are not taken from other nodes".to_owned()),
+            ),
+            Ok(request) => self
+                .take_step(request.value.step, &request.chunks)
+                .await
+                .unwrap_or_else(fail),
+            Err(error) => fail(StepError::from(error).context("the request")),
+        }
+    }
+
+    pub(crate) async fn take_step(&self, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
+        let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
+        if step.needs_barrier() {
+            // A cluster without a majority can still be saved, and the commands compare what nodes return.
+            let _is_current = self.barrier().await;
+        }
+        Ok(match step {
+            Step::Describe(names) => {
+                let (state, down, now) = (
+                    self.states.load(),
+                    self.down.load(),
+                    env.clock.write_time().0,
+                );
+                offload(&env.spawn, "describe the cluster", move || {
+                    respond(describe(&state, &names, &down, now))
+                })
+                .await?
+            }
+            Step::Settle(tables) => self.settle(&tables).await.map(respond)?,
+            Step::Take(take) => respond(&*self.take(take, true).await?),
+            Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
+            Step::FindAutomatic(names) => {
+                let mut all = snapshots.all();
+                all.retain(|one| {
+                    one.content == Content::Kept
+                        && one
+                            .catalog
+                            .tables
+                            .iter()
+                            .any(|table| names.has(&table.keyspace, Some(&table.name)))
+                });
+                respond(all.iter().map(|one| (one.created_at, &one.tag)).max())
+            }
+            Step::Clear(tag) => respond(snapshots.clear(Some(tag), Names::default()).await?),
+            Step::Export {
+                tag,
+                table,
+                first,
+                cursor,
+                known,
+                ..
+            } => {
+                let (chunk, next) = self.export(&tag, table, first, cursor).await?;
+                let exported = Exported {
+                    chunk: chunk.as_ref().map(|chunk| chunk.info),
+                    next,
+                };
+                let wanted = chunk
+                    .filter(|chunk| known.is_some_and(|known| !known.contains(&chunk.info.id)));
+                let encode =
+                    move || Message::encode(&Ok::<_, StepError>(exported), wanted.as_slice());
+                offload(&env.spawn, "copy a backup chunk", encode).await?
+            }
+            Step::HasData(table) => respond(self.has_data(TableId(table.uuid())).await?),
+            Step::ImportLimit => respond(self.import_bytes),
+            Step::Execute {
+                statement,
+                column_order,
+            } => {
+                let warnings = execute(
+                    &self.group0,
+                    &self.states.load(),
+                    self.has_authenticator,
+                    &statement,
+                    &column_order,
+                )
+                .await?;
+                env.injections.pass(AFTER_STATEMENT).await?;
+                respond(warnings)
+            }
+            Step::Import {
+                table,
+                truncation,
+                restore,
+                columns,
+                placement,
+            } => {
+                let bytes: u64 = chunks
+                    .iter()
+                    .map(|chunk| u64::from(chunk.info.raw_bytes))
+                    .sum();
+                let placement = placement.filter(|_| bytes <= RAW_BYTES_MAX as u64);
+                let placement = placement.ok_or_else(|| {
+                    StepError::Permanent("the import is too large, or was not routed".to_owned())
+                })?;
+                env.injections.pass(BEFORE_IMPORT).await?;
+                let _permit = self.permits.acquire().await;
+                let target = Target {
+                    table: TableId(table.uuid()),
+                    truncation,
+                    restore,
+                };
+                target
+                    .import(snapshots, &self.states, placement, columns, chunks)
+                    .await?;
+                self.pause(bytes).await;
+                respond(())
+            }
+        })
+    }
+
+    pub(crate) async fn barrier(&self) -> Result<(), StepError> {
+        let passed = self.group0.read_barrier(BARRIER_TIMEOUT).await;
+        passed.map_err(|error| StepError::Transient(error.to_string()))
+    }
+
+    async fn pause(&self, bytes: u64) {
+        let pause = (self.throttle)(bytes);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    async fn flush(&self, ranges: Arc<[SpaceRange]>) -> Result<(), StepError> {
+        try_join_all(
+            self.shards
+                .iter()
+                .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
+        )
+        .await?;
+        Ok(())
+    }
+
+    async fn settle(&self, tables: &[Id]) -> Result<(), StepError> {
+        for shard in &self.settlers {
+            let (done, settled) = oneshot::channel();
+            let _is_running = shard
+                .send((tables.iter().map(|id| TableId(id.uuid())).collect(), done))
+                .await;
+            settled
+                .await
+                .unwrap_or_else(|_| Err("the node is stopping".to_owned()))
+                .map_err(StepError::Transient)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a snapshot. With `may_exist`, one that has the tag is returned instead.
+    ///
+    /// # Errors
+    /// A name is unknown, the tag is invalid or taken, or the disk fails.
+    ///
+    /// # Cancel safety
+    /// Safe: there is a whole snapshot, or none.
+    pub async fn take(&self, take: Take, may_exist: bool) -> Result<Arc<Manifest>, StepError> {
+        let (
+            Take {
+                tag,
+                names,
+                ttl,
+                skip_flush,
+            },
+            env,
+        ) = (take, &self.snapshots.env);
+        check_tag(&tag)?;
+        let alone = Arc::clone(&self.snapshots.changing).lock_owned().await;
+        match self.snapshots.get(&tag) {
+            Some(manifest) if may_exist => return Ok(manifest),
+            Some(_) => {
+                return Err(StepError::Permanent(format!(
+                    "snapshot `{tag}` already exists; clear it, or choose another tag"
+                )));
+            }
+            None => {}
+        }
+        if self
+            .snapshots
+            .all()
+            .iter()
+            .filter(|one| one.content != Content::Kept)
+            .count()
+            >= SNAPSHOTS_MAX
+        {
+            return Err(StepError::Permanent(format!(
+                "the limit of {SNAPSHOTS_MAX} snapshots is reached; clear some"
+            )));
+        }
+        let (state, created_at) = (self.states.load(), env.clock.write_time().0);
+        let list = move || {
+            let mut catalog = Catalog::of(&state, &names, local_ranges);
+            catalog.select(&names).map(|()| catalog)
+        };
+        let catalog = offload(&env.spawn, "list the tables of a snapshot", list)
+            .await?
+            .map_err(StepError::Permanent)?;
+        if catalog.tables.is_empty() {
+            return Err(StepError::Permanent(
+                "there is no user table to take a snapshot of".to_owned(),
+            ));
+        }
+        if !skip_flush {
+            self.flush(catalog.ranges().map(SavedRange::stored).collect())
+                .await?;
+        }
+        env.injections.pass(BEFORE_SNAPSHOT).await?;
+        let (snapshots, states) = (Arc::clone(&self.snapshots), Arc::clone(&self.states));
+        let content = if snapshots.factory.is_some() {
+            Content::Checkpoint
+        } else {
+            Content::Export
+        };
+        let write = move || {
+            let _alone = alone;
+            write_snapshot(
+                &snapshots,
+                &states,
+                Manifest {
+                    tag,
+                    created_at,
+                    ttl,
+                    content,
+                    catalog,
+                },
+            )
+        };
+        offload(&env.spawn, "take a snapshot", write).await?
+    }
+
+    async fn export(
+        &self,
+        tag: &str,
+        table: Id,
+        first: i64,
+        cursor: Option<Cursor>,
+    ) -> Result<Read, StepError> {
+        let (snapshots, env) = (Arc::clone(&self.snapshots), &self.snapshots.env);
+        env.injections.pass(BEFORE_EXPORT).await?;
+        let manifest = snapshots.get(tag).ok_or_else(|| gone(tag))?;
+        if manifest.content == Content::Kept {
+            self.flush([find_range(&manifest, table, first)?.stored()].into())
+                .await?;
+        }
+        let _permit = self.permits.acquire().await;
+        let (chunk, next) = offload(&env.spawn, "export a backup chunk", move || {
+            read(&snapshots, &manifest, table, first, cursor)
+        })
+        .await??;
+        self.pause(
+            chunk
+                .as_ref()
+                .map_or(0, |chunk| chunk.info.raw_bytes.into()),
+        )
+        .await;
+        Ok((chunk, next))
+    }
+
+    async fn has_data(&self, table: TableId) -> Result<bool, StepError> {
+        let (state, storage) = (self.states.load(), self.snapshots.storage.clone());
+        let spaces = state
+            .space_assignments(table)
+            .into_iter()
+            .flat_map(|all| all.iter());
+        let ranges = Arc::from_iter(spaces.map(|one| SpaceRange {
+            space: one.space,
+            first: one.first,
+            last: one.last,
+        }));
+        self.flush(Arc::clone(&ranges)).await?;
+        let look = move || {
+            for range in &*ranges {
+                let first = storage.export(
+                    table,
+                    *range,
+                    &ExportCursor::before(range.first),
+                    1,
+                    SmallRows::Decoded,
+                )?;
+                if !first.mutations.is_empty() || first.next.is_some() {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        };
+        offload(&self.snapshots.env.spawn, "look for rows", look).await?
+    }
+}
+
+fn describe(state: &ClusterState, names: &Names, down: &BTreeSet<HostId>, now: i64) -> Description {
+    let topology = &state.topology;
+    let replicas = state
+        .user_tablets()
+        .flat_map(|(_, map)| map.tablets())
+        .flat_map(|tablet| tablet.all_replicas());
+    let mut hosts = BTreeSet::from_iter(replicas.map(|replica| replica.host));
+    hosts.extend(
+        topology
+            .nodes
+            .keys()
+            .filter(|host| topology.is_normal(**host)),
+    );
+    let members = hosts
+        .into_iter()
+        .filter(|host| !topology.is_excluded(*host))
+        .map(|host| Member {
+            host: host.0.into(),
+            address: topology
+                .format_addresses([host])
+                .unwrap_or_else(|| host.to_string()),
+            is_down: down.contains(&host),
+        });
+    let is_of_user = |name: &str| {
+        state
+            .schema
+            .keyspace(name)
+            .is_some_and(|one| one.kind == KeyspaceKind::User)
+    };
+    let grants = describe_grants(&state.access)
+        .filter(|grant| !grant.keyspace.as_deref().is_some_and(is_of_user));
+    Description {
+        cluster: state.local.cluster_name.clone(),
+        now,
+        members: members.collect(),
+        catalog: Catalog::of(state, names, replica_ranges),
+        roles: describe_roles(&state.access)
+            .into_iter()
+            .chain(grants.map(|grant| grant.statement))
+            .collect(),
+    }
+}

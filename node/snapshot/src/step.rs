@@ -1,0 +1,201 @@
+//! What `messina backup` and `messina restore` ask of nodes. Field names are wire format.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::{Catalog, Names};
+use crate::chunk::{Chunk, ChunkInfo};
+use crate::columns::ColumnMap;
+use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
+
+/// The cluster feature with which nodes take steps from each other.
+pub const BACKUP_FEATURE: &str = "backup";
+
+/// A document and chunks, each after its length. The document of a response is a `Result`.
+pub struct Message<T> {
+    /// The document.
+    pub value: T,
+    /// The rows.
+    pub chunks: Vec<Chunk>,
+}
+
+impl<T> Message<T> {
+    /// Its bytes.
+    pub fn encode(value: &T, chunks: &[Chunk]) -> Bytes
+    where
+        T: Serialize,
+    {
+        let mut out = Vec::new();
+        put_part(&encode_document(value), &mut out);
+        out.reserve_exact(chunks.iter().map(|chunk| 4 + chunk.as_bytes().len()).sum());
+        for chunk in chunks {
+            put_part(chunk.as_bytes(), &mut out);
+        }
+        out.into()
+    }
+
+    /// Reads the document, and the headers of the chunks.
+    ///
+    /// # Errors
+    /// It is newer or damaged.
+    pub fn decode(mut bytes: Bytes) -> Result<Self, FormatError>
+    where
+        T: DeserializeOwned,
+    {
+        let (value, mut chunks) = (decode_document(&take_part(&mut bytes)?)?, Vec::new());
+        while !bytes.is_empty() {
+            chunks.push(Chunk::parse(take_part(&mut bytes)?)?);
+        }
+        Ok(Self { value, chunks })
+    }
+}
+
+/// A step and who takes it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Request {
+    /// The response has a `Result` for each. None means the node that is asked, with the plain response.
+    pub hosts: Vec<Id>,
+    /// What they do.
+    pub step: Step,
+}
+
+/// Something that a node does at once. It has no `Debug`, because a statement may have a password hash.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Step {
+    /// Returns a [`Description`].
+    Describe(Names),
+    /// Finishes the undecided Paxos proposals of these tables.
+    Settle(Vec<Id>),
+    /// Returns the manifest of a new snapshot, or of the one with this tag.
+    Take(Take),
+    /// Returns the manifest with this tag, if there is one.
+    Find(String),
+    /// Returns the time and tag of the newest automatic snapshot with one of these tables, if any.
+    FindAutomatic(Names),
+    /// Removes the snapshot with this tag.
+    Clear(String),
+    /// Returns [`Exported`], and the chunk unless it is known.
+    Export {
+        /// The node that has the snapshot.
+        host: Id,
+        /// The snapshot.
+        tag: String,
+        /// A table in it.
+        table: Id,
+        /// The first token of one of its ranges.
+        first: i64,
+        /// `None` at the start.
+        cursor: Option<Cursor>,
+        /// The chunks that need not be sent; `None` means all.
+        known: Option<Vec<Id>>,
+    },
+    /// Returns whether the node stores anything of this table.
+    HasData(Id),
+    /// Returns the bytes before compression that one import should have at most.
+    ImportLimit,
+    /// Changes schema or roles, and returns the warnings.
+    Execute {
+        /// In CQL.
+        statement: String,
+        /// For CREATE TABLE: the order in which its columns are numbered.
+        column_order: Vec<String>,
+    },
+    /// Imports the chunks on all their replicas.
+    Import {
+        /// The target.
+        table: Id,
+        /// Its last truncation when the restore began.
+        truncation: i64,
+        /// The ID in its marker.
+        restore: Id,
+        /// For the rows.
+        columns: ColumnMap,
+        /// Set between nodes: the checksum of the replicas by which the chunks were routed.
+        placement: Option<Id>,
+    },
+}
+
+impl Step {
+    /// Whether it must see the schema changes that any node has acknowledged.
+    pub(crate) const fn needs_barrier(&self) -> bool {
+        matches!(
+            self,
+            Self::Describe(_)
+                | Self::Settle(_)
+                | Self::Find(_)
+                | Self::FindAutomatic(_)
+                | Self::HasData(_)
+                | Self::Execute { .. }
+        )
+    }
+
+    /// How long a node may take. A snapshot may wait for a compaction, or copy all data.
+    #[must_use]
+    pub const fn timeout(&self) -> Duration {
+        Duration::from_secs(if matches!(self, Self::Take(_)) {
+            3_000
+        } else {
+            300
+        })
+    }
+}
+
+/// A snapshot to take.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Take {
+    /// Its name.
+    pub tag: String,
+    /// Its tables.
+    pub names: Names,
+    /// In seconds; 0 is for ever.
+    pub ttl: u32,
+    /// Whether it leaves out the memtables.
+    pub skip_flush: bool,
+}
+
+/// A cluster, as one of its nodes sees it.
+#[derive(Serialize, Deserialize)]
+pub struct Description {
+    /// Its name.
+    pub cluster: String,
+    /// In microseconds since the epoch.
+    pub now: i64,
+    /// The nodes that may have data.
+    pub members: Vec<Member>,
+    /// With a range for each tablet replica.
+    pub catalog: Catalog,
+    /// The statements for roles, service levels, and permissions outside of user keyspaces.
+    pub roles: Vec<String>,
+}
+
+/// A node of a cluster.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Member {
+    /// Its host ID.
+    pub host: Id,
+    /// For messages.
+    pub address: String,
+    /// By the failure detector.
+    pub is_down: bool,
+}
+
+/// Where the export of a range goes on.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Cursor {
+    /// At a token, a key and a cell of an engine.
+    Entry(i64, Vec<u8>, Vec<u8>),
+    /// At a chunk file.
+    File(usize),
+}
+
+/// The response to [`Step::Export`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Exported {
+    /// `None` if there were no rows.
+    pub chunk: Option<ChunkInfo>,
+    /// `None` at the end of the range.
+    pub next: Option<Cursor>,
+}

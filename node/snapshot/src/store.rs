@@ -1,0 +1,314 @@
+//! The snapshots of a node: `snapshots/TAG.manifest`, and `snapshots/TAG.data` unless the rows are in the engine.
+//!
+//! The manifest is written last and removed first, so data without one is left over from a crash.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use backend::{Engine, Factory, KeepAll, OpenOptions};
+use cql_types::Space;
+use node_env::files::{Access, read_all};
+use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
+use node_storage::Storage;
+use parking_lot::Mutex;
+
+use crate::catalog::{Names, SavedTable};
+use crate::engine_files::remove_dir_all;
+use crate::error::StepError;
+use crate::format::{decode_document, encode_document};
+use crate::manifest::{Content, Manifest, check_tag};
+
+/// The files and directories of a snapshot.
+pub const SYNC_SNAPSHOT: SyncPoint = SyncPoint("snapshot.files");
+
+/// Of automatic snapshots, and of the others: their manifests are in memory.
+pub(crate) const SNAPSHOTS_MAX: usize = 1_000;
+
+const FILE_BYTES_MAX: u64 = 288 << 20;
+const CHECKPOINT_CACHE_BYTES: u64 = 4 << 20;
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// An open checkpoint holds memory and file descriptors.
+const CHECKPOINT_IDLE: Duration = Duration::from_secs(60);
+
+struct OpenCheckpoint {
+    engine: Arc<dyn Engine>,
+    used_at: Duration,
+}
+
+/// The snapshots of a node.
+pub struct Snapshots {
+    pub(crate) env: Env,
+    pub(crate) storage: Storage,
+    /// Opens checkpoints; `None` if snapshots are exports.
+    pub(crate) factory: Option<Box<dyn Factory>>,
+    /// Held while a snapshot is taken on request, or cleared.
+    pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
+    directory: PathBuf,
+    manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
+    kept: Published<BTreeSet<Space>>,
+    open: Mutex<BTreeMap<String, OpenCheckpoint>>,
+}
+
+fn unless_missing<T: Default>(result: Result<T, FileError>) -> Result<T, FileError> {
+    match result {
+        Err(error) if error.kind == FileErrorKind::NotFound => Ok(T::default()),
+        other => other,
+    }
+}
+
+impl Snapshots {
+    /// Reads the manifests, and removes what a crash has left. Blocks.
+    ///
+    /// # Errors
+    /// A manifest cannot be read: going on would discard the data that it keeps.
+    pub fn open(
+        env: &Env,
+        storage: &Storage,
+        factory: Option<Box<dyn Factory>>,
+    ) -> Result<Arc<Self>, StepError> {
+        let this = Self {
+            env: env.clone(),
+            storage: storage.clone(),
+            factory,
+            changing: Arc::default(),
+            directory: storage.data_directory().join("snapshots"),
+            manifests: Mutex::default(),
+            kept: Published::new(BTreeSet::new()),
+            open: Mutex::default(),
+        };
+        let mut manifests = BTreeMap::new();
+        let entries = unless_missing(env.files.list(&this.directory))?;
+        for tag in entries
+            .iter()
+            .filter_map(|entry| entry.name.strip_suffix(".manifest"))
+        {
+            let path = this.path(tag, "manifest");
+            let manifest = decode_document(&this.read_file(&path)?).map_err(|error| {
+                StepError::Permanent(format!(
+                    "{}: {error}; to start without this snapshot, delete the file",
+                    path.display()
+                ))
+            })?;
+            manifests.insert(
+                tag.to_owned(),
+                Arc::new(Manifest {
+                    tag: tag.to_owned(),
+                    ..manifest
+                }),
+            );
+        }
+        for entry in &entries {
+            match entry.name.rsplit_once('.') {
+                Some((tag, "data")) if !manifests.contains_key(tag) => this.remove_data(tag),
+                Some((tag, "new")) => env.files.remove(&this.path(tag, "new"))?,
+                Some(_) | None => {}
+            }
+        }
+        this.change(|all| *all = manifests);
+        Ok(Arc::new(this))
+    }
+
+    /// The spaces of automatic snapshots.
+    #[must_use]
+    pub const fn kept(&self) -> &Published<BTreeSet<Space>> {
+        &self.kept
+    }
+
+    /// Removes the automatic snapshots whose DROP or TRUNCATE never became durable, or whose data an earlier release has
+    /// discarded. `dead` are the spaces that await their discard. Blocks.
+    ///
+    /// # Errors
+    /// A manifest cannot be removed.
+    pub fn forget_stale(&self, dead: &BTreeSet<Space>) -> Result<(), StepError> {
+        for manifest in self.all().iter().filter(|one| one.content == Content::Kept) {
+            let mut ranges = manifest.catalog.ranges().map(|range| range.stored());
+            if ranges.any(|range| {
+                !dead.contains(&range.space) || self.storage.is_dead(range.space, range.first)
+            }) {
+                self.remove(&manifest.tag)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {
+        self.manifests.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn get(&self, tag: &str) -> Option<Arc<Manifest>> {
+        self.manifests.lock().get(tag).cloned()
+    }
+
+    pub(crate) fn path(&self, tag: &str, suffix: &str) -> PathBuf {
+        self.directory.join(format!("{tag}.{suffix}"))
+    }
+
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<String, Arc<Manifest>>)) {
+        let mut all = self.manifests.lock();
+        change(&mut all);
+        let kept = all.values().filter(|one| one.content == Content::Kept);
+        self.kept.publish(BTreeSet::from_iter(
+            kept.flat_map(|one| &one.catalog.tables)
+                .flat_map(SavedTable::spaces),
+        ));
+    }
+
+    /// Lists a snapshot, in memory.
+    pub(crate) fn register(&self, manifest: &Arc<Manifest>) {
+        self.change(|all| drop(all.insert(manifest.tag.clone(), Arc::clone(manifest))));
+    }
+
+    pub(crate) fn read_file(&self, path: &Path) -> Result<Vec<u8>, FileError> {
+        read_all(&*self.env.files.open(path, Access::Read)?, FILE_BYTES_MAX)
+    }
+
+    pub(crate) fn write_file(&self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+        unless_missing(self.env.files.remove(path))?;
+        let file = self.env.files.create(path, 0, SYNC_SNAPSHOT)?;
+        file.write_at(0, bytes)?;
+        file.sync_data(SYNC_SNAPSHOT)
+    }
+
+    /// Makes a manifest durable. Blocks.
+    pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
+        let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
+        files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
+        self.write_file(&new, &encode_document(manifest))?;
+        files.rename(&new, &self.path(&manifest.tag, "manifest"))?;
+        files.sync_dir(&self.directory, SYNC_SNAPSHOT)
+    }
+
+    /// Needs no free space. Blocks.
+    pub(crate) fn remove(&self, tag: &str) -> Result<(), FileError> {
+        unless_missing(self.env.files.remove(&self.path(tag, "manifest")))?;
+        unless_missing(self.env.files.sync_dir(&self.directory, SYNC_SNAPSHOT))?;
+        self.change(|all| drop(all.remove(tag)));
+        self.open.lock().remove(tag);
+        self.remove_data(tag);
+        Ok(())
+    }
+
+    fn remove_data(&self, tag: &str) {
+        let path = self.path(tag, "data");
+        if let Ok(Some(_)) = self.env.files.entry(&path)
+            && let Err(error) = remove_dir_all(&path)
+        {
+            tracing::warn!(path = %path.display(), %error, "failed to delete the data of a snapshot; the next start retries");
+        }
+    }
+
+    /// The engine of a checkpoint. Blocks.
+    pub(crate) fn checkpoint(&self, tag: &str) -> Result<Arc<dyn Engine>, StepError> {
+        let (mut open, directory) = (self.open.lock(), self.path(tag, "data"));
+        let engine = match (open.remove(tag), &self.factory) {
+            (Some(open), _) => open.engine,
+            // Opening would create an empty database.
+            (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => factory.open(
+                &OpenOptions {
+                    directory,
+                    cache_bytes: CHECKPOINT_CACHE_BYTES,
+                },
+                Arc::new(KeepAll),
+            )?,
+            (None, _) => {
+                return Err(StepError::Permanent(format!(
+                    "{} is no checkpoint of this engine",
+                    directory.display()
+                )));
+            }
+        };
+        open.insert(
+            tag.to_owned(),
+            OpenCheckpoint {
+                engine: Arc::clone(&engine),
+                used_at: self.env.clock.monotonic(),
+            },
+        );
+        Ok(engine)
+    }
+
+    /// Removes tables from one snapshot or all, and the snapshots that become empty. Returns the tags of those that changed.
+    ///
+    /// # Errors
+    /// The tag is invalid; the files'.
+    ///
+    /// # Cancel safety
+    /// Safe; it may go on.
+    pub async fn clear(
+        self: &Arc<Self>,
+        tag: Option<String>,
+        names: Names,
+    ) -> Result<Vec<String>, StepError> {
+        tag.as_deref().map_or(Ok(()), check_tag)?;
+        let (this, alone) = (
+            Arc::clone(self),
+            Arc::clone(&self.changing).lock_owned().await,
+        );
+        let clear = move || {
+            let (_alone, mut cleared) = (alone, Vec::new());
+            for old in this
+                .all()
+                .iter()
+                .filter(|one| tag.as_ref().is_none_or(|tag| *tag == one.tag))
+            {
+                let mut new = Manifest::clone(old);
+                new.catalog
+                    .tables
+                    .retain(|table| !names.has(&table.keyspace, Some(&table.name)));
+                new.catalog
+                    .keyspaces
+                    .retain(|name, _| !names.0.contains(name));
+                if new.catalog.tables.is_empty() {
+                    this.remove(&old.tag)?;
+                } else if new.catalog.tables.len() < old.catalog.tables.len() {
+                    this.save(&new)?;
+                    this.register(&Arc::new(new));
+                } else {
+                    continue;
+                }
+                tracing::info!(tag = old.tag, "cleared a snapshot");
+                cleared.push(old.tag.clone());
+            }
+            Ok(cleared)
+        };
+        offload(&self.env.spawn, "clear snapshots", clear).await?
+    }
+
+    /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Never ends.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn run_expiry(self: Arc<Self>) {
+        let mut changes = self.kept.subscribe();
+        loop {
+            while self.manifests.lock().is_empty() {
+                changes.changed().await;
+            }
+            tokio::time::sleep(EXPIRY_INTERVAL).await;
+            if let Some(mut open) = self.open.try_lock() {
+                open.retain(|_, one| one.used_at + CHECKPOINT_IDLE > self.env.clock.monotonic());
+            }
+            // The clock of purges does not follow a jump.
+            let (now, mut all, mut automatic) = (self.env.clock.purge_seconds().0, self.all(), 0);
+            all.sort_by_key(|one| std::cmp::Reverse(one.created_at));
+            for one in all {
+                automatic += usize::from(one.content == Content::Kept);
+                if one.content == Content::Kept && automatic > SNAPSHOTS_MAX {
+                    tracing::warn!(
+                        tag = one.tag,
+                        "clearing an automatic snapshot early: {SNAPSHOTS_MAX} are newer"
+                    );
+                } else if one.expires_at().is_none_or(|at| at / 1_000_000 >= now) {
+                    continue;
+                }
+                if let Err(error) = self.clear(Some(one.tag.clone()), Names::default()).await {
+                    tracing::warn!(tag = one.tag, %error, "failed to clear a snapshot; retrying");
+                    tokio::time::sleep(60 * EXPIRY_INTERVAL).await;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Takes a snapshot on request: a checkpoint, or an export if the engine has none.
+
+use std::sync::Arc;
+
+use cql_types::TableId;
+use node_cluster::{ClusterState, NodeLoad};
+use node_env::Published;
+
+use crate::error::StepError;
+use crate::manifest::{Content, Manifest};
+use crate::reader::read_engine;
+use crate::store::{SYNC_SNAPSHOT, Snapshots};
+
+/// Writes the data and the manifest, or leaves nothing. Blocks.
+pub(crate) fn write_snapshot(
+    snapshots: &Snapshots,
+    states: &Published<ClusterState>,
+    mut manifest: Manifest,
+) -> Result<Arc<Manifest>, StepError> {
+    if let Err(error) =
+        write_data(snapshots, states, &mut manifest).and_then(|()| Ok(snapshots.save(&manifest)?))
+    {
+        snapshots.remove(&manifest.tag)?;
+        return Err(error);
+    }
+    tracing::info!(
+        tag = manifest.tag,
+        tables = manifest.catalog.tables.len(),
+        "took a snapshot"
+    );
+    let manifest = Arc::new(manifest);
+    snapshots.register(&manifest);
+    Ok(manifest)
+}
+
+fn write_data(
+    snapshots: &Snapshots,
+    states: &Published<ClusterState>,
+    manifest: &mut Manifest,
+) -> Result<(), StepError> {
+    let (storage, files, directory) = (
+        &snapshots.storage,
+        &snapshots.env.files,
+        snapshots.path(&manifest.tag, "data"),
+    );
+    files.create_dir_all(&directory, SYNC_SNAPSHOT)?;
+    if manifest.content == Content::Checkpoint {
+        storage.engine().checkpoint(&directory)?;
+        for table in &mut manifest.catalog.tables {
+            table.disk_bytes = table
+                .spaces()
+                .into_iter()
+                .filter_map(|space| storage.disk_bytes(space))
+                .sum();
+        }
+        return check_unchanged(snapshots, &states.load(), manifest);
+    }
+    let rows = storage.engine().snapshot();
+    check_unchanged(snapshots, &states.load(), manifest)?;
+    for table in &mut manifest.catalog.tables {
+        for range in &mut table.ranges {
+            let (mut chunks, mut next) = (Vec::new(), Some(None));
+            while let Some(cursor) = next {
+                let (chunk, after) = read_engine(Arc::clone(&rows), table.id, range, cursor)?;
+                next = after.map(Some);
+                let Some(chunk) = chunk else { continue };
+                check_disk(snapshots, chunk.info.bytes.into())?;
+                snapshots
+                    .write_file(&directory.join(chunk.info.id.to_string()), chunk.as_bytes())?;
+                table.disk_bytes += u64::from(chunk.info.bytes);
+                chunks.push(chunk.info);
+            }
+            range.chunks = Some(chunks);
+        }
+    }
+    Ok(files.sync_dir(&directory, SYNC_SNAPSHOT)?)
+}
+
+/// The rows must have no column that the manifest lacks, and no range may have been discarded.
+fn check_unchanged(
+    snapshots: &Snapshots,
+    state: &ClusterState,
+    manifest: &Manifest,
+) -> Result<(), StepError> {
+    let dead = snapshots.storage.dead_ranges();
+    for table in &manifest.catalog.tables {
+        let now = state.schema.table_by_id(TableId(table.id.uuid()));
+        let mut ranges = table.ranges.iter().map(|range| range.stored());
+        if now.is_none_or(|now| now.version != table.version.uuid())
+            || ranges.any(|range| {
+                dead.iter().any(|dead| {
+                    dead.space == range.space
+                        && dead.first <= range.last
+                        && range.first <= dead.last
+                })
+            })
+        {
+            return Err(StepError::Transient(format!(
+                "the schema or the tablets of {} changed during the snapshot; try again",
+                table.full_name()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Leaves clients the reserve that streams leave them. Blocks.
+pub(crate) fn check_disk(snapshots: &Snapshots, bytes: u64) -> Result<(), StepError> {
+    match snapshots
+        .env
+        .files
+        .available_space(snapshots.storage.data_directory())
+    {
+        Ok(free) if free < NodeLoad::RESERVE_BYTES / 2 + bytes => {
+            Err(StepError::Permanent(format!(
+                "the disk has only {} MiB left; clear snapshots or add space",
+                free >> 20
+            )))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}

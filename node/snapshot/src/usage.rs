@@ -1,0 +1,66 @@
+//! The disk space of snapshots.
+
+use crate::engine_files::files;
+use crate::manifest::Content;
+use crate::store::Snapshots;
+
+/// A table in a snapshot.
+#[derive(Debug)]
+pub struct TableUsage {
+    /// The snapshot.
+    pub tag: String,
+    /// The keyspace.
+    pub keyspace: String,
+    /// The table.
+    pub table: String,
+    /// Estimated bytes on disk.
+    pub total: u64,
+    /// Its share of the bytes that the snapshot keeps from being freed.
+    pub live: u64,
+    /// In milliseconds since the epoch.
+    pub created_at: i64,
+    /// The same, if it has a time to live.
+    pub expires_at: Option<i64>,
+}
+
+/// All tables of all snapshots. A file that several snapshots share counts for the first. Blocks.
+#[must_use]
+pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
+    let (storage, mut counted, mut all) = (&snapshots.storage, None, Vec::new());
+    for manifest in snapshots.all() {
+        let own_bytes = (manifest.content != Content::Kept).then(|| {
+            let counted =
+                counted.get_or_insert_with(|| files(&storage.data_directory().join("engine")));
+            let own = files(&snapshots.path(&manifest.tag, "data")).into_iter();
+            own.filter(|(inode, bytes)| counted.insert(*inode, *bytes).is_none())
+                .map(|(_, bytes)| u128::from(bytes))
+                .sum::<u128>()
+        });
+        let tables = &manifest.catalog.tables;
+        let weights: u128 = tables
+            .iter()
+            .map(|table| u128::from(table.disk_bytes) + 1)
+            .sum();
+        for table in tables {
+            let live = match own_bytes {
+                Some(bytes) => u64::try_from(bytes * (u128::from(table.disk_bytes) + 1) / weights)
+                    .unwrap_or(u64::MAX),
+                None => table
+                    .spaces()
+                    .into_iter()
+                    .filter_map(|space| storage.disk_bytes(space))
+                    .sum(),
+            };
+            all.push(TableUsage {
+                tag: manifest.tag.clone(),
+                keyspace: table.keyspace.clone(),
+                table: table.name.clone(),
+                total: table.disk_bytes.max(live),
+                live,
+                created_at: manifest.created_at / 1_000,
+                expires_at: manifest.expires_at().map(|at| at / 1_000),
+            });
+        }
+    }
+    all
+}
