@@ -105,6 +105,10 @@ impl Journal {
         }
     }
 
+    pub(crate) fn live(&self) -> BTreeSet<i32> {
+        self.live.borrow().clone()
+    }
+
     /// Nothing is missing, and nothing has come back.
     pub(crate) async fn check(&self, node: &Node, level: Consistency) {
         let (found, live) = (keys(node, level).await, self.live.borrow());

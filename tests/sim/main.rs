@@ -46,6 +46,7 @@ mod resharding;
 mod scenario;
 mod schema_changes;
 mod selects;
+mod snapshots;
 mod statements;
 mod syncs;
 mod template;

@@ -3,6 +3,7 @@
 //! The storage's own tests show the same for its parts; here the whole node is booted, and written by clients.
 //! The others are shown there only, because they need a cut at one certain step, a full disk, or logs in a place of their own:
 //! those of the names of data directory and format file, of removed and of replayed logs, of the space of segments, and of statistics.
+//! That of snapshots is shown in `snapshots`.
 
 use std::collections::BTreeSet;
 
