@@ -8,7 +8,7 @@ from pathlib import Path
 from harness import cargo, machine
 from harness.process import BenchmarkError, exit_with, progress, require, run
 
-from versus import cluster, install, procfs, warmup
+from versus import backup, cluster, install, procfs, warmup
 from versus.indexes import command as indexes
 from versus.latte import Latte
 from versus.options import Options, parse
@@ -58,6 +58,8 @@ def measure_workload(latte: Latte, server: Server, name: str) -> Measurement:
 
 def main() -> int:
     cpus = sorted(os.sched_getaffinity(0))
+    if sys.argv[1:2] == ["backup"]:
+        return backup.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["scale-out"]:
         return scale_out.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["indexes"]:
