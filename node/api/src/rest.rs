@@ -32,6 +32,7 @@ pub(crate) mod ring;
 mod roles;
 mod router;
 mod services;
+mod snapshots;
 mod status_page;
 mod storage_service;
 mod system;

@@ -39,6 +39,7 @@ mod role_migration;
 mod run;
 mod shard_thread;
 mod signals;
+mod snapshots;
 mod sockets;
 mod storage_limits;
 mod system_writes;

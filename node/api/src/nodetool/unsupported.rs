@@ -9,8 +9,8 @@ const REASONS: &[(&str, &str)] = &[
         "repairs are always full, and the live options `auto_repair_*` schedule them; see `tasks list repair` and docs/operations/repair.md",
     ),
     (
-        "snapshot clearsnapshot listsnapshots backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
-        "a running node makes no snapshots or backups; see docs/operations/backup.md",
+        "backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
+        "use `messina backup` and `messina restore`, which `setstreamthroughput` limits; see docs/operations/backup.md",
     ),
     (
         "refresh import",

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, repair, ring, roles, status_page, storage_service, system, tasks, topology,
+    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, system, tasks, topology,
     traces, views,
 };
 
@@ -36,6 +36,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         ENDPOINTS,
         storage_service::ENDPOINTS,
         maintenance::ENDPOINTS,
+        snapshots::ENDPOINTS,
         topology::ENDPOINTS,
         views::ENDPOINTS,
         repair::ENDPOINTS,
