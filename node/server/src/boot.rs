@@ -143,7 +143,8 @@ pub(crate) async fn boot_with(
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
     let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
     spawn_until_stopped(&tasks, "liveness", liveness.run())?;
- control.track_addresses(&env, &options, &down, &tasks)?; let (snapshots, config) = (opened.snapshots.clone(), Published::new(options.config)); 
+    control.track_addresses(&env, &options, &down, &tasks)?;
+    let (snapshots, config) = (opened.snapshots.clone(), Published::new(options.config));
     let raft = group0::start(
         &env,
         opened,

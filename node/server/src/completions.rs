@@ -22,7 +22,13 @@ pub(crate) fn script(arguments: impl IntoIterator<Item = OsString>) -> Result<St
     let Some(shell) = matches.get_one::<Shell>("shell") else {
         unreachable!("the shell is required");
     };
- let mut all = node_config::command() .subcommands([ node_api::nodetool::command(), crate::local::command(), command(), ]) .subcommands(node_backup::commands()); 
+    let mut all = node_config::command()
+        .subcommands([
+            node_api::nodetool::command(),
+            crate::local::command(),
+            command(),
+        ])
+        .subcommands(node_backup::commands());
     let mut script = Vec::new();
     clap_complete::generate(*shell, &mut all, "messina", &mut script);
     Ok(String::from_utf8_lossy(&script).into_owned())

@@ -5,8 +5,8 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, system, tasks, topology,
-    traces, views,
+    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, system, tasks,
+    topology, traces, views,
 };
 
 /// The listing itself.

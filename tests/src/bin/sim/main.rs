@@ -75,8 +75,13 @@ const CHURN_WORKLOADS: [&str; 12] = [
 const CHURN: &str = "churn";
 
 /// Workloads in which most voters die. [`RECOVERY`] stands for all of them.
-const RECOVERY_WORKLOADS: [&str; 10] = [
+const RECOVERY_WORKLOADS: [&str; 15] = [
     "recovery-survivors",
+    "recovery-ddl",
+    "recovery-roles",
+    "recovery-batch",
+    "recovery-hints",
+    "recovery-repair",
     "recovery-register",
     "recovery-list",
     "recovery-truncate",
@@ -140,6 +145,8 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
             (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
     } else if workload == "recovery-survivors" {
         config.loss = Some(Loss::MostReplicas);
+    } else if ["recovery-ddl", "recovery-roles"].contains(&workload) {
+        (config.loss, config.nodes) = (Some(Loss::MostReplicas), 5);
     } else if workload.starts_with(RECOVERY) {
         (config.loss, config.nodes) = (Some(Loss::OneReplica), 5);
     }

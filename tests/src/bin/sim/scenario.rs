@@ -167,9 +167,28 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
         .map_or_else(|| Ok(scenario_result.unwrap()), Err)
 }
 
+async fn create_schema<W: Workload>(world: &World, has_moves: bool, seed: u64) {
+    let keyspace = format!(
+        "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
+        world.variant.replication_factor,
+        if has_moves {
+            churn::keyspace_options(seed)
+        } else {
+            ""
+        }
+    );
+    world.request(0, Consistency::One, &keyspace).await.unwrap();
+    if let Some(columns) = W::COLUMNS {
+        // So that repair folds counters at once.
+        let gc = "{'propagation_delay_in_seconds': 0}";
+        let table = format!("CREATE TABLE k.t ({columns}) WITH tombstone_gc = {gc}");
+        world.request(0, Consistency::One, &table).await.unwrap();
+    }
+}
+
 async fn drive<W: Workload>(
     world: &World,
-    operator: Option<&Operator<'_>>,
+    mut operator: Option<&Operator<'_>>,
     config: &ScenarioConfig,
 ) {
     let (rng, began) = (SeededRng::new(config.seed), Instant::now());
@@ -198,26 +217,17 @@ async fn drive<W: Workload>(
     )
     .await;
     tracing::info!(after = ?began.elapsed(), variant = ?world.variant, "all nodes are serving");
-    let keyspace = format!(
-        "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
-        world.variant.replication_factor,
-        if operator.is_some() {
-            churn::keyspace_options(config.seed)
-        } else {
-            ""
-        }
-    );
-    world.request(0, Consistency::One, &keyspace).await.unwrap();
-    if let Some(columns) = W::COLUMNS {
-        world
-            .request(
-                0,
-                Consistency::One,
-                // So that repair folds counters at once.
-&format!("CREATE TABLE k.t ({columns}) WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}"),
-            )
-            .await
-            .unwrap();
+    create_schema::<W>(world, operator.is_some(), config.seed).await;
+    // A recovery may lose acknowledged changes of schema and roles, so their workloads begin after it.
+    if let Some(loss) = config.loss.filter(|_| W::COLUMNS.is_none()) {
+        loss.run(
+            world,
+            operator.take().unwrap(),
+            &config.faults,
+            rng.fork("loss"),
+        )
+        .await;
+        world.settle().await;
     }
 
     workload.prepare(world).await;
