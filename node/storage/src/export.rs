@@ -69,6 +69,9 @@ pub enum SmallRows {
 /// About what a mutation takes beside its keys and rows.
 const MUTATION_BYTES: usize = 32;
 
+/// A background scan offers its CPU to clients after so many bytes.
+pub(crate) const YIELD_BYTES: usize = 32 << 10;
+
 struct Partition {
     token: Token,
     key: PartitionKey,
@@ -346,6 +349,9 @@ impl Export {
     }
 
     fn spend(&mut self, bytes: usize) {
-        self.bytes_left = self.bytes_left.saturating_sub(bytes + MUTATION_BYTES);
+        let left = self.bytes_left.saturating_sub(bytes + MUTATION_BYTES);
+        if std::mem::replace(&mut self.bytes_left, left) / YIELD_BYTES != left / YIELD_BYTES {
+            node_env::spawn::yield_cpu();
+        }
     }
 }

@@ -18,7 +18,7 @@ use node_env::spawn::yield_cpu;
 
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key, owned_row};
+use crate::export::{ExportCursor, YIELD_BYTES, entry_key, owned_row};
 use crate::flush::decode_header;
 use crate::layout::key::{
     FRONT, Kind, PartitionPrefix, STATIC_ROW, parse_front, parse_space_token, prefix_len,
@@ -30,7 +30,6 @@ use crate::space::SpaceRange;
 
 /// A longer row is compared cell by cell.
 const WHOLE_ROW_BYTES_MAX: usize = PART_BYTES * WHOLE_ROW_PARTS_MAX;
-const YIELD_BYTES: usize = 32 << 10;
 
 /// Which chunk to read. All replicas must use the same policy and seed.
 #[derive(Debug, Clone)]
