@@ -131,9 +131,10 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
     }
     nodes[2].nodetool(&["verify"]).await.unwrap_err();
     nodes[2].nodetool(&["compact"]).await.unwrap();
+    let kept = Vec::from_iter((0..2_000).step_by(8).map(|row| row.to_string()));
     // Without its deletion, an outdated row must not merge with a new write.
     crate::until_all_are_up(&nodes).await;
-    for rows in Vec::from_iter(deleted.iter().step_by(2).cloned()).chunks(50) {
+    for rows in Vec::from_iter(deleted.iter().step_by(2).chain(&kept).cloned()).chunks(50) {
         request(
             &nodes[0],
             All,
@@ -146,6 +147,12 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
         .unwrap();
     }
     post(&nodes[2], "/storage_service/flush").await;
+    // Nor is the new write read without the cells that were lost.
+    for row in &kept {
+        let select =
+            format!("SELECT c FROM k.r WHERE p = 0 AND c = {row} AND v > '' ALLOW FILTERING");
+        assert_ne!(request(&nodes[2], One, &select).await, Ok(0), "row {row}");
+    }
     post(&nodes[2], "/v2/config/auto_repair_enabled?value=true").await;
     until(async || metric(&nodes[2], "messina_repair_restored_ranges_total").await > 0).await;
     until(async || nodes[2].nodetool(&["verify"]).await.is_ok()).await;

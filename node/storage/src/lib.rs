@@ -54,6 +54,7 @@ mod expiry;
 mod export;
 mod flush;
 mod import;
+mod incomplete_rows;
 mod index;
 mod large_data;
 mod last_error;

@@ -108,6 +108,7 @@ impl Node {
 
         let watermarks = Arc::new(PurgeWatermarks::before_replay());
         let spaces = found.purge_rules(env, &*engine)?;
+        spaces.check_losses(&*engine);
         let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
         let marks = Mark::read_all(&Reader::for_flush(&*engine))?;
         let indexes = Arc::new(IndexCatalog::new(marks, options.postings_bytes()));

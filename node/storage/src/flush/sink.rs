@@ -90,7 +90,9 @@ impl Sink {
     pub(super) fn new(context: &FlushContext) -> Self {
         Self {
             reader: Reader::for_flush(&*context.engine),
-            strict: (!context.engine.damage().lost.is_empty())
+            strict: context
+                .spaces
+                .check_losses(&*context.engine)
                 .then(|| (Reader::new(&*context.engine), context.spaces.rules())),
             engine: Arc::clone(&context.engine),
             writer: None,
@@ -103,13 +105,18 @@ impl Sink {
         }
     }
 
+    /// Whether a damaged block may have superseded the stored value. Merged into a new entry, its deleted cells would pass
+    /// for current ones, and repair would spread them.
+    pub(super) fn is_outdated(&self, key: &[u8]) -> bool {
+        self.strict.as_ref().is_some_and(|(strict, rules)| {
+            parse_space_token(key).is_some_and(|(space, _)| rules.is_replicated(space))
+                && strict.is_lost(key)
+        })
+    }
+
     /// The stored value of a key, if it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
-        // Merged into a new entry, deleted cells would pass for current ones, and repair would spread them.
-        if let Some((strict, rules)) = &self.strict
-            && parse_space_token(key).is_some_and(|(space, _)| rules.is_replicated(space))
-            && strict.is_lost(key)
-        {
+        if self.is_outdated(key) {
             return Ok(None);
         }
         match self.reader.get(key) {

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cql_mutation::PurgePolicy;
 use cql_schema::ColumnNumber;
@@ -170,6 +171,7 @@ impl SpaceRules {
 #[derive(Debug)]
 pub(crate) struct PurgeRules {
     rules: Mutex<Arc<SpaceRules>>,
+    has_had_losses: AtomicBool,
 }
 
 impl PurgeRules {
@@ -181,7 +183,20 @@ impl PurgeRules {
         };
         Self {
             rules: Mutex::new(Arc::new(rules)),
+            has_had_losses: AtomicBool::new(false),
         }
+    }
+
+    /// Whether the engine has lost ranges now.
+    pub(crate) fn check_losses(&self, engine: &dyn backend::Engine) -> bool {
+        let has_losses = !engine.damage().lost.is_empty();
+        self.has_had_losses.fetch_or(has_losses, Ordering::Release);
+        has_losses
+    }
+
+    /// Whether any [`Self::check_losses`] has found some. Cheap enough for every read.
+    pub(crate) fn has_had_losses(&self) -> bool {
+        self.has_had_losses.load(Ordering::Acquire)
     }
 
     pub(crate) fn rules(&self) -> Arc<SpaceRules> {

@@ -14,6 +14,7 @@ use crate::backpressure::{Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::error::{StorageError, WriteError};
+use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
@@ -213,7 +214,7 @@ impl Shard {
     ) -> Result<T, StorageError> {
         let attached = self.attached_memtables();
         let done = {
-            let snapshot = Reader::new(&*self.node.engine);
+            let snapshot = request_reader(&*self.node.engine, &self.node.spaces);
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
             let mut memtables: SmallVec<[&Memtable; 4]> = SmallVec::new();
             memtables.push(&active);

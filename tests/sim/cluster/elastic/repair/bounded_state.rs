@@ -14,6 +14,7 @@ const OPTIONS: &str =
 
 #[test]
 fn a_counter_keeps_its_value_and_its_size_over_restarts() {
+    let restarts = std::env::var("MESSINA_SIM_RESTARTS").map_or(9, |text| text.parse().unwrap());
     run(1, async {
         let table = format!(
             "CREATE TABLE k.t (p int, c int, s counter STATIC, n counter, PRIMARY KEY (p, c)) {OPTIONS}"
@@ -22,7 +23,7 @@ fn a_counter_keeps_its_value_and_its_size_over_restarts() {
             Cluster::for_repair(InjectedBugs::NONE, 3, &table).await,
             Vec::new(),
         );
-        for (total, number) in (1..=9).zip((1..=3).cycle()) {
+        for (total, number) in (1..=restarts).zip((1..=3).cycle()) {
             cluster
                 .node(number)
                 .run(
@@ -88,7 +89,7 @@ fn a_counter_keeps_its_value_and_its_size_over_restarts() {
                     .sum::<usize>(),
             );
         }
-        assert_eq!(sizes, [sizes[0]; 3]);
+        assert_eq!(sizes, vec![sizes[0]; sizes.len()]);
     });
 }
 
