@@ -18,6 +18,7 @@ mod maintenance;
 mod repository;
 mod restore;
 mod schema;
+mod snapshots;
 mod source;
 
 pub use command::{commands, run};

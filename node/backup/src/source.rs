@@ -1,18 +1,29 @@
-//! What a restore reads: a backup, or the snapshots with one tag on the nodes.
+//! What a restore reads: a backup, or snapshots on the nodes.
 
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_snapshot::{Catalog, Chunk, Id, Manifest, Names, SavedRange, SavedTable, Step, covers};
+use node_snapshot::{Catalog, Chunk, Id, Names, SavedRange, SavedTable, covers};
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE};
 use crate::repository::Repository;
+use crate::snapshots;
 
 const READS_AHEAD: usize = 4;
 
 enum Origin {
     Backup(Repository),
-    Snapshot(String),
+    Snapshot(Tags),
+}
+
+/// By table and host.
+type Tags = BTreeMap<(Id, Id), String>;
+
+fn tag_of<'t>(tags: &'t Tags, table: Id, range: &SavedRange) -> &'t str {
+    let Some(tag) = tags.get(&(table, range.host)) else {
+        unreachable!("each range came from a snapshot")
+    };
+    tag
 }
 
 pub(crate) struct Source {
@@ -86,46 +97,21 @@ impl Source {
         tag: Option<&str>,
         names: &Names,
     ) -> Result<Self, String> {
-        let members = cluster.describe(names).await?.members;
-        let tag = match tag {
-            Some(tag) => tag.to_owned(),
-            None => {
-                let newest = cluster
-                    .on_all::<Option<(i64, String)>>(&members, Step::FindAutomatic(names.clone()))
-                    .await?;
-                let none = || {
-                    format!(
-                        "no node has an automatic snapshot of `{}`: it has expired or was cleared, or auto_snapshot was off; see `nodetool listsnapshots`",
-                        names.0.concat()
-                    )
-                };
-                newest.into_iter().flatten().max().ok_or_else(none)?.1
-            }
-        };
-        let found = cluster
-            .on_all::<Option<Manifest>>(&members, Step::Find(tag.clone()))
-            .await?;
-        let mut found = Vec::from_iter(found.into_iter().flatten());
-        if found.is_empty() {
-            return Err(format!(
-                "no node has the snapshot `{tag}`; see `nodetool listsnapshots`"
-            ));
-        }
-        cluster.progress.note(&format!(
-            "{} of {} nodes have the snapshot `{tag}`",
-            found.len(),
-            members.len()
-        ));
-        // The newest schema knows all columns.
-        found.sort_by_key(|manifest| manifest.created_at);
+        let (tag, found) = snapshots::find(cluster, tag, names).await?;
+        let mut tags = Tags::new();
+        // The last schema stays: it knows all columns.
         let (mut keyspaces, mut tables) = (BTreeMap::new(), BTreeMap::<_, SavedTable>::new());
-        for Manifest { catalog, .. } in found {
+        for manifest in found {
+            let catalog = manifest.catalog;
             keyspaces.extend(catalog.keyspaces);
             for mut table in catalog
                 .tables
                 .into_iter()
                 .filter(|table| names.has(&table.keyspace, Some(&table.name)))
             {
+                if let Some(range) = table.ranges.first() {
+                    tags.insert((table.id, range.host), manifest.tag.clone());
+                }
                 if let Some(older) = tables.remove(&table.full_name()) {
                     if (older.id, older.truncation) != (table.id, table.truncation) {
                         return Err(format!(
@@ -146,19 +132,19 @@ impl Source {
             format!("snapshot {tag}"),
             catalog,
             names,
-            Origin::Snapshot(tag),
+            Origin::Snapshot(tags),
         )
     }
 
     /// Reads everything once. Afterwards each range lists its chunks.
     pub(crate) async fn verify(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
-        let tag = match &self.origin {
+        let tags = match &self.origin {
             Origin::Backup(repository) => {
                 return repository
                     .verify(&self.catalog, false, &cluster.progress)
                     .await;
             }
-            Origin::Snapshot(tag) => tag,
+            Origin::Snapshot(tags) => tags,
         };
         cluster
             .progress
@@ -169,6 +155,7 @@ impl Source {
             .iter_mut()
             .flat_map(|table| table.ranges.iter_mut().zip(std::iter::repeat(table.id)));
         let list = async |(range, table): (&mut SavedRange, Id)| {
+            let tag = tag_of(tags, table, range);
             range.chunks = Some(
                 cluster
                     .export((tag, table, range), |_| None, async |_| Ok(()))
@@ -193,8 +180,12 @@ impl Source {
         mut take: impl AsyncFnMut(Chunk) -> Result<(), String>,
     ) -> Result<(), String> {
         match &self.origin {
-            Origin::Snapshot(tag) => cluster
-                .export((tag, table, range), |_| Some(Vec::new()), take)
+            Origin::Snapshot(tags) => cluster
+                .export(
+                    (tag_of(tags, table, range), table, range),
+                    |_| Some(Vec::new()),
+                    take,
+                )
                 .await
                 .map(drop),
             Origin::Backup(repository) => {

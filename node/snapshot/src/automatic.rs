@@ -84,7 +84,7 @@ impl AutoSnapshots {
             [only] => &only.name,
             [first, ..] => &first.keyspace,
         };
-        // The time of the command, so that all nodes choose the same tag.
+        // The time of the command, so that all nodes that apply it choose the same tag.
         let created_at = timeuuid_micros(&after.newest_change())?;
         let tag = format!("{verb}-{created_at}-{subject}")
             .chars()

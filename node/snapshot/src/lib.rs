@@ -45,7 +45,7 @@ pub use marker::RestoreMarker;
 pub use router::route;
 pub use service::{BackupService, Settlement};
 pub use step::{
-    BACKUP_FEATURE, Cursor, Description, Exported, Member, Message, Request, Step, Take,
+    BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, Member, Message, Request, Step, Take,
 };
 pub use store::{SYNC_SNAPSHOT, Snapshots};
 pub use usage::{TableUsage, usage};

@@ -131,18 +131,7 @@ impl BackupService {
             Step::Settle(tables) => self.settle(&tables).await.map(respond)?,
             Step::Take(take) => respond(&*self.take(take, true).await?),
             Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
-            Step::FindAutomatic(names) => {
-                let mut all = snapshots.all();
-                all.retain(|one| {
-                    one.content == Content::Kept
-                        && one
-                            .catalog
-                            .tables
-                            .iter()
-                            .any(|table| names.has(&table.keyspace, Some(&table.name)))
-                });
-                respond(all.iter().map(|one| (one.created_at, &one.tag)).max())
-            }
+            Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
             Step::Clear(tag) => respond(snapshots.clear(Some(tag), Names::default()).await?),
             Step::Export {
                 tag,

@@ -73,7 +73,7 @@ pub enum Step {
     Take(Take),
     /// Returns the manifest with this tag, if there is one.
     Find(String),
-    /// Returns the time and tag of the newest automatic snapshot with one of these tables, if any.
+    /// Returns a [`KeptTable`] for each of these tables in each automatic snapshot.
     FindAutomatic(Names),
     /// Removes the snapshot with this tag.
     Clear(String),
@@ -154,6 +154,17 @@ pub struct Take {
     pub ttl: u32,
     /// Whether it leaves out the memtables.
     pub skip_flush: bool,
+}
+
+/// A table in an automatic snapshot.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct KeptTable {
+    /// Of the snapshot.
+    pub tag: String,
+    /// Of the snapshot, in microseconds since the epoch.
+    pub created_at: i64,
+    /// Its ID and its previous truncation, which are the same on all nodes.
+    pub incarnation: (Id, i64),
 }
 
 /// A cluster, as one of its nodes sees it.

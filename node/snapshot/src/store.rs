@@ -19,6 +19,7 @@ use crate::engine_files::remove_dir_all;
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
 use crate::manifest::{Content, Manifest, check_tag};
+use crate::step::KeptTable;
 
 /// The files and directories of a snapshot.
 pub const SYNC_SNAPSHOT: SyncPoint = SyncPoint("snapshot.files");
@@ -136,6 +137,20 @@ impl Snapshots {
 
     pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {
         self.manifests.lock().values().cloned().collect()
+    }
+
+    pub(crate) fn kept_tables(&self, names: &Names) -> Vec<KeptTable> {
+        let mut found = Vec::new();
+        for one in self.all().iter().filter(|one| one.content == Content::Kept) {
+            let tables = one.catalog.tables.iter();
+            let named = tables.filter(|table| names.has(&table.keyspace, Some(&table.name)));
+            found.extend(named.map(|table| KeptTable {
+                tag: one.tag.clone(),
+                created_at: one.created_at,
+                incarnation: (table.id, table.truncation),
+            }));
+        }
+        found
     }
 
     pub(crate) fn get(&self, tag: &str) -> Option<Arc<Manifest>> {

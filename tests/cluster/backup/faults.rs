@@ -12,7 +12,7 @@ use super::{
 };
 use crate::elastic::grow;
 use crate::journal::Journal;
-use crate::{OPTIONS, cluster, keys, post, request, until_all_are_up};
+use crate::{OPTIONS, cluster, keys, post, request, until_all_are_up, until_rows};
 
 const TOKENS: [&str; 2] = ["--num-tokens", "2"];
 const ONE_REPLICA: &str =
@@ -107,6 +107,30 @@ async fn three_nodes_under_load_are_restored_into_one_and_into_five() {
     assert_eq!(keys(&five[2], One).await, restored);
 }
 
+/// That node learns of it from a Raft snapshot, so its stale replica has the newest tag.
+async fn undo_a_drop_that_a_node_has_missed(nodes: &mut [Node]) {
+    assert!(nodes[2].terminate().await.success());
+    nodes[0]
+        .until_api_says("/failure_detector/count/endpoint/down", "1")
+        .await;
+    for statement in [
+        "INSERT INTO k.t (p) VALUES (4)",
+        "DROP TABLE k.t",
+        "DROP TABLE copy.t",
+    ] {
+        request(&nodes[0], One, statement).await.unwrap();
+    }
+    for node in &nodes[..2] {
+        post(node, "/raft/read_barrier").await;
+        post(node, "/raft/trigger_snapshot/0").await;
+    }
+    nodes[2].start_again(1).await;
+    until_all_are_up(nodes).await;
+    until_rows(&nodes[2], "SELECT * FROM system.snapshots", 2).await;
+    messina(&nodes[0], "restore --undo k.t").await.unwrap();
+    assert_eq!(keys(&nodes[0], One).await, [2, 3, 4].into());
+}
+
 #[tokio::test]
 async fn replicas_that_differ_are_merged_and_a_resumed_restore_revives_nothing() {
     let mut nodes = cluster(
@@ -165,6 +189,8 @@ async fn replicas_that_differ_are_merged_and_a_resumed_restore_revives_nothing()
         ),
         (1, 1)
     );
+
+    undo_a_drop_that_a_node_has_missed(&mut nodes).await;
 
     // A tombstone must wait for the rows that the restore has yet to bring, whatever the grace period.
     let mut one = single(&[]).await;
