@@ -128,9 +128,17 @@ async fn begin(
         .progress
         .note(&format!("taking the snapshot `{}`", backup.tag()));
     let tables = first.catalog.tables.iter().map(|table| table.id).collect();
-    cluster
+    let settled = cluster
         .on_all::<()>(&live(&first.members), Step::Settle(tables))
-        .await?;
+        .await;
+    match settled {
+        Ok(_) => {}
+        Err(error) if backup.skipped.is_empty() => return Err(error.into()),
+        // Paxos needs a majority, and the survivors of its loss need a backup most.
+        Err(error) => cluster.warn(&format!(
+            "unfinished conditional writes are not saved: {error}"
+        )),
+    }
     let taken = cluster
         .retry(async || take_snapshots(cluster, &backup, &options.names).await)
         .await;
@@ -209,6 +217,12 @@ async fn take_snapshots(
                 }));
         }
         table.ranges.sort_by_key(|range| range.first);
+        if table.ranges.is_empty() && replicas.is_empty() {
+            cluster.warn(&format!(
+                "{} has no replicas; only its schema is saved",
+                table.full_name()
+            ));
+        }
         if !replicas.is_empty() && !covers(&table.ranges, i64::MIN, i64::MAX) {
             return Err(StepError::Permanent(format!(
                 "all replicas of a tablet of {} are down; start one, or leave the table out with --only",

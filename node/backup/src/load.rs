@@ -72,13 +72,15 @@ impl TableLoad<'_> {
         Ok(())
     }
 
+    /// The ranges that earlier runs have imported.
+    pub(crate) fn done_before(&self) -> usize {
+        let own = self.target.restore.filter(|marker| marker.id == self.id);
+        own.map_or(0, |marker| marker.done)
+    }
+
+    /// The table must have its marker.
     pub(crate) async fn run(&self) -> Result<(), String> {
-        let mut done = self
-            .target
-            .restore
-            .filter(|marker| marker.id == self.id)
-            .map_or(0, |marker| marker.done);
-        self.mark(Some(done)).await?;
+        let mut done = self.done_before();
         self.cluster.progress.advance(done, 0);
         let mut jobs = stream::iter(self.jobs(done))
             .map(|job| self.run_job(job))

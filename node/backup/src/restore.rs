@@ -81,16 +81,21 @@ async fn check(
         let resumes = target
             .restore
             .is_some_and(|marker| marker.id == restore_id(source, saved, target));
-        let may_have_data = resumes || options.merges || options.undoes && target.id == saved.id;
+        let merges = options.merges || options.undoes && target.id == saved.id;
+        // Once totals are folded, a saved one would count twice, or one sum would replace the other.
+        let may_have_data = resumes || merges && !saved.has_counters();
         if !may_have_data
             && cluster
                 .on_all(&live.members, Step::HasData(target.id))
                 .await?
                 .contains(&true)
         {
-            return Err(format!(
-                "{name} has rows or tombstones; truncate it, use another name with --as, or add to it with --merge"
-            ));
+            let remedy = if saved.has_counters() {
+                "counters cannot be merged, so use another name with --as"
+            } else {
+                "truncate it, use another name with --as, or add to it with --merge"
+            };
+            return Err(format!("{name} has rows or tombstones; {remedy}"));
         }
     }
     Ok(live)
@@ -145,6 +150,10 @@ async fn restore(
             columns,
             import_bytes,
         });
+    }
+    // Clients may write to a table that waits its turn: it must keep their tombstones, and stay resumable.
+    for load in &loads {
+        load.mark(Some(load.done_before())).await?;
     }
     cluster
         .progress

@@ -412,6 +412,14 @@ impl SavedTable {
         format!("{}.{}", self.keyspace, self.name)
     }
 
+    /// Whether it is a counter table.
+    #[must_use]
+    pub fn has_counters(&self) -> bool {
+        self.columns
+            .iter()
+            .any(|column| matches!(&*column.definition, "regular counter" | "static counter"))
+    }
+
     pub(crate) fn spaces(&self) -> BTreeSet<Space> {
         self.ranges.iter().map(|range| Space(range.space)).collect()
     }

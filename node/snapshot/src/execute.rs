@@ -5,7 +5,8 @@ use cql_schema::Change;
 use cql_syntax::parse_statement;
 use node_auth::{AccessStatement, operator_login};
 use node_cluster::ClusterState;
-use node_group0::{Author, Group0Error, Group0Handle};
+use node_group0::{Author, Group0Error, Group0Handle, recovery};
+use system_tables::types::UpgradeState;
 
 use crate::error::StepError;
 
@@ -28,6 +29,7 @@ pub(crate) async fn execute(
     let refused =
         || StepError::Permanent(format!("a restore runs no such {}", statement.kind.verb()));
     let outcome = if statement.kind.is_about_access() {
+        check_access_can_change(state)?;
         match node_auth::plan(&statement.kind, None)? {
             AccessStatement::Change(change) if !change.needs_hash() && !change.is_removal() => {
                 // A node that anybody may ask must not make superusers for the others.
@@ -64,6 +66,21 @@ pub(crate) async fn execute(
             StepError::Permanent(error.to_string())
         }
     })
+}
+
+/// Group 0 would call the statement invalid, and the restore would skip it like a conflict.
+fn check_access_can_change(state: &ClusterState) -> Result<(), StepError> {
+    let is_frozen = matches!(
+        recovery::UpgradeState::of(&state.system_cache),
+        recovery::UpgradeState::Recovery | recovery::UpgradeState::Synchronize
+    );
+    if is_frozen || state.access.upgrade_state() == UpgradeState::BuildCoordinatorState {
+        return Err(StepError::Transient(
+            "roles cannot be changed during their upgrade or a recovery; finish that first"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// `None` for a change that no restore makes.

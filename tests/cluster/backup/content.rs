@@ -11,7 +11,7 @@ const SCHEMA: &str = "
     CREATE TYPE k.home (at frozen<place>)
     CREATE TABLE k.t (p int, c int, gone int, z text, again int, s text STATIC, tags set<int>, h home, PRIMARY KEY (p, c)) WITH CLUSTERING ORDER BY (c DESC) AND comment = 'it''s k.t'
     CREATE TABLE k.\"Places\" (p int, at frozen<place>, z int, a text, PRIMARY KEY (p, at))
-    CREATE TABLE k.hits (p int PRIMARY KEY, n counter)
+    CREATE TABLE k.hits (p int PRIMARY KEY, n counter) WITH tombstone_gc = {'mode': 'repair', 'propagation_delay_in_seconds': 600}
     CREATE INDEX by_tag ON k.t (tags) USING 'sai'
     CREATE INDEX by_z ON k.\"Places\" (z)
     CREATE MATERIALIZED VIEW k.v AS SELECT p, c, again FROM k.t WHERE again IS NOT NULL AND p IS NOT NULL AND c IS NOT NULL PRIMARY KEY (again, p, c)
@@ -167,9 +167,10 @@ async fn everything_comes_back_on_another_engine_and_under_other_names() {
     assert_eq!(count(&old, "k.u_v").await, 2);
     assert_eq!(count(&old, "k.u WHERE tags CONTAINS 2").await, 1);
 
-    // A counter goes on, and a second restore adds nothing.
+    // A counter goes on, and takes no second restore.
     cql(&new, "UPDATE k.hits SET n = n + 1 WHERE p = 1").await;
-    as_admin(&new, &format!("restore {directory} --only k.hits --merge")).await;
+    let merge = format!("restore {directory} --only k.hits --merge -u {SUPERUSER} -pw {SUPERUSER}");
+    refused(&new, &merge, "counters cannot be merged").await;
     assert_eq!(count(&new, "k.hits WHERE n = 6 ALLOW FILTERING").await, 1);
 }
 

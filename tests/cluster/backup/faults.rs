@@ -140,6 +140,12 @@ async fn replicas_that_differ_are_merged_and_a_resumed_restore_revives_nothing()
     .await;
     let directory = location(&nodes[0]);
     cql(&nodes[0], "INSERT INTO k.t (p) VALUES (1)").await;
+    // A restore loads it first, so `k.t` waits its turn.
+    cql(
+        &nodes[0],
+        "CREATE TABLE k.a (p int PRIMARY KEY)\nINSERT INTO k.a (p) VALUES (1)",
+    )
+    .await;
     assert!(nodes[2].terminate().await.success());
     nodes[0]
         .until_api_says("/failure_detector/count/endpoint/down", "1")
