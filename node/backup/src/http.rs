@@ -2,16 +2,17 @@
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use node_api::http_client::exchange;
 use node_tls::HttpsTls;
-use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
+use object_store::{ClientConfigKey, ClientOptions};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -28,9 +29,13 @@ const CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Http {
     tls: Arc<OnceLock<Result<HttpsTls, String>>>,
+    /// The library forbids it where it sends a web identity token.
+    allows_http: bool,
+    /// Before that, silence more likely means a wrong address than an outage.
+    has_connected: AtomicBool,
 }
 
 fn failed<E: Into<Box<dyn Error + Send + Sync>>>(kind: HttpErrorKind) -> impl Fn(E) -> HttpError {
@@ -60,13 +65,25 @@ impl Http {
             uri.host().unwrap_or_default().trim_matches(['[', ']']),
             uri.scheme_str() == Some("http"),
         );
+        if is_plain && !self.allows_http {
+            return Err(failed(HttpErrorKind::Unknown)(
+                "this endpoint must use https://",
+            ));
+        }
+        // The library retries only the first kind.
+        let kind = if self.has_connected.load(Ordering::Relaxed) {
+            HttpErrorKind::Connect
+        } else {
+            HttpErrorKind::Unknown
+        };
         let port = uri.port_u16().unwrap_or(if is_plain { 80 } else { 443 });
         let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect((host, port)))
             .await
             .unwrap_or_else(|late| Err(late.into()));
         let socket = socket
             .and_then(|socket| socket.set_nodelay(true).map(|()| socket))
-            .map_err(failed(HttpErrorKind::Connect))?;
+            .map_err(failed(kind))?;
+        self.has_connected.store(true, Ordering::Relaxed);
         let response = if is_plain {
             exchange(socket, request, FILE_BYTES_MAX).await
         } else {
@@ -103,7 +120,12 @@ impl HttpService for Http {
 }
 
 impl HttpConnector for Http {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.clone()))
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let allows_http = options.get_config_value(&ClientConfigKey::AllowHttp);
+        Ok(HttpClient::new(Self {
+            tls: Arc::clone(&self.tls),
+            allows_http: allows_http.as_deref() == Some("true"),
+            has_connected: AtomicBool::new(false),
+        }))
     }
 }

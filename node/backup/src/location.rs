@@ -1,15 +1,34 @@
 //! Opens a directory or a bucket.
 
-use std::fs::DirBuilder;
+use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
+use std::time::Duration;
 
-use object_store::ObjectStore;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 
 use crate::http::Http;
+use crate::repository::FOLDERS;
+
+/// Together about a minute. With its defaults, the library gives up within seconds.
+const RETRIES_MAX: usize = 20;
+const BACKOFF_MIN: Duration = Duration::from_secs(1);
+
+/// The library's files are readable by all, and have all data and password hashes. It syncs only the directories that it creates.
+fn create_private(directory: &std::path::Path) -> std::io::Result<()> {
+    let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
+        return Ok(());
+    };
+    create_private(parent)?;
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(directory)?;
+    File::open(parent)?.sync_all()
+}
 
 /// Where backups are, as the command line says.
 pub(crate) struct Location<'a> {
@@ -27,8 +46,10 @@ impl Location<'_> {
             None => {
                 let failed = |error: &dyn std::error::Error| format!("cannot open the directory {}: {error}", self.name);
                 if creates {
-                    // It gets all data, and password hashes.
-                    DirBuilder::new().recursive(true).mode(0o700).create(self.name).map_err(|error| failed(&error))?;
+                    let root = std::path::absolute(self.name).map_err(|error| failed(&error))?;
+                    for folder in FOLDERS {
+                        create_private(&root.join(folder)).map_err(|error| failed(&error))?;
+                    }
                 }
                 std::fs::read_dir(self.name).map_err(|error| failed(&error))?;
                 let store = LocalFileSystem::new_with_prefix(self.name).map_err(|error| failed(&error))?;
@@ -100,6 +121,16 @@ impl Location<'_> {
         let store = builder
             .with_bucket_name(bucket)
             .with_allow_http(true)
+            // Not every server has it, and files are deleted one by one anyway.
+            .with_disable_bulk_delete(true)
+            .with_retry(RetryConfig {
+                max_retries: RETRIES_MAX,
+                backoff: BackoffConfig {
+                    init_backoff: BACKOFF_MIN,
+                    ..BackoffConfig::default()
+                },
+                ..RetryConfig::default()
+            })
             .with_http_connector(Http::default())
             .build();
         Ok(Box::new(PrefixStore::new(

@@ -1,4 +1,4 @@
-//! The files of a location: `chunks/XX/CHECKSUM`, which all backups share, `backups/ID`, and `pending`.
+//! The files of a location: `chunks/XX/CHECKSUM`, which all backups share, `backups/ID`, and `pending/manifest`.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,10 @@ const READS_AT_ONCE: usize = 8;
 /// A verification stops after so many bad files.
 const PROBLEMS_MAX: usize = 20;
 
-const PENDING: &str = "pending";
+/// Every file is below one of these.
+pub(crate) const FOLDERS: [&str; 3] = ["backups", "chunks", "pending"];
+
+const PENDING: &str = "pending/manifest";
 
 /// The manifest of a backup. Field names are file format.
 #[derive(Serialize, Deserialize)]

@@ -1,5 +1,7 @@
 //! What comes back: every kind of row, schema object and role, on another engine and under other names.
 
+use std::os::unix::fs::MetadataExt as _;
+
 use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::machine::cheap_hash;
 use messina_tests::node::Node;
@@ -186,6 +188,9 @@ async fn a_later_backup_stores_only_the_changed_tablet() {
     };
     let first = backup().await;
     assert!(first > 1);
+    for entry in std::fs::read_dir(&directory).unwrap() {
+        assert_eq!(entry.unwrap().metadata().unwrap().mode() & 0o777, 0o700);
+    }
     messina(&node, "nodetool compact").await.unwrap();
     assert_eq!(backup().await, first);
     cql(&node, "INSERT INTO k.t (p) VALUES (100)").await;

@@ -27,6 +27,23 @@ async fn without_keys_no_metadata_service_is_asked() {
             .unwrap_err();
         assert!(error.contains(why) && !error.contains(SECRET), "{error}");
     }
+    // Nor does a web identity token travel without TLS.
+    let token = tempfile::NamedTempFile::new().unwrap();
+    let identity = [
+        (
+            "AWS_WEB_IDENTITY_TOKEN_FILE",
+            token.path().to_str().unwrap(),
+        ),
+        ("AWS_ROLE_ARN", "role"),
+        ("AWS_ENDPOINT_URL_STS", &*url),
+    ];
+    let environment = [&environment[..], &identity[..]].concat();
+    let arguments = ["s3://bucket", "--instance-credentials"];
+    let error = node
+        .tool("backup", &arguments, &environment)
+        .await
+        .unwrap_err();
+    assert!(error.contains("must use https://"), "{error}");
     listener.set_nonblocking(true).unwrap();
     listener.accept().unwrap_err();
 }
