@@ -123,10 +123,12 @@ impl Group0 {
             applied: self.machine.applied(),
             tables: state_id.map(|id| (id.as_u128(), tables.group0_part().digest())),
             members,
-            leads: self
+            voters: self
                 .raft
-                .leader_status()
-                .map(|status| [status.members.voters, status.members.outgoing].map(hosts)),
+                .status()
+                .map(|status| [status.members.voters, status.members.outgoing].map(hosts))
+                .unwrap_or_default(),
+            is_leader: self.raft.leader_status().is_some(),
             ..MemberReport::default()
         })
     }

@@ -22,8 +22,9 @@ pub struct MemberReport {
     pub tables: Option<(u128, u128)>,
     /// The members that it knows, without the excluded ones.
     pub members: BTreeMap<Id, Option<IpAddr>>,
-    /// If it is the leader, the sets of voters of which it needs a majority.
-    pub(crate) leads: Option<[BTreeSet<Id>; 2]>,
+    /// The sets of voters of which a leader needs a majority.
+    pub(crate) voters: [BTreeSet<Id>; 2],
+    pub(crate) is_leader: bool,
     /// The nodes whose heartbeats it gets.
     pub hears: BTreeSet<Id>,
     /// Its option `consistent_cluster_management`.

@@ -77,19 +77,37 @@ impl Survey {
             .map_or(Ok(()), Err)
     }
 
-    /// Whether all survivors take changes, and one of them leads a majority.
+    /// Whether all survivors take changes in one group, and one of them leads a majority.
     #[must_use]
     pub fn has_quorum(&self) -> bool {
-        let has_majority = |voters: &BTreeSet<Id>| {
+        self.reports
+            .values()
+            .any(|one| one.is_leader && self.has_majority(one))
+    }
+
+    /// Whether the survivors are enough to elect a leader, which keeps the entries that a recovery would drop.
+    #[must_use]
+    pub fn can_elect(&self) -> bool {
+        self.reports
+            .get(&self.best)
+            .is_some_and(|best| self.has_majority(best))
+    }
+
+    /// Whether all survivors run the group of a node, and are a majority of the voters that it knows.
+    fn has_majority(&self, of: &MemberReport) -> bool {
+        let is_majority = |voters: &BTreeSet<Id>| {
             let alive = voters.iter().filter(|id| self.reports.contains_key(id));
             voters.is_empty() || 2 * alive.count() > voters.len()
         };
-        let mut leaders = self.reports.values().filter_map(|one| one.leads.as_ref());
-        leaders.any(|sets| sets.iter().all(has_majority))
-            && self
-                .reports
-                .values()
-                .all(|one| matches!(one.state, UpgradeState::PreRaft | UpgradeState::PostRaft))
+        let runs = |one: &MemberReport| {
+            one.group == of.group
+                && matches!(one.state, UpgradeState::PreRaft | UpgradeState::PostRaft)
+        };
+        of.voters.iter().all(is_majority) && self.reports.values().all(runs)
+    }
+
+    fn is_heard(&self, id: Id) -> bool {
+        self.reports.values().any(|one| one.hears.contains(&id))
     }
 
     /// Checks that none of these nodes responds, or is heard by a survivor.
@@ -97,8 +115,8 @@ impl Survey {
     /// # Errors
     /// Names the others.
     pub fn check_dead(&self, dead: &BTreeSet<Id>) -> Result<(), RecoveryError> {
-        let is_heard = |id| self.reports.values().any(|one| one.hears.contains(&id));
-        let alive = self.names(|id, one| dead.contains(&id) && (one.is_some() || is_heard(id)));
+        let alive =
+            self.names(|id, one| dead.contains(&id) && (one.is_some() || self.is_heard(id)));
         alive.map(RecoveryError::Alive).map_or(Ok(()), Err)
     }
 
@@ -136,6 +154,14 @@ impl Survey {
             |one| self.successors(one).any(|new| one.applied >= new.index),
             RecoveryError::Diverged,
         )?;
+        // The indexes of groups that were recovered apart say nothing about each other.
+        let is_sibling = |one: &MemberReport| {
+            let new = one.markers.regrouping.as_ref();
+            one.group != own.group
+                && new.is_some_and(|new| one.applied >= new.index)
+                && self.successors(one).next().is_none()
+        };
+        self.forbid(is_sibling, RecoveryError::Diverged)?;
         self.forbid(|one| one.applied > own.applied, RecoveryError::Newer)?;
         let earlier = self
             .regroupings()
@@ -201,7 +227,7 @@ impl Survey {
                 waiting("delete raft_group0_id"),
             )?;
             if let Some(names) =
-                self.names(|id, one| one.is_none() && (id == leader || own.hears.contains(&id)))
+                self.names(|id, one| one.is_none() && (id == leader || self.is_heard(id)))
             {
                 return Err(waiting("respond")(names));
             }

@@ -56,6 +56,52 @@ fn a_second_recovery_replaces_both_groups_unless_they_have_diverged() {
 }
 
 #[test]
+fn groups_that_were_recovered_apart_are_not_merged() {
+    let first = plan(&survey(&[9, 5], |_, _| {})).unwrap();
+    let merge = |applied| {
+        plan(&survey(&[20, applied], |number, one| {
+            (one.group, one.markers.regrouping) = (Id(7 + number), Some(first.clone()));
+        }))
+    };
+    assert_eq!(merge(9).unwrap().former, [Id(8), Id(9), Id(7)]);
+    assert_eq!(
+        merge(10),
+        Err(RecoveryError::Diverged("10.0.0.2".to_owned()))
+    );
+}
+
+#[test]
+fn a_quorum_needs_a_leader_and_a_majority_in_one_group() {
+    let judge = |applied: &[u64], is_leader: bool, group: u128| {
+        let survey = survey(applied, |number, one| {
+            one.voters = [[Id(1), Id(2), Id(3)].into(), [].into()];
+            if number == 1 {
+                (one.is_leader, one.group) = (is_leader, Id(group));
+            }
+        });
+        (survey.can_elect(), survey.has_quorum())
+    };
+    assert_eq!(judge(&[9, 5], true, 7), (true, true));
+    assert_eq!(judge(&[9, 5], false, 7), (true, false));
+    assert_eq!(judge(&[9], true, 7), (false, false));
+    assert_eq!(judge(&[9, 5], true, 8), (false, false));
+}
+
+#[test]
+fn a_recovery_leader_waits_for_a_node_that_any_survivor_hears() {
+    let heard = survey(&[9, 5], |number, one| {
+        (one.recovery_leader, one.markers.is_detached) = (Some(Id(1)), true);
+        if number == 2 {
+            one.hears = [Id(3)].into();
+        }
+    });
+    assert_eq!(
+        heard.next_step(Id(1)),
+        Err(RecoveryError::Waiting("10.0.0.3".to_owned(), "respond"))
+    );
+}
+
+#[test]
 fn the_upgrade_ends_with_equal_tables_or_after_another_node() {
     use UpgradeState::{PostRaft, PreRaft, Synchronize};
     let step = |applied: &[u64], own, others| {

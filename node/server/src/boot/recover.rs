@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::member::Member;
 use super::recovery_handle::Request;
 
-/// The last heartbeat of a node that has just died counts for less than this.
+/// Within this time after a node has died, its last heartbeat expires and a majority elects another leader.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long the survivors may take to install the founder's tables.
@@ -135,6 +135,7 @@ async fn recover(member: &Member, names: &[String]) -> Result<(), RecoveryError>
         match survey.plan(Procedure::Nodetool, &dead) {
             Err(RecoveryError::Alive(_)) if may_fall_silent => sleep(POLL_PERIOD).await,
             Err(error) => return Err(error),
+            Ok(_) if survey.can_elect() && !deadline.has_passed() => sleep(POLL_PERIOD).await,
             Ok(_) => {
                 tracing::warn!(dead = ?names, "recovering group 0 at the request of an operator");
                 return regroup(member, &survey, &dead).await.map_err(|error| {

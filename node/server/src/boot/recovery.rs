@@ -29,6 +29,9 @@ use super::recovery_handle::RecoveryHandle;
 const RETRY_PERIOD: Duration = Duration::from_millis(250);
 const IDLE_PERIOD: Duration = Duration::from_secs(10);
 
+/// How long a node that may found a group listens for heartbeats first: peers that are starting give no report yet.
+const LISTEN_PERIOD: Duration = Duration::from_secs(2);
+
 /// How often the log repeats what the node waits for.
 const WARNING_PERIOD: Duration = Duration::from_secs(5);
 
@@ -111,6 +114,9 @@ fn find_leader(name: &str, local: HostId, tables: &SystemTableCache) -> Result<I
 
 /// Never ends.
 async fn run(member: &Member) {
+    if member.recovery_leader.get().is_some() || member.seeks_group.get() {
+        sleep(LISTEN_PERIOD).await;
+    }
     let mut states = member.book.published.subscribe();
     let (mut logged, mut warned) = (
         UpgradeState::PostRaft,
