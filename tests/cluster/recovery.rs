@@ -55,6 +55,10 @@ pub(crate) async fn until_voters(node: &Node, count: usize) {
 
 pub(crate) async fn restart(node: &mut Node, options: &[&str]) {
     assert!(node.terminate().await.success());
+    start(node, options).await;
+}
+
+pub(crate) async fn start(node: &mut Node, options: &[&str]) {
     node.begin_start(1, options);
     node.until_api_says("/storage_service/operation_mode", "\"NORMAL\"")
         .await;
@@ -303,8 +307,12 @@ async fn a_tablet_row_that_stops_the_start_is_repaired_offline() {
         &format!("{edit} --replicas {id}:0"),
         "starts in recovery mode",
     );
-    node.start_again(1).await;
+    // The option takes no cluster back before the upgrade.
+    start(node, &["--consistent-cluster-management", "false"]).await;
+    execute(node, &[LEAVE]).await;
+    assert_invalid(node, CREATE, "recovery mode").await;
     node.nodetool(&["recover", "--confirm-dead"]).await.unwrap();
+    until_state(node, POST_RAFT).await;
     execute(node, &[CREATE]).await;
     assert_eq!(keys(node, Consistency::One).await, [1].into());
 }

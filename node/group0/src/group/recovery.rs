@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_types::{HostId, Uuid, WriteTime};
+use node_auth::AccessVersion;
 use node_cluster::ClusterState;
 use node_env::injected_bug;
 use node_local::LocalFrame;
@@ -129,6 +130,7 @@ impl Group0 {
                 .map(|status| [status.members.voters, status.members.outgoing].map(hosts))
                 .unwrap_or_default(),
             is_leader: self.raft.leader_status().is_some(),
+            may_upgrade: has_tables && state.access.version() == AccessVersion::Two,
             ..MemberReport::default()
         })
     }

@@ -27,7 +27,7 @@ pub struct MemberReport {
     pub(crate) is_leader: bool,
     /// The nodes whose heartbeats it gets.
     pub hears: BTreeSet<Id>,
-    /// Its option `consistent_cluster_management`.
+    /// Whether it has `consistent_cluster_management` on, or roles at version 2, which show that the upgrade is behind it.
     pub may_upgrade: bool,
     /// Its option `recovery_leader`.
     pub recovery_leader: Option<Id>,

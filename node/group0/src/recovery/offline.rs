@@ -114,7 +114,7 @@ pub fn describe_tablets(
 }
 
 impl OfflineEdit {
-    /// The frame that makes the edit. Edited group 0 tables must not meet the old log, so they put the node in recovery mode.
+    /// The frame that makes the edit. Edited group 0 tables must not meet the old log, so they detach the node from its group.
     ///
     /// # Errors
     /// It names something that does not exist.
@@ -162,6 +162,7 @@ impl OfflineEdit {
             frame.apply(&tablets::set_tablet_count(&key, count, at).try_into()?);
         }
         frame.write(UpgradeState::Recovery.rows(at))?;
+        frame.write(MarkerWrite::Detach.rows(Id(group.0), at))?;
         Ok(frame)
     }
 }

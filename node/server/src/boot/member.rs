@@ -75,7 +75,7 @@ impl Member {
             .keys()
             .map(|host| Id::from(*host))
             .collect();
-        report.may_upgrade = self.may_upgrade;
+        report.may_upgrade |= self.may_upgrade;
         report.recovery_leader = self.recovery_leader.get();
         report.seeks_group = self.seeks_group.get();
         Ok(report)
