@@ -1,9 +1,13 @@
 //! The upgrade from one voter to a replicated group 0, with nodes that are down or silent.
 
+use std::time::Duration;
+
 use messina_tests::node::Node;
+use tokio::time::{sleep, timeout};
 
 use crate::recovery::{
-    CREATE, POST_RAFT, assert_invalid, execute, inject, recover, restart, until_state, until_voters,
+    CREATE, POST_RAFT, assert_invalid, execute, inject, recover, restart, start, until_state,
+    until_voters,
 };
 use crate::{cluster, until_log_says, until_rows};
 
@@ -22,6 +26,17 @@ async fn nearly_ready() -> Vec<Node> {
     nodes
 }
 
+async fn until_log_repeats(node: &Node, text: &str) {
+    let count = || node.log().matches(text).count();
+    let wanted = count() + 2;
+    let looking = async {
+        while count() < wanted {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), looking).await.unwrap();
+}
+
 #[tokio::test]
 async fn the_upgrade_waits_for_every_peer_and_for_changes_in_flight() {
     const SILENT: &str = "rpc_receive_group0_state";
@@ -33,7 +48,12 @@ async fn the_upgrade_waits_for_every_peer_and_for_changes_in_flight() {
         .await;
     assert_eq!(logger.unwrap().0, 200);
     until_log_says(&nodes[0], &format!("waiting for {last} to restart")).await;
-    restart(
+    // A peer that is down, and known only from the tables, is named again and again.
+    nodes[2].kill();
+    restart(&mut nodes[0], &[]).await;
+    until_log_repeats(&nodes[0], &format!("waiting for {last} to respond")).await;
+    until_state(&nodes[0], PRE_RAFT).await;
+    start(
         &mut nodes[2],
         &[
             INJECTIONS,

@@ -13,7 +13,7 @@ use crate::{cluster, keys, texts, until_log_says, until_rows};
 
 pub(crate) const POST_RAFT: &str = "use_post_raft_procedures";
 pub(crate) const CREATE: &str = "CREATE TABLE k.after (p int PRIMARY KEY)";
-const ENTER: &str =
+pub(crate) const ENTER: &str =
     "UPDATE system.scylla_local SET value = 'recovery' WHERE key = 'group0_upgrade_state'";
 const LEAVE: &str = "DELETE FROM system.scylla_local WHERE key = 'group0_upgrade_state'";
 const DETACH: &str = "DELETE value FROM system.scylla_local WHERE key = 'raft_group0_id'";

@@ -5,7 +5,8 @@ use std::time::Duration;
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
 
-use crate::{OPTIONS, cluster, until_all_are_up};
+use crate::recovery::{ENTER, assert_invalid, execute, restart};
+use crate::{OPTIONS, cluster, texts, until_all_are_up, until_rows};
 
 const LOGINS: [&str; 2] = [
     "--authenticator=PasswordAuthenticator",
@@ -197,4 +198,18 @@ async fn the_upgrade_fails_in_time_without_a_quorum_and_ends_with_all_nodes() {
             .await;
         assert_eq!(levels.unwrap().cells().len(), 1);
     }
+
+    // Recovery mode stays at version 2, which alone has these rows.
+    let node = &mut nodes[0];
+    execute(
+        node,
+        &["CREATE ROLE late", "CREATE SERVICE LEVEL late", ENTER],
+    )
+    .await;
+    restart(node, &[]).await;
+    until_rows(node, "LIST ROLES OF late", 1).await;
+    until_rows(node, "LIST SERVICE LEVEL late", 1).await;
+    let version = "SELECT value FROM system.scylla_local WHERE key = 'auth_version'";
+    assert_eq!(texts(node, version).await, [["2"]]);
+    assert_invalid(node, "DROP ROLE late", "recovery mode").await;
 }
