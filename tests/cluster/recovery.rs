@@ -13,7 +13,7 @@ use crate::{cluster, keys, texts, until_log_says, until_rows};
 
 pub(crate) const POST_RAFT: &str = "use_post_raft_procedures";
 pub(crate) const CREATE: &str = "CREATE TABLE k.after (p int PRIMARY KEY)";
-const ENTER: &str =
+pub(crate) const ENTER: &str =
     "UPDATE system.scylla_local SET value = 'recovery' WHERE key = 'group0_upgrade_state'";
 const LEAVE: &str = "DELETE FROM system.scylla_local WHERE key = 'group0_upgrade_state'";
 const DETACH: &str = "DELETE value FROM system.scylla_local WHERE key = 'raft_group0_id'";
@@ -55,6 +55,10 @@ pub(crate) async fn until_voters(node: &Node, count: usize) {
 
 pub(crate) async fn restart(node: &mut Node, options: &[&str]) {
     assert!(node.terminate().await.success());
+    start(node, options).await;
+}
+
+pub(crate) async fn start(node: &mut Node, options: &[&str]) {
     node.begin_start(1, options);
     node.until_api_says("/storage_service/operation_mode", "\"NORMAL\"")
         .await;
@@ -303,8 +307,12 @@ async fn a_tablet_row_that_stops_the_start_is_repaired_offline() {
         &format!("{edit} --replicas {id}:0"),
         "starts in recovery mode",
     );
-    node.start_again(1).await;
+    // The option takes no cluster back before the upgrade.
+    start(node, &["--consistent-cluster-management", "false"]).await;
+    execute(node, &[LEAVE]).await;
+    assert_invalid(node, CREATE, "recovery mode").await;
     node.nodetool(&["recover", "--confirm-dead"]).await.unwrap();
+    until_state(node, POST_RAFT).await;
     execute(node, &[CREATE]).await;
     assert_eq!(keys(node, Consistency::One).await, [1].into());
 }

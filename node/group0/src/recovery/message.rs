@@ -22,11 +22,12 @@ pub struct MemberReport {
     pub tables: Option<(u128, u128)>,
     /// The members that it knows, without the excluded ones.
     pub members: BTreeMap<Id, Option<IpAddr>>,
-    /// If it is the leader, the sets of voters of which it needs a majority.
-    pub(crate) leads: Option<[BTreeSet<Id>; 2]>,
+    /// The sets of voters of which a leader needs a majority.
+    pub(crate) voters: [BTreeSet<Id>; 2],
+    pub(crate) is_leader: bool,
     /// The nodes whose heartbeats it gets.
     pub hears: BTreeSet<Id>,
-    /// Its option `consistent_cluster_management`.
+    /// Whether it has `consistent_cluster_management` on, or roles at version 2, which show that the upgrade is behind it.
     pub may_upgrade: bool,
     /// Its option `recovery_leader`.
     pub recovery_leader: Option<Id>,
