@@ -128,6 +128,7 @@ async fn restore(
             before,
         )
         .await?;
+        schema::warn_of_missing_grants(cluster, &source.catalog, &before.catalog);
     }
     let (live, mut loads) = (cluster.describe(&keyspaces(source)).await?, Vec::new());
     schema::check_types(&source.catalog, &live.catalog)?;

@@ -196,6 +196,24 @@ pub(crate) fn grants<'c>(saved: &'c Catalog, except: &Catalog) -> Vec<&'c String
         .collect()
 }
 
+/// A permission on what exists may have been revoked, or an earlier run may have ended before granting it.
+pub(crate) fn warn_of_missing_grants(cluster: &Cluster<'_>, saved: &Catalog, live: &Catalog) {
+    let nothing = Catalog::default();
+    let granted = BTreeSet::from_iter(
+        grants(live, &nothing)
+            .into_iter()
+            .chain(grants(saved, live)),
+    );
+    for grant in grants(saved, &nothing)
+        .into_iter()
+        .filter(|grant| !granted.contains(grant))
+    {
+        cluster.warn(&format!(
+            "skipped `{grant}`: what already exists keeps its permissions"
+        ));
+    }
+}
+
 /// Runs the statements that do not hold yet. One that conflicts with the cluster's own roles only warns.
 pub(crate) async fn restore_access(
     cluster: &Cluster<'_>,
