@@ -25,6 +25,8 @@ pub(crate) enum NodeError {
     TabletChanged,
     #[error("has lost a part of the table to damage, and has not restored it yet")]
     Damaged,
+    #[error("is restoring the table from a backup; finish or abandon that first")]
+    Restoring,
     #[error("has failed: {0}")]
     Failed(String),
 }

@@ -14,6 +14,7 @@ use node_env::spawn::offload;
 use node_env::{Deadline, Stopwatch, injected_bug};
 use node_paxos::{ProposerId, state_row};
 use node_replica::{Fence, WriteBatch, WriteError};
+use node_snapshot::RestoreMarker;
 use node_storage::{
     ExportCursor, RepairChunk, RepairRead, SmallRows, SpaceRange, StorageError, TombstoneHold,
 };
@@ -130,6 +131,14 @@ impl LocalSession {
     /// The newest state, if these tokens have stayed on the replicas of the session.
     fn check(&self, tokens: Tokens) -> Result<Arc<ClusterState>, NodeError> {
         let state = self.node.states.load();
+        // A fold of half the saved totals would delete the newer ones that are still to come.
+        if state
+            .schema
+            .table_by_id(self.table)
+            .is_some_and(|table| RestoreMarker::is_on(table))
+        {
+            return Err(NodeError::Restoring);
+        }
         let is_in_place = |tablet: &Tablet| {
             tablet.transition.is_none()
                 && hosts_of(tablet).iter().map(|host| host.0.as_u128()).eq(self

@@ -7,6 +7,7 @@ use cql_schema::Table;
 use cql_types::{Seconds, TableId, Token};
 use node_cluster::{ClusterState, Tablet, TokenRanges};
 use node_env::{Deadline, Stopwatch};
+use node_snapshot::RestoreMarker;
 
 use crate::context::RepairContext;
 use crate::job::primary_replica;
@@ -81,6 +82,7 @@ impl Schedule {
             .tablets
             .get(table.id)
             .filter(|_| schedule.not_before.is_none_or(Deadline::has_passed))
+            .filter(|_| !RestoreMarker::is_on(table))
         else {
             return Vec::new();
         };

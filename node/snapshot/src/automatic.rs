@@ -141,7 +141,7 @@ impl Retention for AutoSnapshots {
             state
                 .schema
                 .table_by_id(*id)
-                .is_some_and(|table| RestoreMarker::split(&table.options.comment).1.is_some())
+                .is_some_and(|table| RestoreMarker::is_on(table))
         };
         pins.retain(|id, _| is_restoring(id));
         for id in tables.iter().copied().filter(is_restoring) {

@@ -19,6 +19,12 @@ pub struct RestoreMarker {
 }
 
 impl RestoreMarker {
+    /// Whether a table is being restored.
+    #[must_use]
+    pub fn is_on(table: &cql_schema::Table) -> bool {
+        Self::split(&table.options.comment).1.is_some()
+    }
+
     /// The user's part of a comment, and the marker.
     pub(crate) fn split(comment: &str) -> (&str, Option<Self>) {
         let parse = || {

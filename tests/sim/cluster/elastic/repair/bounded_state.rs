@@ -183,3 +183,22 @@ fn a_fold_revives_no_total_under_a_deletion_of_an_earlier_chunk() {
         );
     });
 }
+
+#[test]
+fn counters_are_not_folded_while_they_are_restored() {
+    run(1, async {
+        let marker = node_snapshot::RestoreMarker {
+            id: node_snapshot::Id::checksum(b""),
+            done: 0,
+        };
+        let table = format!(
+            "CREATE TABLE k.t (p int PRIMARY KEY, n counter) {OPTIONS} AND comment = '{marker}'"
+        );
+        let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, &table).await;
+        let node = cluster.node(1);
+        let why = node.try_repair(whole()).await.unwrap_err();
+        assert!(why.contains("is restoring the table"), "{why}");
+        node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
+        node.repair_all().await;
+    });
+}
