@@ -132,6 +132,15 @@ async fn nodetool_recovers_from_the_newest_survivor_after_interruptions() {
         assert!(error.contains("interrupted"), "{error}");
     }
     assert_recovered(&mut nodes).await;
+    // Drivers must not wait for the excluded nodes to agree.
+    let (_, version) = nodes[3]
+        .api("GET", "/storage_service/schema_version")
+        .await
+        .unwrap();
+    let version = version.trim_matches('"');
+    let agreeing =
+        format!("SELECT peer FROM system.peers WHERE schema_version = {version} ALLOW FILTERING");
+    until_rows(&nodes[3], &agreeing, 3).await;
     assert!(
         recover(&nodes[3], &[])
             .await

@@ -69,17 +69,25 @@ impl PeerSchemas {
         let (versions, mut rows) = (self.0.load(), Change::<Local>::new());
         // It wins over what is stored, in a copy of the cache that only this read sees.
         let at = WriteTime::MAX;
+        // An excluded node never catches up, and drivers would wait for it.
+        let version_of = |host| {
+            if state.topology.is_excluded(host) {
+                Some(state.schema.version())
+            } else {
+                versions.get(&host).copied()
+            }
+        };
         for (key, row) in peers::scan(&*state.system_cache)? {
-            let Some(version) = row.host_id.and_then(|host| versions.get(&HostId(host))) else {
+            let Some(version) = row.host_id.map(HostId).and_then(version_of) else {
                 continue;
             };
-            rows.add(peers::set_schema_version(&key, *version, at));
+            rows.add(peers::set_schema_version(&key, version, at));
             let key = peers_v2::Key { peer: key.peer };
             for row in peers_v2::read(&*state.system_cache, &key)? {
                 rows.add(peers_v2::set_schema_version(
                     &key,
                     &row.clustering(),
-                    *version,
+                    version,
                     at,
                 ));
             }
