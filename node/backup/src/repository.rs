@@ -81,6 +81,9 @@ impl Repository {
 
     fn problem(&self, path: &Path, why: impl std::fmt::Display) -> String {
         let mut why = why.to_string();
+        if why.contains("<Code>NoSuchBucket</Code>") {
+            return format!("{}: the bucket does not exist; create it first", self.name);
+        }
         // After its message, the error of an S3 server may quote the key ID and the session token.
         if let Some(end) = why.find("</Message>") {
             why.truncate(end);

@@ -11,7 +11,9 @@ pub enum LoadError {
     #[error(transparent)]
     Table(#[from] TableError),
     /// A stored object is invalid.
-    #[error("invalid stored metadata for {name}: {detail}; restore the node from a backup")]
+    #[error(
+        "invalid stored metadata for {name}: {detail}; replace the node, or see docs/operations/recovery.md"
+    )]
     Object {
         /// Its name, with the keyspace.
         name: String,

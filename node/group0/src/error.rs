@@ -278,7 +278,9 @@ pub enum StartError {
         detail: String,
     },
     /// The node belongs to this group, and has no Raft state of it.
-    #[error("the Raft state of group 0 [{0}] is missing; restore the node from a backup")]
+    #[error(
+        "the Raft state of group 0 [{0}] is missing; replace the node, or see docs/operations/recovery.md"
+    )]
     MissingGroup(GroupId),
     /// The stored log lacks the entry with this index.
     #[error("the last applied Raft log entry, {0}, is missing")]
@@ -287,7 +289,9 @@ pub enum StartError {
     #[error("Raft log entry {0} has a type that this version does not know")]
     UnknownEntryType(i64),
     /// The newest state id is not time-based.
-    #[error("the newest state id {0} has no timestamp; restore the node from a backup")]
+    #[error(
+        "the newest state id {0} has no timestamp; replace the node, or see docs/operations/recovery.md"
+    )]
     InvalidStateId(Uuid),
     /// The first half of the host id is zero.
     #[error("host id {0} is not a valid Raft member id")]

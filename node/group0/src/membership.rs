@@ -183,8 +183,8 @@ impl MembershipStore {
                 let reason = format!(
                     "this node runs on an older copy of its data directory and may be missing acknowledged writes: \
                      {evidence}. Restore the current directory, or restore all nodes from one set of copies. If neither is \
-                     possible, start once with --force-start {code} while all other nodes are up, and then read every table at \
-                     consistency ALL to repair this node"
+                     possible, start once with --force-start {code} while all other nodes are up, and then run \
+                     `messina nodetool repair` on it"
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }

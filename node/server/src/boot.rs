@@ -197,9 +197,7 @@ pub(crate) async fn boot_with(
         started,
     };
     clocks::check_at_start(&shared, is_member).await;
-    spawn_maintenance(&shared, &tasks)?;
-    let creating = superuser::ensure(shared.clone(), superuser);
-    spawn_until_stopped(&tasks, "superuser", creating)?;
+    spawn_maintenance(&shared, superuser, &tasks)?;
     let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
     Ok((Control::new(shared, raft.running, tasks), inits))
 }
@@ -214,7 +212,11 @@ impl Control {
     }
 }
 
-fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
+fn spawn_maintenance(
+    shared: &NodeShared,
+    superuser: Option<node_auth::AccessChange>,
+    tasks: &TaskGroup,
+) -> Result<(), BootError> {
     spawn_until_stopped(
         tasks,
         "clock maintenance",
@@ -226,7 +228,12 @@ fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootE
         Arc::clone(&shared.snapshots).run_expiry(),
     )?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
-    spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))
+    spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))?;
+    spawn_until_stopped(
+        tasks,
+        "superuser",
+        superuser::ensure(shared.clone(), superuser),
+    )
 }
 
 /// What each shard starts from; the first one finishes the logged batches of earlier runs.

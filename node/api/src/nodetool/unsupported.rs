@@ -12,6 +12,11 @@ const REASONS: &[(&str, &str)] = &[
         "backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
         "use `messina backup` and `messina restore`, which `setstreamthroughput` limits; see docs/operations/backup.md",
     ),
+    // As a subcommand of `cluster`.
+    (
+        "snapshot",
+        "run `nodetool snapshot` on each node, or `messina backup` for the whole cluster",
+    ),
     (
         "refresh import",
         "SSTables cannot be loaded; load the rows with DSBulk or cqlsh COPY",
