@@ -4,8 +4,7 @@ CREATE TABLE plain (k int PRIMARY KEY);
 CREATE TABLE chosen (k int PRIMARY KEY) WITH additional_write_policy = '50ms' AND read_repair = 'none' AND allow_auto_snapshot = false AND incremental_backups = false AND comment = 'c' AND speculative_retry = 'always';
 -- created table $KS.chosen
 -- warning: the property 'additional_write_policy' is accepted but has no effect: writes go to all replicas
--- warning: the property 'allow_auto_snapshot' is accepted but has no effect: nodes take no snapshots
--- warning: the property 'incremental_backups' is accepted but has no effect: nodes take no snapshots
+-- warning: the property 'incremental_backups' is accepted but has no effect: every backup is incremental
 SELECT table_name, additional_write_policy, allow_auto_snapshot, cdc, incremental_backups, memtable, read_repair, speculative_retry FROM system_schema.tables WHERE keyspace_name = '$KS';
 -- each row:
 --   table_name text
