@@ -53,10 +53,21 @@ pub(crate) async fn run(
         .map_err(|why| format!("{why}\nNothing was changed."))?;
     let restored = restore(cluster, &source, &before, options).await;
     restored.map_err(|why| {
-        format!("{why}\nThe restore is incomplete; repeat the command to resume it.")
+        format!(
+            "{why}\nThe restore is incomplete; fix the cause, and repeat the command to resume it."
+        )
     })?;
+    let is_empty = source
+        .catalog
+        .ranges()
+        .all(|range| range.chunks.as_ref().is_none_or(Vec::is_empty));
+    let hint = if options.undoes && is_empty {
+        "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot."
+    } else {
+        ""
+    };
     Ok(format!(
-        "Restored {}: {}.",
+        "Restored {}: {}.{hint}",
         source.name,
         contents(&source.catalog)
     ))

@@ -28,7 +28,7 @@ pub(crate) async fn find(
             let earliest = Vec::from_iter(kept.iter().filter(|one| seen.insert(one.incarnation)));
             let last = earliest.last().copied().ok_or_else(|| {
                 format!(
-                    "no node has an automatic snapshot of `{}`: it has expired or was cleared, or auto_snapshot was off; see `nodetool listsnapshots`",
+                    "no node has an automatic snapshot of `{}`: it has expired or was cleared, or auto_snapshot was off; see `nodetool listsnapshots`. Views and indexes have none: create them again",
                     names.0.concat()
                 )
             })?;
@@ -52,6 +52,11 @@ pub(crate) async fn find(
             found.push(manifest);
         }
     }
+    if found.len() < members.len() {
+        cluster.warn(&format!(
+            "only {} of {} nodes have the snapshot `{tag}`; writes and deletes that only the others had are missing", found.len(), members.len()
+        ));
+    }
     Ok((tag.to_owned(), found))
 }
 
@@ -67,10 +72,5 @@ async fn manifests(
             "no node has the snapshot `{tag}`; see `nodetool listsnapshots`"
         ));
     }
-    cluster.progress.note(&format!(
-        "{} of {} nodes have the snapshot `{tag}`",
-        found.len(),
-        members.len()
-    ));
     Ok(found)
 }

@@ -110,6 +110,9 @@ pub struct SavedColumn {
     pub number: Option<u16>,
     /// If it was dropped and added again, the write time up to which its values are void.
     pub void_until: Option<i64>,
+    /// Whether it has a mask.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_masked: bool,
 }
 
 /// An index or a materialized view.
@@ -345,6 +348,7 @@ fn saved_column(column: &Column) -> SavedColumn {
         definition: format!("{} {}{order}", column.kind.as_str(), column.ty),
         number: (!column.is_key()).then_some(column.number.0),
         void_until: column.void_until.map(|time| time.0),
+        is_masked: column.mask.is_some(),
     }
 }
 

@@ -21,11 +21,19 @@ pub struct ColumnMap {
     pub(crate) is_identity: bool,
 }
 
+fn key_definitions(table: &SavedTable) -> impl Iterator<Item = &String> {
+    table
+        .columns
+        .iter()
+        .filter(|column| column.number.is_none())
+        .map(|column| &column.definition)
+}
+
 impl ColumnMap {
     /// Leaves out what either table has dropped.
     ///
     /// # Errors
-    /// The keys differ, or a column is missing or has another type.
+    /// The keys differ, or a column is missing or has another type or no mask.
     pub fn new(saved: &SavedTable, target: &SavedTable) -> Result<Self, String> {
         let [saved_key, key] = [saved, target].map(|table| {
             let columns = table
@@ -35,7 +43,25 @@ impl ColumnMap {
             Vec::from_iter(columns.map(|column| format!("{} {}", column.name, column.definition)))
                 .join(", ")
         });
-        if saved_key != key {
+        // In the saved table itself, keys may have been renamed and masks dropped on purpose.
+        let is_other = saved.id != target.id;
+        let mut masked = saved
+            .columns
+            .iter()
+            .filter(|column| is_other && column.is_masked);
+        if let Some(column) = masked.find(|column| {
+            target
+                .columns
+                .iter()
+                .any(|other| other.name == column.name && !other.is_masked)
+        }) {
+            return Err(format!(
+                "column `{}` was saved with a mask, and has none",
+                column.name
+            ));
+        }
+        let is_renamed = !is_other && key_definitions(saved).eq(key_definitions(target));
+        if saved_key != key && !is_renamed {
             return Err(format!(
                 "its primary key is ({key}), but was saved as ({saved_key})"
             ));

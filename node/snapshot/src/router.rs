@@ -93,8 +93,8 @@ impl Router<'_> {
         }
         for chunk in chunks {
             let nowhere = || {
-                StepError::Permanent(
-                    "a tablet has no replicas; check the replication of the keyspace".to_owned(),
+                StepError::Transient(
+                    "a tablet has no replicas; unless they were just lost, check the replication of the keyspace".to_owned(),
                 )
             };
             for host in target.hosts(&state, chunk).ok_or_else(nowhere)? {

@@ -92,6 +92,15 @@ async fn bad_files_and_unfit_tables_are_refused_before_any_import() {
         refused(&node, &format!("restore {directory} --as k.{name}"), why).await;
         assert_eq!(count(&node, &format!("k.{name}")).await, 0);
     }
+    let masked = "
+        CREATE TABLE k.m (p int PRIMARY KEY, v text MASKED WITH DEFAULT)
+        DROP TABLE k.m
+        CREATE TABLE k.m (p int PRIMARY KEY, v text)";
+    cql(&node, masked).await;
+    refused(&node, "restore --undo k.m", "saved with a mask").await;
+    cql(&node, "TRUNCATE k.m\nALTER TABLE k.m RENAME p TO q").await;
+    let output = messina(&node, "restore --undo k.m").await.unwrap();
+    assert!(output.contains("It has no rows"), "{output}");
     // Columns go by name, and newer writes and deletions win.
     cql(&node, "ALTER TABLE k.c ADD v text\nDELETE FROM k.c WHERE p = 1\nUPDATE k.c SET v = 'new' WHERE p = 2").await;
     messina(&node, &format!("restore {directory} --as k.c --merge"))
