@@ -16,7 +16,8 @@ use node_paxos::{ProposerId, state_row};
 use node_replica::{Fence, WriteBatch, WriteError};
 use node_snapshot::RestoreMarker;
 use node_storage::{
-    ExportCursor, RepairChunk, RepairRead, SmallRows, SpaceRange, StorageError, TombstoneHold,
+    ExportCursor, RepairChunk, RepairRead, RepairSnapshot, SmallRows, SpaceRange, StorageError,
+    TombstoneHold, export_snapshot,
 };
 use serde_bytes::ByteBuf;
 
@@ -33,6 +34,8 @@ const FRAME_BYTES: usize = 4 << 10;
 const FRAMES_IN_FLIGHT: usize = 16;
 /// How long a write waits for an overloaded shard.
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(20);
+/// A snapshot keeps the files that compaction has replaced, so an older one is renewed.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(600);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes of a tablet, ascending.
@@ -74,6 +77,7 @@ pub(crate) struct LocalSession {
     /// A tablet that leaves and comes back gets another space.
     spaces: Arc<[SpaceAssignment]>,
     current: RefCell<Option<CurrentChunk>>,
+    snapshot: RefCell<Option<(RepairSnapshot, Deadline)>>,
     has_written: Cell<bool>,
     holds: Vec<TombstoneHold>,
 }
@@ -99,6 +103,7 @@ impl LocalSession {
             idle: Cell::new(Stopwatch::start()),
             spaces,
             current: RefCell::default(),
+            snapshot: RefCell::default(),
             has_written: Cell::new(false),
             holds: Vec::new(),
         };
@@ -183,7 +188,27 @@ impl LocalSession {
         ))
     }
 
-    pub(crate) async fn flush(&self) -> Result<(), NodeError> {
+    /// Replicas flush at different times, so their newest files would differ in all recent writes.
+    pub(crate) async fn take_snapshot(&self) -> Result<(), NodeError> {
+        self.flush().await?;
+        self.snapshot.take();
+        self.snapshot();
+        Ok(())
+    }
+
+    fn snapshot(&self) -> RepairSnapshot {
+        let mut kept = self.snapshot.borrow_mut();
+        kept.take_if(|(_, expiry)| expiry.has_passed());
+        let take = || {
+            (
+                self.node.storage.for_repair().snapshot(self.open.restores),
+                Deadline::after(SNAPSHOT_AGE_MAX),
+            )
+        };
+        kept.get_or_insert_with(take).0.clone()
+    }
+
+    async fn flush(&self) -> Result<(), NodeError> {
         let ranges = Arc::from_iter(self.ranges().flat_map(|range| [range, range.companion()]));
         try_join_all(
             self.node
@@ -202,10 +227,17 @@ impl LocalSession {
     ) -> Result<PaxosPage, NodeError> {
         let (from, state) = (ExportCursor::from(from), self.check(tokens)?);
         let (range, behind) = self.range_at(tokens, &from)?;
-        let (storage, table) = (self.node.storage.clone(), self.table);
+        let (snapshot, table) = (self.snapshot(), self.table);
         let scan = move || {
             let export = |from: &ExportCursor, bytes| {
-                storage.export(table, range.companion(), from, bytes, SmallRows::Decoded)
+                export_snapshot(
+                    snapshot.rows(),
+                    table,
+                    range.companion(),
+                    from,
+                    bytes,
+                    SmallRows::Decoded,
+                )
             };
             let mut page = export(&from, length_usize(CHUNK_BYTES_MAX / 8))?;
             // The row of a large value comes in pieces, which mean something only together.
@@ -281,12 +313,11 @@ impl LocalSession {
                 now: Seconds(now),
             },
             seed: self.id,
-            skips_lost: self.open.restores,
         };
         self.current.take();
-        let storage = self.node.storage.for_repair();
+        let snapshot = self.snapshot();
         let chunk = offload(&self.node.env.spawn, "read a chunk for repair", move || {
-            storage.read_chunk(&read)
+            snapshot.read_chunk(&read)
         })
         .await??;
         self.node

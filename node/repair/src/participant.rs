@@ -71,7 +71,7 @@ impl Participant {
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
-            Step::Flush => session()?.flush().await.map(respond)?,
+            Step::Flush => session()?.take_snapshot().await.map(respond)?,
             Step::ScanPaxos(tokens, from) => respond(session()?.scan_paxos(tokens, from).await?),
             Step::Read(read) => respond(session()?.read(read, count).await?),
             Step::Shorten(end) => respond(session()?.shorten(end)?),

@@ -96,7 +96,7 @@ pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
 pub use purge::rules::{SpaceOptions, TombstoneHold};
 pub use purge::watermark;
 pub use read::{BareRow, ReadOutput};
-pub use repair::{LostRange, RepairChunk, RepairRead, RepairStorage};
+pub use repair::{LostRange, RepairChunk, RepairRead, RepairSnapshot, RepairStorage};
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use space::SpaceRange;
 pub use statistics::file::fuzz_statistics;

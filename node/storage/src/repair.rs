@@ -15,7 +15,7 @@ use crate::error::StorageError;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
 use crate::node::Node;
-use crate::purge::rules::{TombstoneHold, key_bounds};
+use crate::purge::rules::{PurgeRules, TombstoneHold, key_bounds};
 use crate::space::SpaceRange;
 
 /// Keys that a damaged block may have held. They can span several spaces.
@@ -44,6 +44,33 @@ impl LostRange {
     }
 }
 
+/// The flushed data of a node at one moment. It keeps their files on disk.
+#[derive(Clone)]
+pub struct RepairSnapshot {
+    rows: Arc<dyn backend::Snapshot>,
+    spaces: Arc<PurgeRules>,
+}
+
+impl RepairSnapshot {
+    /// Reads the next chunk of a range. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged.
+    pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
+        scan::read_chunk(
+            &Reader::of(self.rows()),
+            read,
+            self.spaces.rules().dropped_columns(read.range.space),
+        )
+    }
+
+    /// For [`export_snapshot`](crate::export_snapshot).
+    #[must_use]
+    pub fn rows(&self) -> Arc<dyn backend::Snapshot> {
+        Arc::clone(&self.rows)
+    }
+}
+
 /// The storage of a node, for repair. Cloning shares it.
 #[derive(Clone)]
 pub struct RepairStorage(pub(crate) Arc<Node>);
@@ -55,22 +82,18 @@ impl RepairStorage {
         self.0.spaces.hold(space, self.0.env.clock.purge_seconds())
     }
 
-    /// Reads the next chunk of what the engine has of a range. Blocks.
-    ///
-    /// # Errors
-    /// The engine's; an entry is damaged.
-    pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
-        let engine = &*self.0.engine;
-        let reader = if read.skips_lost {
-            Reader::for_flush(engine)
-        } else {
-            Reader::new(engine)
-        };
-        scan::read_chunk(
-            &reader,
-            read,
-            self.0.spaces.rules().dropped_columns(read.range.space),
-        )
+    /// What the engine has now. With `skips_lost`, keys that were lost to damage are absent, instead of an error.
+    #[must_use]
+    pub fn snapshot(&self, skips_lost: bool) -> RepairSnapshot {
+        let engine = &self.0.engine;
+        RepairSnapshot {
+            rows: if skips_lost {
+                engine.survivors()
+            } else {
+                engine.snapshot()
+            },
+            spaces: Arc::clone(&self.0.spaces),
+        }
     }
 
     /// The ranges that are lost. Damage whose range is not known yet starts the compaction that finds it.

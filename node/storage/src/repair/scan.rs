@@ -46,8 +46,6 @@ pub struct RepairRead {
     pub policy: PurgePolicy,
     /// Of the hashes.
     pub seed: u64,
-    /// Whether keys that were lost to damage are absent, instead of an error.
-    pub skips_lost: bool,
 }
 
 struct ChunkScan<'s> {

@@ -417,3 +417,24 @@ fn bad_requests_are_refused_and_a_part_of_a_tablet_gets_no_time() {
         );
     });
 }
+
+#[test]
+fn a_flush_of_one_replica_during_a_session_is_no_difference() {
+    run(1, async {
+        let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, TABLE).await;
+        let node = cluster.node(1);
+        cluster
+            .node(2)
+            .inject("rpc_receive_repair", Action::Delay(SECOND));
+        let (written, ()) = tokio::join!(node.repair_all(), async {
+            // Behind the steps that open and flush.
+            sleep(SECOND * 5 / 2).await;
+            for p in 0..10 {
+                node.run(All, &format!("INSERT INTO k.t (p, v) VALUES ({p}, 1)"))
+                    .await;
+            }
+            node.node.purge().await.unwrap();
+        });
+        assert_eq!(written, 0);
+    });
+}
