@@ -54,9 +54,10 @@ def connect(node, **arguments):
         yield driver.connect()
 
 
-def create_keyspace(session):
+def create_keyspace(session, factor=1):
     session.execute(
-        "CREATE KEYSPACE shop WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}"
+        "CREATE KEYSPACE shop "
+        f"WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {factor}}}"
     )
 
 

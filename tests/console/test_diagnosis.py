@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from nodes import load, rest, start
+from nodes import connect, create_keyspace, load, rest, start
 from playwright.sync_api import expect
 
 
@@ -42,6 +42,17 @@ def test_dead_node(mortal_cluster, console):
     console.follow("Warnings")
     expect(console.panel("Recent warnings")).to_contain_text(f"No data from {dead.address}")
     expect(console.rows("Recent warnings", f"{dead.address} is down").first).to_be_visible()
+
+
+def test_node_that_holds_repair_back(mortal_cluster, console):
+    serving, _, dead = mortal_cluster.nodes
+    with connect(serving) as session:
+        create_keyspace(session, factor=3)
+        session.execute("CREATE TABLE shop.orders (id int PRIMARY KEY)")
+    dead.kill()
+    rest(serving, "POST", "/v2/config/auto_repair_interval_in_seconds?value=1")
+    console.open(serving)
+    expect(console.problem("Overdue repair", "shop.orders")).to_contain_text(f"held back by {dead.address}")
 
 
 def test_death_and_return_of_the_serving_node(mortal_cluster, console):

@@ -11,7 +11,7 @@ from urllib.request import urlopen
 import pytest
 import yaml
 from cassandra import InvalidRequest
-from nodes import TIMEOUT
+from nodes import TIMEOUT, connect, create_keyspace, start
 
 HERE = Path(__file__).parent
 MONITORING = HERE.parents[1] / "node/server/packaging/monitoring"
@@ -50,7 +50,19 @@ def missing_from(scraped):
     return missing
 
 
-def test_every_metric_and_label_is_in_a_scrape(cluster, session):
+@pytest.fixture
+def unrepaired():
+    """A node and its session. Its tables are soon overdue for repair, and only then have all their metrics."""
+    with (
+        start(2, auto_repair_enabled=False, auto_repair_interval_in_seconds=1) as cluster,
+        connect(cluster.nodes[1]) as session,
+    ):
+        create_keyspace(session, factor=2)
+        yield cluster.nodes[1], session
+
+
+def test_every_metric_and_label_is_in_a_scrape(unrepaired):
+    node, session = unrepaired
     session.execute("CREATE TABLE shop.prices (id int PRIMARY KEY)")
     session.execute("INSERT INTO shop.prices (id) VALUES (1)")
     session.execute("SELECT * FROM shop.prices WHERE id = 1")
@@ -58,7 +70,7 @@ def test_every_metric_and_label_is_in_a_scrape(cluster, session):
         session.execute("SELECT absent FROM shop.prices")
     # A scrape omits the values that a busy node does not get in time.
     deadline = time.monotonic() + TIMEOUT
-    while (missing := missing_from(scrape(cluster.nodes[1]))) and time.monotonic() < deadline:
+    while (missing := missing_from(scrape(node))) and time.monotonic() < deadline:
         time.sleep(1)
     assert not missing
 
