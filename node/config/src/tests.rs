@@ -231,7 +231,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::thresholds("tombstone_warn_threshold: 200000", &[], "must not exceed tombstone_failure_threshold")]
 #[case::small_segments("commitlog_segment_size_in_mb: 1", &[], "a batch must fit in half a commit log segment")]
 #[case::an_unknown_flag("", &["--native-transport-prt", "1"], "--native-transport-port")]
-#[case::a_flag_not_served("", &["--recovery-leader", "a"], "cannot recover from the loss of its Raft quorum")]
+#[case::a_flag_not_served("", &["--maintenance-mode", "true"], "maintenance mode is not supported")]
 #[case::a_point_without_name("error_injections_at_startup: [{one_shot: true}]", &[], "missing the `name` of the injection point")]
 #[case::a_list_as_parameter("error_injections_at_startup: [{name: a, rows: [1]}]", &[], "`rows` must be a single value, not a list")]
 #[case::no_yaml("a: [", &[], "cannot use the options file m.yaml")]
