@@ -21,6 +21,7 @@ const LOGGERS: &[&str] = &[
     "node_repair",
     "node_replica",
     "node_rpc",
+    "node_snapshot",
     "node_storage",
     "node_streaming",
     "node_tls",
