@@ -65,10 +65,12 @@ pub(super) async fn run(
     }
     let [tag, tables, listed, ttl] =
         ["tag", "table", "kt-list", "ttl"].map(|name| escaped(text(given, name)));
-    let path = format!(
-        "{PATH}?tag={tag}&kn={}{listed}&cf={tables}",
-        list_of(given, "keyspaces")
-    );
+    let keyspaces = list_of(given, "keyspaces") + &listed;
+    let pairs = [("tag", tag), ("kn", keyspaces), ("cf", tables)]
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| format!("{name}={value}"));
+    let path = format!("{PATH}?{}", Vec::from_iter(pairs).join("&"));
     let (response, label) = if name == "snapshot" {
         let path = format!("{path}&ttl={ttl}&sf={}", given.get_flag("skip-flush"));
         (node.wait(Method::POST, &path).await?, "Snapshot directory")

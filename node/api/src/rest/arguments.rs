@@ -59,6 +59,13 @@ impl Arguments {
             .filter(|value| !value.is_empty())
     }
 
+    /// The name of one that is given without a value.
+    pub(crate) fn first_empty(&self) -> Option<&str> {
+        self.values
+            .iter()
+            .find_map(|(name, value)| value.is_empty().then_some(name.as_str()))
+    }
+
     /// One that the endpoint declares as required, or that is a part of its path.
     ///
     /// # Errors

@@ -108,6 +108,12 @@ fn take(arguments: &Arguments) -> Result<SnapshotRequest, ApiError> {
 }
 
 fn clear(arguments: &Arguments) -> Result<SnapshotRequest, ApiError> {
+    // An empty variable of a script must not mean all.
+    if let Some(name) = arguments.first_empty() {
+        return Err(ApiError::bad(format!(
+            "parameter `{name}` is empty; leave it out to clear all"
+        )));
+    }
     Ok(SnapshotRequest::Clear {
         tag: arguments.optional("tag").map(str::to_owned),
         names: names(arguments)?,
