@@ -196,6 +196,7 @@ impl TableDeclaration {
             options: self.options(),
             dependents: cql_schema::Dependents::default(),
             view: None,
+            is_strongly_consistent: false,
         })
         .map_err(DeclarationError::Columns)
     }

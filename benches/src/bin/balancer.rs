@@ -232,6 +232,7 @@ impl Cluster {
             last_token,
             replicas,
             transition: None,
+            raft_group: None,
         });
         self.state
             .tablets

@@ -82,7 +82,7 @@ impl ConditionalUpdate {
                 return Ok((ConditionalResult::NotApplied(found), None));
             }
         }
-        let mut update = retime::update(&self.update, table, time);
+        let mut update = self.update.at_time(table, time);
         if !self.lists.is_empty() {
             let mut builder = PartitionUpdateBuilder::from(update);
             list_change::apply(

@@ -21,4 +21,4 @@ pub use conditional::{BoundConditional, ConditionalBinder};
 pub use describe::DescribedObject;
 pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;
-pub use read_before_write::{ReadBeforeWrite, Writes};
+pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};

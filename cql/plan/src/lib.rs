@@ -21,7 +21,7 @@ mod plan;
 
 pub use bind::{
     APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
-    Groups, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
+    Groups, ListUpdates, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
 };
 pub use compile::{BatchContents, prepare};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};

@@ -36,6 +36,7 @@ impl Table {
                 options: TableOptions::default(),
                 dependents: Dependents::default(),
                 view: None,
+                is_strongly_consistent: false,
             },
         }
     }

@@ -169,6 +169,7 @@ impl ViewParts {
             options: self.options,
             dependents: Dependents::default(),
             view: Some(Arc::new(view)),
+            is_strongly_consistent: false,
         })
         .map_err(|error| SchemaError::invalid(error.to_string()))
     }

@@ -73,6 +73,9 @@ pub fn describe_keyspace_only(keyspace: &Keyspace) -> String {
         }
         out.push('}');
     }
+    if keyspace.is_strongly_consistent {
+        out += " AND consistency = 'global'";
+    }
     out.push(';');
     out
 }

@@ -23,6 +23,8 @@ pub struct Keyspace {
     pub durable_writes: bool,
     /// The `tablets` option; `None` if the statement said nothing.
     pub tablets: Option<Tablets>,
+    /// Whether it was created with `consistency = 'global'`.
+    pub is_strongly_consistent: bool,
     /// Tables by name, including materialized views and the tables of global indexes.
     pub tables: RedBlackTreeMapSync<Arc<str>, Arc<Table>>,
     /// User types by name.
@@ -59,6 +61,7 @@ impl Keyspace {
             replication,
             durable_writes: true,
             tablets: None,
+            is_strongly_consistent: false,
             tables: Default::default(),
             types: BTreeMap::new(),
         }

@@ -37,6 +37,8 @@ pub struct Table {
     pub dependents: Dependents,
     /// How its rows derive from a base table, if it is a materialized view or holds a global index.
     pub view: Option<Arc<View>>,
+    /// Whether its keyspace is, so that each of its tablets has a Raft group.
+    pub is_strongly_consistent: bool,
     columns: Vec<Column>,
     partition_len: usize,
     clustering_len: usize,
@@ -90,6 +92,8 @@ pub struct TableParts {
     pub dependents: Dependents,
     /// How its rows derive from a base table, if they do.
     pub view: Option<Arc<View>>,
+    /// Whether its keyspace is, so that each of its tablets has a Raft group.
+    pub is_strongly_consistent: bool,
 }
 
 /// Why columns do not make a table.
@@ -141,6 +145,7 @@ impl Table {
             options,
             mut dependents,
             view,
+            is_strongly_consistent,
         } = parts;
         if columns.len() > usize::from(ColumnNumber::MAX) {
             return Err(TablePartsError::TooManyColumns(columns.len()));
@@ -172,6 +177,7 @@ impl Table {
             dropped,
             dependents,
             view,
+            is_strongly_consistent,
             columns,
             partition_len,
             clustering_len,
@@ -242,6 +248,7 @@ impl Table {
             options: self.options.clone(),
             dependents: self.dependents.clone(),
             view: self.view.clone(),
+            is_strongly_consistent: self.is_strongly_consistent,
         }
     }
 

@@ -54,6 +54,11 @@ const CAUSES = [
     label: "No quorum",
     remedy: "Bring the voters back. Reads and writes continue where enough replicas are up.",
   },
+  {
+    pattern: /strongly consistent/,
+    label: "Raft group",
+    remedy: "A strongly consistent tablet takes writes only while most of its replicas run.",
+  },
   { pattern: /nodetool enable/, label: "Switched off", remedy: "Give nodetool that node's address with `-h`." },
   { pattern: /no leader/, label: "No leader", remedy: "Check the network between the voters." },
   { pattern: /clock/, label: "Clock", remedy: "Check NTP. TTLs and timestamps depend on the clock." },

@@ -28,7 +28,7 @@
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency
  * @typedef {TableName & {disk_bytes: Figure, partitions: Figure, tablets: Figure, tombstones_read: Figure,
  *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency,
- *   repair_age_seconds?: Figure, repair_blocked_by?: string[]}} TableStats
+ *   repair_age_seconds?: Figure, repair_blocked_by?: string[], is_strongly_consistent?: boolean}} TableStats
  * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey
  * @typedef {TableName & {kind: string, partition_key: string, clustering_key: string | null, column: string | null,
  *   bytes: Figure, rows: Figure, elements: Figure}} LargeData

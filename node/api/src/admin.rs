@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
-use crate::recovery::RecoveryStatus;
+use crate::recovery::{LostTablet, RecoveryStatus};
 use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
 use crate::roles::{ImportedRoles, RoleImport};
@@ -163,6 +163,15 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The strongly consistent tablets that have lost their Raft majority; with `force`, each goes on from one replica.
+    ///
+    /// # Errors
+    /// [`AdminError::Failed`] if a replica does not respond, or without a quorum of group 0.
+    fn recover_tablets(
+        &self,
+        force: bool,
+    ) -> BoxFuture<'static, Result<Vec<LostTablet>, AdminError>>;
 
     /// How far roles and service levels are upgraded from version 1, as in `system.topology.upgrade_state`.
     fn role_upgrade_state(&self) -> &'static str;

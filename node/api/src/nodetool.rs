@@ -14,6 +14,7 @@ mod output;
 mod placement;
 mod progress;
 mod recover;
+mod recover_tablets;
 pub mod remote;
 mod repair;
 mod roles;
@@ -71,7 +72,7 @@ pub fn command() -> Command {
         .mut_subcommand("cluster", |cluster| {
             cluster.subcommand(repair::cluster_command())
         })
-        .subcommand(recover::command())
+        .subcommands([recover::command(), recover_tablets::command()])
         .subcommands(views::commands())
 }
 
@@ -125,6 +126,7 @@ async fn dispatch(
         "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
         "recover" => recover::run(node, given).await,
+        "recovertablets" => recover_tablets::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,

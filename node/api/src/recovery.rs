@@ -27,3 +27,18 @@ pub struct RecoveryNode {
     /// Its applied index, likewise.
     pub applied_index: Option<u64>,
 }
+
+/// A strongly consistent tablet that has lost its Raft majority.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostTablet {
+    /// Its keyspace.
+    pub keyspace: String,
+    /// Its table.
+    pub table: String,
+    /// Its first token.
+    pub first_token: i64,
+    /// Its last token.
+    pub last_token: i64,
+    /// The address of the replica with the longest log, from which it goes on.
+    pub survivor: String,
+}

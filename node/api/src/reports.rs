@@ -171,6 +171,9 @@ pub struct TableReport {
     pub repair_blocked_by: Vec<String>,
     /// Tablet replicas.
     pub tablets: usize,
+    /// Whether each of them is a member of a Raft group.
+    #[serde(default)]
+    pub is_strongly_consistent: bool,
     /// Data blocks that were in the block cache; unknown if the engine does not count them.
     pub cache_hits: Option<u64>,
     /// Those that were not.

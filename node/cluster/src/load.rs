@@ -16,7 +16,7 @@ use system_tables::{catalog, system, system_schema};
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::load_table::{UserTypes, load_with_dependents};
 use crate::load_topology::{load_spaces, load_tablets, load_topology};
-use crate::schema_rows::VNODES;
+use crate::schema_rows::{GLOBAL, VNODES};
 use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::system_keyspaces::shard_tables;
@@ -95,7 +95,7 @@ pub(crate) fn load_keyspace(
         keyspace_name: name.to_owned(),
     };
     for row in system_schema::tables::read(system_cache, &key)? {
-        let tables = load_with_dependents(system_cache, name, row, &keyspace.types)?;
+        let tables = load_with_dependents(system_cache, &keyspace, row)?;
         keyspace = tables.into_iter().fold(keyspace, Keyspace::with_table);
     }
     Ok(keyspace)
@@ -119,6 +119,9 @@ pub(crate) fn load_keyspace_properties(
         keyspace_name: name.to_owned(),
     };
     let scylla = system_schema::scylla_keyspaces::read(system_cache, &scylla)?;
+    keyspace.is_strongly_consistent = scylla
+        .as_ref()
+        .is_some_and(|row| row.consistency.as_deref() == Some(GLOBAL));
     let options = scylla.as_ref().and_then(|row| row.storage_options.as_ref());
     if options
         .and_then(|options| options.get(VNODES.0))

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use cql_mutation::RowSelection;
 use cql_schema::{
-    Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts, RateLimit,
-    Table, TableOptions, TableParts, TabletOptions, TombstoneGc, ViewParts, index_table,
+    Column, ColumnKind, ColumnNumber, Dependents, DroppedColumn, Index, IndexParts, Keyspace,
+    RateLimit, Table, TableOptions, TableParts, TabletOptions, TombstoneGc, ViewParts, index_table,
 };
 use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
 use system_tables::types::{ClusteringOrder, ColumnRole};
@@ -21,10 +21,10 @@ pub(crate) type UserTypes = BTreeMap<Arc<str>, Arc<UdtType>>;
 /// A table, followed by its materialized views and the tables of its global indexes.
 pub(crate) fn load_with_dependents(
     system_cache: &SystemTableCache,
-    keyspace: &str,
+    home: &Keyspace,
     row: system_schema::tables::Row,
-    types: &UserTypes,
 ) -> Result<Vec<Table>, LoadError> {
+    let (keyspace, types) = (&*home.name, &home.types);
     let (id, name) = (TableId(row.id), row.table_name.clone());
     let full = || format!("table {keyspace}.{name}");
     let numbers = Numbers::load(system_cache, keyspace, &name)?;
@@ -56,6 +56,7 @@ pub(crate) fn load_with_dependents(
         options,
         dependents,
         view: None,
+        is_strongly_consistent: home.is_strongly_consistent,
     })
     .map_err(|error| invalid(full(), error))?;
     let mut tables = Vec::from_iter(

@@ -8,6 +8,7 @@ use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
 use crate::load_error::{LoadError, invalid, non_negative};
+use crate::raft_group::{Founding, RaftGroup};
 use crate::state::SpaceAssignment;
 use crate::system_cache::SystemTableCache;
 use crate::tablet::{RepairTimes, Tablet, TabletMap, TabletReplica};
@@ -49,6 +50,29 @@ pub(crate) fn load_tablets(
                 .map(replica)
                 .collect::<Result<Vec<_>, LoadError>>()
         };
+        let raft_group = row
+            .raft_group_id
+            .zip(row.raft_members)
+            .map(|(id, members)| {
+                let founding = row.raft_founders.zip(row.raft_first_token);
+                Arc::new(RaftGroup {
+                    id,
+                    members: members
+                        .into_iter()
+                        .map(|(host, id)| (HostId(host), id.cast_unsigned()))
+                        .collect(),
+                    founding: founding.map(|(members, first)| Founding {
+                        members: members.unsigned_abs(),
+                        first: Token(first),
+                    }),
+                })
+            });
+        if raft_group.is_some() != table.is_strongly_consistent {
+            return Err(invalid(
+                name(),
+                "a tablet has a Raft group if, and only if, its table is strongly consistent",
+            ));
+        }
         let transition = match row.stage.zip(row.new_replicas) {
             Some((stage, new)) => {
                 let incomplete = || invalid(name(), "a transition lacks its kind, id or version");
@@ -71,6 +95,7 @@ pub(crate) fn load_tablets(
             last_token: Token(row.last_token),
             replicas: replicas(row.replicas)?,
             transition,
+            raft_group,
         })
     });
     let tablets = tablets.collect::<Result<_, LoadError>>()?;

@@ -146,7 +146,7 @@ fn reload_keyspace(
     for table_name in named {
         let place = system_schema::tables::Clustering { table_name };
         if let Some(row) = system_schema::tables::read_row(system_cache, &key, &place)? {
-            for table in load_with_dependents(system_cache, name, row, &keyspace.types)? {
+            for table in load_with_dependents(system_cache, &keyspace, row)? {
                 parts.tables.insert(table.name.to_string());
                 keyspace = keyspace.with_table(table);
             }

@@ -16,6 +16,9 @@ use crate::dependent_rows::{dependent_rows, view_row};
 /// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
 pub(crate) const VNODES: (&str, &str) = ("tablets", "disabled");
 
+/// The `consistency` of a strongly consistent keyspace; others have none.
+pub(crate) const GLOBAL: &str = "global";
+
 /// The rows that make a delta lasting.
 pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
     let mut change = Change::new();
@@ -67,6 +70,11 @@ fn keyspace_row(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
     let scylla = system_schema::scylla_keyspaces::Key {
         keyspace_name: keyspace.name.to_string(),
     };
+    if keyspace.is_strongly_consistent {
+        change.add(system_schema::scylla_keyspaces::set_consistency(
+            &scylla, GLOBAL, at,
+        ));
+    }
     if keyspace.uses_vnodes() {
         let options = BTreeMap::from([(VNODES.0.to_owned(), VNODES.1.to_owned())]);
         change.add(system_schema::scylla_keyspaces::set_storage_options(

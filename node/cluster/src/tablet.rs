@@ -10,6 +10,7 @@ use std::sync::Arc;
 use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, WriteTime, length_usize};
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
 
+use crate::raft_group::RaftGroup;
 use crate::transition::Transition;
 
 /// A place for a tablet: a shard of a node.
@@ -43,6 +44,8 @@ pub struct Tablet {
     pub replicas: Vec<TabletReplica>,
     /// While it changes its replicas.
     pub transition: Option<Box<Transition>>,
+    /// If its table is strongly consistent.
+    pub raft_group: Option<Arc<RaftGroup>>,
 }
 
 impl Tablet {
@@ -201,6 +204,7 @@ impl TabletMap {
                 shard: shard_for_tablet(index, count as usize, shards),
             }],
             transition: None,
+            raft_group: None,
         });
         Self {
             tablets: tablets.collect(),
@@ -231,6 +235,7 @@ impl TabletMap {
             },
             replicas: vec![TabletReplica { host, shard }],
             transition: None,
+            raft_group: None,
         });
         Self {
             tablets: tablets.collect(),
@@ -255,6 +260,33 @@ impl TabletMap {
                 tablet,
             )
         })
+    }
+
+    /// Whether both have the same tablets in memory.
+    #[must_use]
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.tablets, &other.tablets)
+    }
+
+    /// Whether its tablets have Raft groups.
+    #[must_use]
+    pub fn is_strongly_consistent(&self) -> bool {
+        self.tablets
+            .first()
+            .is_some_and(|tablet| tablet.raft_group.is_some())
+    }
+
+    /// The replica that leads the group of a token while it is up. All nodes compute the same, and neighbours differ.
+    #[must_use]
+    pub fn preferred_leader(&self, table: TableId, token: Token) -> Option<TabletReplica> {
+        let index = self.index(token);
+        let voters = self.tablets.get(index)?.replica_sets().write;
+        let rank = (index + usize::from(table.0.as_u64_pair().1.to_le_bytes()[0]))
+            .checked_rem(voters.len())?;
+        let has_rank = |one: &&TabletReplica| {
+            voters.iter().filter(|other| other.host < one.host).count() == rank
+        };
+        voters.iter().find(has_rank).copied()
     }
 
     /// Whether some tablet is in transition.
@@ -354,6 +386,7 @@ pub fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
 pub struct Tablets {
     maps: RedBlackTreeMapSync<TableId, TabletMap>,
     in_transition: RedBlackTreeSetSync<TableId>,
+    strongly_consistent: RedBlackTreeSetSync<TableId>,
     /// How often the tablets of this node have moved while this process runs.
     moves: u64,
 }
@@ -397,6 +430,11 @@ impl Tablets {
         !self.in_transition.is_empty()
     }
 
+    /// The tables whose tablets have Raft groups.
+    pub fn strongly_consistent(&self) -> impl Iterator<Item = TableId> {
+        self.strongly_consistent.iter().copied()
+    }
+
     /// Grows whenever a shard of this node gains or loses tokens, or begins or ceases to be read for some; tables that come
     /// and go do not count.
     #[must_use]
@@ -416,6 +454,11 @@ impl Tablets {
             self.in_transition.insert_mut(table);
         } else {
             self.in_transition.remove_mut(&table);
+        }
+        if map.as_ref().is_some_and(TabletMap::is_strongly_consistent) {
+            self.strongly_consistent.insert_mut(table);
+        } else {
+            self.strongly_consistent.remove_mut(&table);
         }
         let Some(map) = map else {
             self.maps.remove_mut(&table);
@@ -437,7 +480,9 @@ impl FromIterator<(TableId, TabletMap)> for Tablets {
     fn from_iter<I: IntoIterator<Item = (TableId, TabletMap)>>(maps: I) -> Self {
         let maps: RedBlackTreeMapSync<_, _> = maps.into_iter().collect();
         let in_transition = maps.iter().filter(|(_, map)| map.has_transitions());
+        let strongly_consistent = maps.iter().filter(|(_, map)| map.is_strongly_consistent());
         Self {
+            strongly_consistent: strongly_consistent.map(|(table, _)| *table).collect(),
             in_transition: in_transition.map(|(table, _)| *table).collect(),
             maps,
             moves: 0,
@@ -493,6 +538,7 @@ mod tests {
             last_token: Token::MAX,
             replicas: vec![replica(1, 1), replica(2, 0), replica(1, 0)],
             transition: None,
+            raft_group: None,
         };
         let map = TabletMap::new(vec![tablet]).unwrap();
         assert_eq!(map.tablets()[0].replicas, [replica(1, 1), replica(2, 0)]);
@@ -528,6 +574,7 @@ mod tests {
             last_token: Token(last),
             replicas: vec![replica],
             transition: None,
+            raft_group: None,
         };
         assert!(TabletMap::new(vec![tablet(0)]).is_err());
         assert!(TabletMap::new(vec![tablet(i64::MAX), tablet(0)]).is_err());

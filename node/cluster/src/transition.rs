@@ -164,6 +164,13 @@ impl Tablet {
             }
             (None, _) => (usable(leaving.as_slice()), usable(&transition.new_replicas)),
         };
+        // Its leader gives every voter what is committed, and is the source of a new one.
+        if self.raft_group.is_some() {
+            return StreamPlan {
+                sources: usable(&self.replicas),
+                receivers: usable(self.pending_replica().as_slice()),
+            };
+        }
         if sources.is_empty() || sources.len() == 1 && sources == receivers {
             return StreamPlan::default();
         }

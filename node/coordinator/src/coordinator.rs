@@ -17,6 +17,7 @@ use node_replica::{
     ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace, ViewBacklog,
 };
 use node_rpc::{Handlers, Peers};
+use node_strong::{StrongClient, StrongHandle};
 
 use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
@@ -33,6 +34,7 @@ use crate::placement::replica_shards;
 use crate::read::{PagedReader, ReplicatedReader};
 use crate::remote_replicas::RemoteReplicas;
 use crate::schema_agreement::SchemaAgreement;
+use crate::strong_write::StrongWriter;
 use crate::system_tables::{SystemTableReader, SystemTableStore};
 use crate::trace_store::TraceStore;
 use crate::unique_ids::UniqueIds;
@@ -53,7 +55,9 @@ pub struct CoordinatorParts {
     /// The other shards of the node.
     pub shard_client: Rc<ShardClient>,
     /// The shard's connections to other nodes.
-    pub peers: Peers,
+    pub peers: Rc<Peers>,
+    /// The Raft groups of the node's strongly consistent tablets.
+    pub strong: StrongHandle,
     /// The nodes that are marked down.
     pub down: Reader<BTreeSet<HostId>>,
     /// The schema versions of other nodes.
@@ -87,6 +91,7 @@ pub struct Coordinator {
     pub(crate) writer: Rc<ReplicatedWriter>,
     pub(crate) batchlog: Rc<BatchlogManager>,
     pub(crate) paxos: Rc<Paxos>,
+    pub(crate) strong: Rc<StrongWriter>,
     pub(crate) virtual_tables: Rc<dyn VirtualTables>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) options: Setting<CoordinatorOptions>,
@@ -111,6 +116,7 @@ impl Coordinator {
             replica,
             shard_client,
             peers,
+            strong,
             down,
             peer_schemas,
             states,
@@ -144,6 +150,13 @@ impl Coordinator {
             on_hint_discarded: Box::new(move || hint_counters.hints_discarded.add(1)),
             bugs,
         });
+        let client = Rc::new(StrongClient::new(
+            Rc::clone(&local),
+            strong,
+            Rc::clone(&peers),
+            down.clone(),
+        ));
+        let strong = Rc::new(StrongWriter { client });
         let remote = Rc::new(RemoteReplicas::new(
             Rc::clone(&local),
             peers,
@@ -157,6 +170,7 @@ impl Coordinator {
             replicated: ReplicatedReader::new(
                 Rc::clone(&local),
                 Rc::clone(&remote),
+                Rc::clone(&strong.client),
                 Arc::clone(&clock),
                 Arc::clone(&counters),
                 bugs,
@@ -239,6 +253,7 @@ impl Coordinator {
             local: Rc::clone(&local),
             remote: Rc::clone(&remote),
             writer: Rc::clone(&writer),
+            strong: Rc::clone(&strong),
             tables: Rc::clone(&tables),
             ids: Rc::clone(&ids),
             clock: Arc::clone(&clock),
@@ -273,6 +288,7 @@ impl Coordinator {
             writer,
             batchlog,
             paxos,
+            strong,
             counter_coordinator,
             virtual_tables,
             clock,
@@ -338,6 +354,12 @@ impl Coordinator {
         &self.paxos
     }
 
+    /// Strongly consistent tables.
+    #[must_use]
+    pub fn strong(&self) -> &Rc<StrongClient> {
+        &self.strong.client
+    }
+
     /// Counter updates.
     #[must_use]
     pub fn counter_coordinator(&self) -> &Rc<CounterCoordinator> {
@@ -370,7 +392,8 @@ impl Coordinator {
     /// Adds the verbs that other coordinators send to the handlers of this shard.
     #[must_use]
     pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
-        self.replica_service.register_handlers(handlers)
+        self.strong()
+            .register_handlers(self.replica_service.register_handlers(handlers))
     }
 
     /// Counts this node's responses to replicated writes, and times these out; never ends.

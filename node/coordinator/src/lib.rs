@@ -15,6 +15,7 @@
 //! | [`ViewCheck`] | `view_check` | compares a view with its base table, and repairs it |
 //! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
+//! | `StrongWriter` | `strong_write` | sends the writes of strongly consistent tables to their Raft leaders |
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
 //! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
 //! | `SystemTableStore` | `system_tables` | the system tables that are stored in shards |
@@ -41,6 +42,7 @@ mod quorum;
 mod read;
 mod remote_replicas;
 mod schema_agreement;
+mod strong_write;
 mod system_tables;
 mod trace_store;
 mod unique_ids;

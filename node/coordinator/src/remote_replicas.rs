@@ -36,7 +36,7 @@ const WINDOW_BYTES: usize = 4 << 20;
 /// One shard's client of the other nodes.
 pub(crate) struct RemoteReplicas {
     local: Rc<LocalShards>,
-    peers: Peers,
+    peers: Rc<Peers>,
     /// The nodes that the failure detector has marked down.
     down: RefCell<Reader<BTreeSet<HostId>>>,
     counters: Arc<CoordinatorCounters>,
@@ -45,7 +45,7 @@ pub(crate) struct RemoteReplicas {
 impl RemoteReplicas {
     pub(crate) fn new(
         local: Rc<LocalShards>,
-        peers: Peers,
+        peers: Rc<Peers>,
         down: Reader<BTreeSet<HostId>>,
         counters: Arc<CoordinatorCounters>,
     ) -> Self {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  mutations ─ one shard owns them ─► applied inline as one frame, or sent to that shard
+//!            ├ strongly consistent tables ─► strong ─► their Raft leaders
 //!            ├ a logged batch over several shards ─► batchlog ─┐
 //!            └ otherwise ─► replicated ◄───────────────────────┘
 //!                              ├ no remote replicas ─► the shards of this node
@@ -15,6 +16,7 @@ mod in_flight;
 mod outcome;
 mod replicated;
 mod response_handler;
+mod strong;
 
 use std::rc::Rc;
 
@@ -56,6 +58,18 @@ impl Coordinator {
         for mutation in &mutations {
             if checked != Some(mutation.table) {
                 route = state.route(mutation.table);
+                if route
+                    .as_ref()
+                    .is_some_and(|route| route.is_strongly_consistent())
+                {
+                    return self.write_strong(
+                        state,
+                        mutations,
+                        Vec::new(),
+                        RequestOptions { level, timeout },
+                        logged,
+                    );
+                }
                 // Most writes want one replica of a table that the shard knows, and the schema need not be asked for them.
                 if !needs_one_replica(level) || route.is_none() {
                     check_level(state, mutation, level)?;

@@ -133,6 +133,20 @@ pub enum InjectedBug {
     BuildFromOwnRows,
     /// Streamed rows derive no view updates where they meet the rows of their pending replica.
     StreamWithoutViewUpdates,
+    /// A member of a tablet's Raft group does not store its vote.
+    ForgetTabletVote,
+    /// It acknowledges entries before they are synced.
+    AcknowledgeEntryBeforeSync,
+    /// A new replica takes the member id of the one that it replaces.
+    ReuseMemberId,
+    /// A leader evaluates conditions before it has applied the entries of earlier terms.
+    LeadBeforeApplying,
+    /// It evaluates them beside an unapplied write to the same partition.
+    EvaluateBesideUnapplied,
+    /// It reports a failed condition without confirming that it still leads.
+    TrustFormerLeader,
+    /// A linearizable read passes no read barrier.
+    SkipTabletReadBarrier,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

@@ -318,6 +318,26 @@ impl Group0Handle {
             .await
     }
 
+    /// Leaves tablets that have lost their Raft majority with one replica each, as many as fit into a command.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn recover_tablets(
+        &self,
+        tablets: Vec<node_topology::TabletRecovery>,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let timeout = self.timeouts.load().change;
+        self.request(
+            ChangeKind::RecoverTablets(tablets),
+            "recover tablets that have lost their majority",
+            timeout,
+        )
+        .await
+    }
+
     /// Records the request of an operator; [`ChangeOutcome::pending`] names it, if there is something to wait for.
     ///
     /// # Errors

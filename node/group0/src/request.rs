@@ -9,7 +9,9 @@ use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::{RepairRecord, TokenRanges};
-use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
+use node_topology::{
+    Action, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep, TopologyStep,
+};
 
 use crate::recovery::markers::UpgradeState;
 use crate::versions::Versions;
@@ -62,6 +64,8 @@ pub(crate) enum ChangeKind {
     Balance(Vec<Action>),
     /// Advances tablets in transition.
     AdvanceTablets(TabletStep),
+    /// Leaves tablets that have lost their Raft majority with one replica each.
+    RecoverTablets(Vec<TabletRecovery>),
     /// Records the request of an operator.
     Operation(NodeOperation),
     /// Stores the next upgrade state of this node, after the changes that were requested before.

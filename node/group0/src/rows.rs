@@ -7,6 +7,7 @@ pub(crate) mod markers;
 pub(crate) mod operations;
 pub(crate) mod peers;
 pub(crate) mod raft;
+pub(crate) mod raft_groups;
 pub(crate) mod repair;
 pub(crate) mod requests;
 pub(crate) mod tablets;

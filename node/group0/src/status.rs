@@ -79,6 +79,7 @@ impl From<&NodeReport> for Progress {
         let LocalProgress {
             streamed,
             failed,
+            reconfigured,
             is_ready_to_leave,
         } = &report.progress;
         Self {
@@ -90,6 +91,7 @@ impl From<&NodeReport> for Progress {
                 .iter()
                 .map(|(session, cause)| (session.as_u128(), cause.clone()))
                 .collect(),
+            reconfigured: reconfigured.iter().map(Uuid::as_u128).collect(),
             is_ready_to_leave: *is_ready_to_leave,
         }
     }
@@ -119,6 +121,11 @@ impl From<Status> for NodeReport {
                 streamed: progress.streamed.into_iter().map(Uuid::from_u128).collect(),
                 failed: failed
                     .map(|(session, cause)| (Uuid::from_u128(session), cause))
+                    .collect(),
+                reconfigured: progress
+                    .reconfigured
+                    .into_iter()
+                    .map(Uuid::from_u128)
                     .collect(),
                 is_ready_to_leave: progress.is_ready_to_leave,
             },

@@ -240,6 +240,11 @@ impl TopologyCoordinator {
                     (host, "finish the reads and writes of an earlier stage")
                 }
                 Obstacle::Stream(host) => (host, "receive the data"),
+                Obstacle::Voters(host) => (host, "apply the new members of its Raft group"),
+                Obstacle::Recovery(host) => (
+                    host,
+                    "get a Raft majority, which is lost; see `nodetool help recovertablets`",
+                ),
             };
             let (node, seconds) = (
                 state.topology.format_addresses([host]).unwrap_or_default(),

@@ -5,13 +5,17 @@
 
 use cql_schema::KeyspaceKind;
 use cql_types::{Partitioner, ShardId, TableId, Token, push_count, push_element};
-use node_cluster::LocalNode;
-use node_coordinator::ShardView;
+use node_cluster::{LocalNode, TabletReplica};
+use node_coordinator::{Coordinator, ShardView};
 
 /// The key in SUPPORTED and STARTUP.
 pub(crate) const TABLETS_ROUTING: &str = "TABLETS_ROUTING_V1";
 
 const REPLICAS_FIT: &str = "the replicas of a tablet fit into a group 0 command";
+
+/// One of so many writes that reach a follower names the leader. A driver that spreads its writes anyway should not be told
+/// each time.
+const STEERING_INTERVAL: u64 = 64;
 
 /// How drivers are told of shards.
 #[derive(Debug, Clone, Copy)]
@@ -79,6 +83,31 @@ impl Routing {
         if state.route(table)?.owner(token) == Some(shard) {
             return None;
         }
+        Self::of(state, table, token)
+    }
+
+    /// As [`Routing::unless_at`]. A write to a strongly consistent table belongs at its leader.
+    pub(crate) fn for_write(
+        coordinator: &Coordinator,
+        state: &ShardView,
+        table: TableId,
+        token: Token,
+    ) -> Option<Self> {
+        Self::unless_at(coordinator.shard(), state, table, || token).or_else(|| {
+            state.route(table).filter(|route| {
+                route.is_strongly_consistent()
+                    && coordinator.unique().is_multiple_of(STEERING_INTERVAL)
+            })?;
+            state
+                .tablets
+                .get(table)?
+                .preferred_leader(table, token)
+                .filter(|leader| leader.host != state.local.host_id)?;
+            Self::of(state, table, token)
+        })
+    }
+
+    fn of(state: &ShardView, table: TableId, token: Token) -> Option<Self> {
         // Each node has its own system tables, and must not draw the reads of the others.
         if state
             .schema
@@ -93,7 +122,16 @@ impl Routing {
         let tablet = from.first()?;
         let mut replicas = Vec::new();
         push_count(tablet.replicas.len(), &mut replicas).expect(REPLICAS_FIT);
-        for replica in &tablet.replicas {
+        // Drivers send a statement that is marked as a lightweight transaction to the first.
+        let leader = tablet
+            .raft_group
+            .as_ref()
+            .and_then(|_| map.preferred_leader(table, token));
+        let (first, others): (Vec<&TabletReplica>, _) = tablet
+            .replicas
+            .iter()
+            .partition(|one| Some(**one) == leader);
+        for replica in first.into_iter().chain(others) {
             let shard = replica.shard_of(state.topology.nodes.get(&replica.host)?.shards);
             push_element(
                 Some(&tuple(&[replica.host.0.as_bytes(), &shard.0.to_be_bytes()])),

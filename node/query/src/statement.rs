@@ -279,7 +279,8 @@ impl Statement {
             variables: &self.variables,
             partition_key: &self.partition_key,
             result: self.kind.columns(),
-            is_lwt: matches!(&self.kind, StatementKind::Write(write) if write.is_conditional()),
+            // Drivers then choose the first replica, which leads a strongly consistent tablet.
+            is_lwt: matches!(&self.kind, StatementKind::Write(write) if write.is_conditional() || write.plans().iter().any(|plan| plan.table().is_strongly_consistent)),
         }
     }
 

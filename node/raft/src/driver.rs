@@ -10,13 +10,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_env::SeededRng;
 
-use crate::entry::{GroupState, InvalidState, Payload, Snapshot};
+use crate::entry::{GroupState, InvalidState, LogEntry, Payload, Snapshot};
 use crate::error::RaftError;
 use crate::group::{Group, timeout_text};
 use crate::id::{GroupId, MemberId};
 use crate::members::{Members, MembersChange};
 use crate::message::PeerMessage;
-use crate::output::{GroupStatus, Output, RequestId, Wait};
+use crate::output::{GroupPosition, GroupStatus, Output, RequestId, Wait};
 use crate::settings::Settings;
 use crate::waiters::{WaitFor, Waiter};
 
@@ -24,9 +24,11 @@ use crate::waiters::{WaitFor, Waiter};
 pub struct Driver {
     settings: Settings,
     rng: SeededRng,
-    groups: BTreeMap<GroupId, Group>,
+    groups: BTreeMap<GroupId, Box<Group>>,
     /// Groups that may have something to say.
     dirty: BTreeSet<GroupId>,
+    /// Groups that get ticks.
+    awake: BTreeSet<GroupId>,
     /// Members whose nodes are believed to be dead, with the names that operators know.
     dead: BTreeMap<MemberId, String>,
     last_request_id: u64,
@@ -55,6 +57,7 @@ impl Driver {
             rng,
             groups: BTreeMap::new(),
             dirty: BTreeSet::new(),
+            awake: BTreeSet::new(),
             dead: BTreeMap::new(),
             last_request_id: 0,
             stopped_responses: Vec::new(),
@@ -82,13 +85,15 @@ impl Driver {
         self.started += 1;
         let rng = self.rng.fork(&format!("{group} {member} {}", self.started));
         let started = Group::new(group, member, state, self.settings, rng)?;
-        self.groups.insert(group, started);
+        self.groups.insert(group, Box::new(started));
+        self.awake.insert(group);
         self.dirty.insert(group);
         Ok(())
     }
 
     /// Takes a group away; its requests are answered with [`RaftError::Stopped`].
     pub fn stop(&mut self, group: GroupId) {
+        self.awake.remove(&group);
         if let Some(mut stopped) = self.groups.remove(&group) {
             stopped.waiters.fail_all(&RaftError::Stopped);
             let responses = std::mem::take(&mut stopped.waiters.responses);
@@ -150,6 +155,12 @@ impl Driver {
                 wait,
             },
         )
+    }
+
+    /// Puts a command into the log now, if this member leads `term`; returns its index. Its owner sees what becomes of it among
+    /// the committed entries.
+    pub fn propose(&mut self, group: GroupId, term: u64, command: Bytes) -> Option<u64> {
+        self.group(group).ok()?.propose_in(term, command)
     }
 
     /// Waits here for an entry that the leader put into its log elsewhere.
@@ -224,6 +235,31 @@ impl Driver {
         Ok(())
     }
 
+    /// Starts an election, if this member votes.
+    pub fn campaign_if_voter(&mut self, group: GroupId) {
+        if let Ok(group) = self.group(group)
+            && group.is_voter()
+        {
+            group.campaign();
+        }
+    }
+
+    /// Stops the ticks of a group, so that it sends no heartbeats and starts no election. It still handles messages.
+    pub fn sleep(&mut self, group: GroupId) {
+        if self.awake.remove(&group)
+            && let Some(group) = self.groups.get_mut(&group)
+        {
+            group.release_buffers();
+        }
+    }
+
+    /// Resumes the ticks of a group.
+    pub fn wake(&mut self, group: GroupId) {
+        if !self.awake.contains(&group) && self.groups.contains_key(&group) {
+            self.awake.insert(group);
+        }
+    }
+
     // ---- events ----
 
     /// A message from another member came. For a group that is not here it is dropped.
@@ -236,9 +272,11 @@ impl Driver {
     /// Time has passed: to be called once a tick, with monotonic time.
     pub fn tick(&mut self, now: Duration) {
         self.now = self.now.max(now);
-        for (id, group) in &mut self.groups {
-            group.tick(self.now, &self.dead);
-            self.dirty.insert(*id);
+        for id in &self.awake {
+            if let Some(group) = self.groups.get_mut(id) {
+                group.tick(self.now, &self.dead);
+                self.dirty.insert(*id);
+            }
         }
     }
 
@@ -352,13 +390,65 @@ impl Driver {
     /// A look at a group.
     #[must_use]
     pub fn status(&self, group: GroupId) -> Option<GroupStatus> {
-        self.groups.get(&group).map(Group::status)
+        self.groups.get(&group).map(|group| group.status())
+    }
+
+    /// The term, leader and log of a group; unlike [`Driver::status`], it allocates nothing.
+    #[must_use]
+    pub fn position(&self, group: GroupId) -> Option<GroupPosition> {
+        Some(self.groups.get(&group)?.position())
+    }
+
+    /// Whether this member leads a group, and is not transferring that.
+    #[must_use]
+    pub fn can_propose(&self, group: GroupId) -> bool {
+        self.groups
+            .get(&group)
+            .is_some_and(|group| group.can_propose())
+    }
+
+    /// The index up to which all members have the log, as far as a leader knows; 0 for any other member.
+    #[must_use]
+    pub fn replicated(&self, group: GroupId) -> u64 {
+        self.groups
+            .get(&group)
+            .map_or(0, |group| group.replicated())
+    }
+
+    /// The entries behind an index, committed or not, that the owner was given to write.
+    #[must_use]
+    pub fn entries_after(&self, group: GroupId, index: u64) -> Vec<LogEntry> {
+        self.groups
+            .get(&group)
+            .map(|group| group.entries_after(index))
+            .unwrap_or_default()
+    }
+
+    /// The bytes of the logs of all groups. It looks at each.
+    #[must_use]
+    pub fn log_bytes(&self) -> usize {
+        self.groups.values().map(|group| group.log_bytes()).sum()
+    }
+
+    /// How many groups this member leads. It looks at each.
+    #[must_use]
+    pub fn leaders(&self) -> usize {
+        self.groups
+            .values()
+            .filter(|group| group.is_leader())
+            .count()
+    }
+
+    /// The groups that get ticks.
+    #[must_use]
+    pub fn awake(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
+        self.awake.iter().copied()
     }
 
     /// The members of a group, as of the entries delivered.
     #[must_use]
     pub fn members(&self, group: GroupId) -> Option<&Members> {
-        self.groups.get(&group).map(Group::members)
+        self.groups.get(&group).map(|group| group.members())
     }
 
     /// The members of a group as of an entry that was delivered and is not applied yet, or as of the last applied one.
@@ -371,7 +461,9 @@ impl Driver {
     /// entries together with the entries. Not while a change of members is in flight.
     #[must_use]
     pub fn is_sole_leader(&self, group: GroupId) -> bool {
-        self.groups.get(&group).is_some_and(Group::is_sole_leader)
+        self.groups
+            .get(&group)
+            .is_some_and(|group| group.is_sole_leader())
     }
 
     /// The groups here.

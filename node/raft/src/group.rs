@@ -23,14 +23,14 @@ use node_env::{Rng, SeededRng};
 use raft::eraftpb::Message;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole};
 
-use crate::entry::{GroupState, InvalidState, Snapshot};
+use crate::entry::{GroupState, InvalidState, LogEntry, Snapshot};
 use crate::error::RaftError;
 use crate::id::{GroupId, MemberId};
 use crate::invariants::Watermarks;
 use crate::log::Log;
 use crate::logger::logger;
 use crate::members::Members;
-use crate::output::{GroupStatus, PeerStatus, Role};
+use crate::output::{GroupPosition, GroupStatus, PeerStatus, Role};
 use crate::settings::Settings;
 use crate::waiters::Waiters;
 
@@ -280,7 +280,7 @@ impl Group {
         self.repairs += repaired;
     }
 
-    fn is_leader(&self) -> bool {
+    pub(crate) fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
@@ -331,6 +331,54 @@ impl Group {
         let log = &self.raw.raft.raft_log;
         let is_durable = self.unsynced.is_empty() && log.persisted == log.last_index();
         !is_durable && !self.is_leader() && self.members.is_sole_voter(self.member)
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.raw.raft.promotable()
+    }
+
+    pub(crate) fn can_propose(&self) -> bool {
+        self.failed.is_none() && self.is_leader() && self.raw.raft.lead_transferee.is_none()
+    }
+
+    pub(crate) fn replicated(&self) -> u64 {
+        let matched = self
+            .raw
+            .raft
+            .prs()
+            .iter()
+            .map(|(_, progress)| progress.matched);
+        matched.min().filter(|_| self.is_leader()).unwrap_or(0)
+    }
+
+    pub(crate) fn entries_after(&self, index: u64) -> Vec<LogEntry> {
+        self.raw.store().entries_after(index)
+    }
+
+    pub(crate) fn log_bytes(&self) -> usize {
+        self.raw.store().bytes()
+    }
+
+    /// Frees what the library and the queues have kept from busy times.
+    pub(crate) fn release_buffers(&mut self) {
+        self.raw.raft.maybe_free_inflight_buffers();
+        self.raw.raft.raft_log.unstable.entries.shrink_to_fit();
+        self.raw.raft.msgs.shrink_to_fit();
+        self.unsynced.shrink_to_fit();
+        self.awaiting_sync.shrink_to_fit();
+    }
+
+    pub(crate) fn position(&self) -> GroupPosition {
+        let raft = &self.raw.raft;
+        GroupPosition {
+            term: raft.term,
+            leader: self.leader(),
+            is_leader: self.is_leader(),
+            first_index: self.raw.store().first(),
+            last_index: raft.raft_log.last_index(),
+            last_term: raft.raft_log.term(raft.raft_log.last_index()).unwrap_or(0),
+            log_bytes: self.log_bytes(),
+        }
     }
 
     pub(crate) fn status(&self) -> GroupStatus {

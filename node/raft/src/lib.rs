@@ -46,7 +46,7 @@ pub use id::{GroupId, MemberId};
 pub use members::{MemberStep, Members, MembersChange};
 pub use message::PeerMessage;
 pub use output::{
-    Committed, GroupStatus, IncomingSnapshot, LogPosition, Outgoing, Output, PeerStatus, RequestId,
-    Role, Wait, Write,
+    Committed, GroupPosition, GroupStatus, IncomingSnapshot, LogPosition, Outgoing, Output,
+    PeerStatus, RequestId, Role, Wait, Write,
 };
 pub use settings::Settings;

@@ -5,6 +5,7 @@
 
 use std::cell::Cell;
 use std::collections::VecDeque;
+use std::ops::RangeBounds;
 
 use raft::eraftpb::{ConfState, Entry, HardState as LibraryHardState, Snapshot as LibrarySnapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
@@ -18,6 +19,8 @@ pub(crate) struct Log {
     /// Index and term of what comes before the first entry.
     base: (u64, u64),
     entries: VecDeque<Entry>,
+    /// What they take.
+    bytes: usize,
     /// Entries up to this index are committed, and never replaced.
     committed: u64,
     /// The snapshot for members that are too far behind.
@@ -26,13 +29,19 @@ pub(crate) struct Log {
     wanted: Cell<bool>,
 }
 
+fn bytes_of(entry: &Entry) -> usize {
+    size_of::<Entry>() + entry.data.len() + entry.context.len()
+}
+
 impl Log {
     pub(crate) fn new(state: &GroupState) -> Self {
+        let entries = VecDeque::from_iter(state.entries.iter().map(LogEntry::to_proto));
         Self {
             hard_state: state.hard_state.to_proto(),
             members: state.members.to_conf_state(),
             base: (state.snapshot.index, state.snapshot.term),
-            entries: state.entries.iter().map(LogEntry::to_proto).collect(),
+            bytes: entries.iter().map(bytes_of).sum(),
+            entries,
             committed: state.hard_state.commit,
             snapshot: state.snapshot.clone(),
             wanted: Cell::new(false),
@@ -45,6 +54,20 @@ impl Log {
 
     pub(crate) fn last(&self) -> u64 {
         self.base.0 + self.entries.len() as u64
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn entries_after(&self, index: u64) -> Vec<LogEntry> {
+        let later = self.entries.iter().filter(|entry| entry.index > index);
+        later.map(LogEntry::from_proto).collect()
+    }
+
+    fn remove(&mut self, positions: impl RangeBounds<usize>) {
+        let removed = self.entries.drain(positions);
+        self.bytes -= removed.map(|entry| bytes_of(&entry)).sum::<usize>();
     }
 
     fn position(&self, index: u64) -> Option<usize> {
@@ -76,13 +99,14 @@ impl Log {
         let Some(keep) = self.position(first) else {
             unreachable!("uncommitted entry {first} was compacted")
         };
-        self.entries.truncate(keep);
+        self.remove(keep..);
         for entry in entries {
             assert_eq!(
                 entry.index,
                 self.last() + 1,
                 "appended entries are not contiguous"
             );
+            self.bytes += bytes_of(entry);
             self.entries.push_back(entry.clone());
         }
     }
@@ -107,7 +131,7 @@ impl Log {
             self.committed
         );
         self.committed = snapshot.index;
-        self.entries.clear();
+        self.remove(..);
         self.base = (snapshot.index, snapshot.term);
         self.members = snapshot.members.to_conf_state();
         self.snapshot = snapshot.clone();
@@ -148,7 +172,8 @@ impl Log {
             self.committed
         );
         if let Some(last_gone) = self.position(index) {
-            self.entries.drain(..=last_gone);
+            self.remove(..=last_gone);
+            self.entries.shrink_to(2 * self.entries.len());
         }
         self.base = (index, term);
     }

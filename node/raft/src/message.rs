@@ -66,6 +66,16 @@ impl PeerMessage {
         MemberId::new(self.0.from)
     }
 
+    /// Whether it responds to an append or a heartbeat, and so asks nothing of an idle leader.
+    #[must_use]
+    pub fn is_response(&self) -> bool {
+        !self.0.reject
+            && matches!(
+                self.0.get_msg_type(),
+                MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
+            )
+    }
+
     /// The snapshot that it carries.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         (self.0.get_msg_type() == MessageType::MsgSnapshot)
@@ -75,9 +85,16 @@ impl PeerMessage {
     /// The message as it travels, behind a format byte.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        self.encode_into(&mut out);
+        out
+    }
+
+    /// Appends what [`PeerMessage::encode`] returns.
+    pub fn encode_into(&self, out: &mut Vec<u8>) {
         let message = &self.0;
         // No kind has the number 0, so nobody takes a message that should not travel.
-        let mut out = vec![FORMAT, kind_byte(message.get_msg_type()).unwrap_or(0)];
+        out.extend([FORMAT, kind_byte(message.get_msg_type()).unwrap_or(0)]);
         for number in [
             message.to,
             message.from,
@@ -90,25 +107,24 @@ impl PeerMessage {
             u64::from(message.reject),
             message.reject_hint,
         ] {
-            write_varint(&mut out, number);
+            write_varint(out, number);
         }
-        write_bytes(&mut out, &message.context);
+        write_bytes(out, &message.context);
         match message.get_msg_type() {
             MessageType::MsgSnapshot => {
-                write_snapshot(&mut out, &Snapshot::from_proto(message.get_snapshot()));
+                write_snapshot(out, &Snapshot::from_proto(message.get_snapshot()));
             }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
                 let context = message.entries.first().map(|entry| entry.data.clone());
-                write_bytes(&mut out, &context.unwrap_or_default());
+                write_bytes(out, &context.unwrap_or_default());
             }
             _ => {
-                write_varint(&mut out, message.entries.len() as u64);
+                write_varint(out, message.entries.len() as u64);
                 for entry in &message.entries {
-                    write_entry(&mut out, &LogEntry::from_proto(entry));
+                    write_entry(out, &LogEntry::from_proto(entry));
                 }
             }
         }
-        out
     }
 
     /// Reads what [`PeerMessage::encode`] wrote; entries share the buffer.

@@ -172,3 +172,22 @@ pub struct GroupStatus {
     /// Why the group is fenced off.
     pub failed: Option<String>,
 }
+
+/// Where a member of a group stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GroupPosition {
+    /// Its term.
+    pub term: u64,
+    /// The leader of that, if it knows one.
+    pub leader: Option<MemberId>,
+    /// Whether it is the leader.
+    pub is_leader: bool,
+    /// The first index of its log.
+    pub first_index: u64,
+    /// The last one.
+    pub last_index: u64,
+    /// The term of that entry.
+    pub last_term: u64,
+    /// What its log takes in memory.
+    pub log_bytes: usize,
+}

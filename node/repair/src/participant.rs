@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{HostId, TableId, Uuid, length_u32};
+use cql_types::{HostId, TableId, Token, Uuid, length_u32};
 use node_env::{Deadline, Stopwatch};
 use node_rpc::body;
 use serde::Serialize;
@@ -71,7 +71,18 @@ impl Participant {
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
-            Step::Flush => session()?.take_snapshot().await.map(respond)?,
+            Step::Flush => {
+                let session = session()?;
+                // A Raft entry that is applied after the repair could bring back a row whose tombstone is purged by then.
+                for &(first, last) in &session.open.ranges {
+                    self.node
+                        .coordinator
+                        .strong()
+                        .catch_up(table, Token(first), Token(last))
+                        .await?;
+                }
+                session.take_snapshot().await.map(respond)?
+            }
             Step::ScanPaxos(tokens, from) => respond(session()?.scan_paxos(tokens, from).await?),
             Step::Read(read) => respond(session()?.read(read, count).await?),
             Step::Shorten(end) => respond(session()?.shorten(end)?),

@@ -206,7 +206,9 @@ impl<'s> Session<'s> {
         }
         self.client.call_all::<()>(&self.hosts, Step::Flush).await?;
         // A total would count twice if it came back after its tombstone was purged.
-        let fold = (is_complete && self.table.is_counter() && gc.awaits_repair()).then(|| Fold {
+        // A strongly consistent counter has only one.
+        let has_totals = self.table.is_counter() && !self.table.is_strongly_consistent;
+        let fold = (is_complete && has_totals && gc.awaits_repair()).then(|| Fold {
             running: self.opened.iter().map(|one| one.process_id).collect(),
             before: self.began().before(gc.propagation_delay_s).0,
             now: self.node.env.clock.request_time().0,

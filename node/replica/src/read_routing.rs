@@ -141,6 +141,7 @@ pub(crate) fn split(
             let from = command.resume.as_ref().map(|position| position.token);
             let mut parts: Vec<ReadPart> = Vec::new();
             let mut below = Bound::Unbounded;
+            let has_barriers = scope == Scope::Several && route.is_strongly_consistent();
             for tablet in map.tablets() {
                 let tablet_start =
                     std::mem::replace(&mut below, Bound::Excluded(tablet.last_token));
@@ -151,12 +152,12 @@ pub(crate) fn split(
                 }
                 let target = scope.target(&route, tablet.last_token)?;
                 match parts.last_mut() {
-                    // Neighbours with one target are one range.
+                    // Neighbours with one target are one range, unless each takes a read barrier.
                     Some(ReadPart {
                         target: last,
                         partitions: Partitions::Range { end, .. },
                         ..
-                    }) if last.is_same(&target) => *end = high,
+                    }) if last.is_same(&target) && !has_barriers => *end = high,
                     _ => parts.push(ReadPart {
                         target,
                         partitions: Partitions::Range {

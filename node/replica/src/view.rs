@@ -34,7 +34,7 @@ pub struct Route {
     tablets: TabletMap,
     /// The shard of this node that keeps each tablet, if one does.
     owners: Vec<Option<ShardId>>,
-    /// Whether other nodes keep any of them, too.
+    /// Whether other nodes keep any of them, too. Raft groups count as that: no shard may write to their tablets by itself.
     has_remote_replicas: bool,
     has_transitions: bool,
     /// This node.
@@ -139,8 +139,23 @@ impl Route {
     pub fn is_local(&self, token: Token) -> bool {
         !self.has_remote_replicas || {
             let sets = self.replica_sets(token);
-            sets.pending.is_none() && matches!(sets.write, [only] if only.host == self.host)
+            sets.pending.is_none()
+                && matches!(sets.write, [only] if only.host == self.host)
+                && !self.is_strongly_consistent()
         }
+    }
+
+    /// Whether its tablets have Raft groups.
+    #[must_use]
+    #[inline]
+    pub fn is_strongly_consistent(&self) -> bool {
+        self.tablets.is_strongly_consistent()
+    }
+
+    /// The last [truncation](ClusterState::truncation) of the table.
+    #[must_use]
+    pub fn truncation(&self) -> WriteTime {
+        self.truncation
     }
 
     /// See [`TabletMap::ballot_floor`].
@@ -277,7 +292,8 @@ impl ShardView {
             .iter()
             .map(|tablet| tablet.shard_on(local.host_id, local.shards));
         let mut replicas = tablets.tablets().iter().flat_map(Tablet::all_replicas);
-        let has_remote_replicas = replicas.any(|replica| replica.host != local.host_id);
+        let has_remote_replicas = tablets.is_strongly_consistent()
+            || replicas.any(|replica| replica.host != local.host_id);
         let spaces = match self.state.space_assignments(table) {
             Some(spaces) => &spaces[..],
             // Others keep all of it.

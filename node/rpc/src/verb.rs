@@ -147,6 +147,12 @@ verbs! {
     REPORT = 19 "report" { class: Background, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of a repair session.
     REPAIR = 20 "repair" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("repair") }
+    /// Messages of the Raft groups of tablets. One-way: Raft retransmits.
+    TABLET_RAFT = 21 "tablet_raft" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: Some("strongly_consistent_tables") }
+    /// Has the Raft leader of a tablet write, or a member pass a read barrier.
+    TABLET_OPERATION = 22 "tablet_operation" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("strongly_consistent_tables") }
+    /// As `read`, behind a Raft read barrier.
+    TABLET_READ = 23 "tablet_read" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("strongly_consistent_tables") }
     /// Asks for a node's upgrade state and its position in group 0. A release without it says so, and is waited for.
     GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of the recovery of group 0, for a node that has responded to `group0_state`.

@@ -366,6 +366,13 @@ impl AdminApi for NodeAdmin {
         })
     }
 
+    fn recover_tablets(
+        &self,
+        force: bool,
+    ) -> BoxedFuture<Result<Vec<node_api::LostTablet>, AdminError>> {
+        Box::pin(crate::strong::recover_tablets(self.node.clone(), force))
+    }
+
     fn role_upgrade_state(&self) -> &'static str {
         self.node.published.load().access.upgrade_state().stored()
     }

@@ -33,6 +33,7 @@ mod recovery;
 mod recovery_handle;
 mod repair;
 mod rollbacks;
+mod shard_count;
 mod shards;
 mod shared;
 mod stored_names;
@@ -116,11 +117,12 @@ pub(crate) async fn boot_with(
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
     let local = identity::identify(&env, &options, &opened.system_cache)?;
+    shard_count::check(&opened.system_cache, &local)?;
     let versions = group0::versions(&env);
     let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
     let (storage, clock_file) = (opened.storage.clone(), opened.clock_file.clone());
-    let (senders, inboxes) = shards::inboxes(shards);
+    let (senders, strong, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(group0::empty_state(&local)));
     let (listener, incoming) = (transport.listener, senders.incoming);
     let control = peers::ControlRpc::open(
@@ -164,6 +166,7 @@ pub(crate) async fn boot_with(
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
+        strong,
         repairs: Arc::new(node_repair::Repairs::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         monitor: Default::default(),

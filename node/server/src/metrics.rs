@@ -124,6 +124,7 @@ pub(crate) async fn node_status(
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(cluster.problems());
     problems.extend(replacement_notice(&state));
+    problems.extend(crate::strong::problems(node, &state));
     problems.extend(crate::maintenance::notices(node));
     let clocks = clock_metrics(node, &mut problems);
     let parts = [
@@ -134,6 +135,7 @@ pub(crate) async fn node_status(
         state_metrics(&state),
         topology_metrics(&state, stalled_moves),
         node.streams.metrics(),
+        node.strong.metrics(),
         node.repairs.counters.counts(),
         node.view_checks.metrics(),
         local.metrics.clone(),

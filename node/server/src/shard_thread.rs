@@ -28,6 +28,9 @@ const ACCEPT_QUEUE: usize = 1_024;
 /// How long requests may take that run when the node stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
 
+/// How long it may then take to transfer the leadership of strongly consistent tablets.
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);
+
 /// How long the store of a stopping shard may take to flush.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -147,12 +150,26 @@ async fn run(
     )
     .await;
     connections.close(Deadline::after(DRAIN_TIMEOUT)).await;
-    service.executor.coordinator().flush_hints().await;
+    let coordinator = service.executor.coordinator();
+    let transferring = coordinator
+        .strong()
+        .handle()
+        .transfer_leaderships(coordinator.shard());
+    if Deadline::after(TRANSFER_TIMEOUT)
+        .run(transferring)
+        .await
+        .is_err()
+    {
+        tracing::warn!(
+            "stopping as the Raft leader of some tablets; their other replicas will hold elections"
+        );
+    }
+    coordinator.flush_hints().await;
     stops.clients_closed.cancel();
     // Otherwise the start of the node has failed, and nobody will ask.
     if stops.stops_cql.is_cancelled() && !stops.stop.is_cancelled() {
         stops.stop.cancelled().await;
-        service.executor.coordinator().flush_hints().await;
+        coordinator.flush_hints().await;
     }
     close(replica.store(), &name, FLUSH_TIMEOUT).await;
     let log = replica.store().status();

@@ -18,6 +18,7 @@ fn request() -> ChunkRequest {
         cursor: ExportCursor::before(Token::MIN).into(),
         bytes: 1,
         row_format: Some(StoredRows::FORMAT),
+        member: None,
     }
 }
 
@@ -100,6 +101,7 @@ mod tests {
         ));
         let mutations_only = ChunkRequest {
             row_format: None,
+            member: None,
             ..request()
         };
         assert!(matches!(

@@ -6,6 +6,8 @@ use node_env::injected_bug;
 use node_storage::SpaceRange;
 use system_tables::types::TabletStage;
 
+use crate::copy::{TabletCopy, is_member};
+
 /// A tablet in the stage `streaming`, as this node sees it. A stream begins again if any of this changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StreamJob {
@@ -26,6 +28,29 @@ pub(crate) struct StreamJob {
     pub(crate) is_replica: bool,
     /// Whether the table has views, which must hear of it where a streamed row meets another.
     pub(crate) has_views: bool,
+    /// For a [`TabletCopy`]: the ids of this node and of the source in the Raft group, whose id is the session.
+    pub(crate) members: Option<(u64, u64)>,
+}
+
+/// Where this node stores some tokens of a table, ascending.
+fn stored_ranges(
+    state: &ClusterState,
+    table: TableId,
+    first: Token,
+    last: Token,
+) -> Option<Vec<SpaceRange>> {
+    let spaces = state.space_assignments(table)?;
+    let spaces = spaces
+        .iter()
+        .skip(spaces.partition_point(|one| one.last < first));
+    let ranges = spaces
+        .take_while(|one| one.first <= last)
+        .map(|one| SpaceRange {
+            space: one.space,
+            first: one.first.max(first),
+            last: one.last.min(last),
+        });
+    Some(ranges.collect())
 }
 
 impl StreamJob {
@@ -71,7 +96,7 @@ impl StreamJob {
         let transition = tablet
             .transition
             .as_ref()
-            .filter(|one| one.stage == TabletStage::Streaming)?;
+            .filter(|one| one.stage == TabletStage::Streaming && tablet.raft_group.is_none())?;
         if state.topology.session.is_none() && state.uses_vnodes(table) {
             return None;
         }
@@ -80,24 +105,14 @@ impl StreamJob {
             tablet.last_token,
             tablet.stream_plan(&state.topology),
         );
-        let spaces = state.space_assignments(table)?;
-        let spaces = spaces
-            .iter()
-            .skip(spaces.partition_point(|one| one.last < first));
-        let ranges = spaces
-            .take_while(|one| one.first <= last)
-            .map(|one| SpaceRange {
-                space: one.space,
-                first: one.first.max(first),
-                last: one.last.min(last),
-            });
         Some(Self {
             session: transition.id,
             table,
             first,
             last,
             truncation: state.truncation(table),
-            ranges: ranges.collect(),
+            ranges: stored_ranges(state, table, first, last)?,
+            members: None,
             receiver: tablet
                 .shard_on(local.host_id, local.shards)
                 .filter(|_| plan.receivers.contains(&local.host_id)),
@@ -121,7 +136,45 @@ impl StreamJob {
 
     /// Whether a state still asks for it.
     pub(crate) fn is_current(&self, state: &ClusterState) -> bool {
-        Self::find(state, self.table, self.first, self.last).as_ref() == Some(self)
+        let (table, first, last) = (self.table, self.first, self.last);
+        match self.members {
+            None => Self::find(state, table, first, last).as_ref() == Some(self),
+            Some((member, _)) => {
+                is_member(state, table, (first, last), member, self.truncation)
+                    && stored_ranges(state, table, first, last).as_ref() == Some(&self.ranges)
+            }
+        }
+    }
+
+    /// The job of a copy on its receiver; on its source if it names this node as that.
+    pub(crate) fn of_copy(state: &ClusterState, copy: &TabletCopy) -> Option<Self> {
+        let TabletCopy {
+            table,
+            first,
+            last,
+            truncation,
+            ..
+        } = *copy;
+        let (local, is_source) = (&state.local, copy.source == state.local.host_id);
+        let job = Self {
+            session: copy.group,
+            table,
+            first,
+            last,
+            truncation,
+            sources: Vec::from_iter((!is_source).then_some(copy.source)),
+            is_source,
+            ranges: stored_ranges(state, table, first, last)?,
+            receiver: state
+                .tablets
+                .get(table)?
+                .shard_on(local.host_id, local.shards, last)
+                .filter(|_| !is_source),
+            is_replica: false,
+            has_views: false,
+            members: Some((copy.member, copy.source_member)),
+        };
+        job.is_current(state).then_some(job)
     }
 
     /// The range that has a token.

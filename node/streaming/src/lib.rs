@@ -11,10 +11,13 @@
 //!
 //! The rows of a table with views take the write path instead of an import, and derive view updates where they meet others.
 //!
+//! A replica of a strongly consistent tablet copies it when its Raft group asks for that, in any stage or none.
+//!
 //! # Cost
 //! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports and decoding run
 //! on background threads, imports on the flush worker.
 
+mod copy;
 #[doc(hidden)]
 pub mod fuzz;
 mod job;
@@ -24,6 +27,7 @@ mod source;
 mod streams;
 mod write;
 
+pub use copy::TabletCopy;
 pub use receiver::{FreeSpace, StreamReceiver};
 pub use source::StreamSource;
 pub use streams::{StreamCounters, StreamStatus, Streams};

@@ -28,6 +28,9 @@ pub(crate) struct ChunkRequest {
     /// The [`StoredRows::FORMAT`] of the receiver, if it takes rows that are not decoded.
     #[serde(default)]
     pub(crate) row_format: Option<u8>,
+    /// For a strongly consistent tablet: the id of the source in the Raft group, whose id is the session.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) member: Option<u64>,
 }
 
 /// An [`ExportCursor`] on the wire.

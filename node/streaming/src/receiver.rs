@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{HostId, ShardId, Token, Uuid, WriteTime, length_usize};
-use node_cluster::{ClusterState, LocalProgress, NodeLoad};
+use node_cluster::{ClusterState, Completeness, LocalProgress, NodeLoad};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
@@ -18,6 +18,7 @@ use node_rpc::{CallError, Peer, Peers, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
+use crate::copy::TabletCopy;
 use crate::job::StreamJob;
 use crate::message::{ChunkError, ChunkRequest, decode_chunk};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
@@ -42,6 +43,9 @@ const BATCH_BYTES_MAX: u64 = 32 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The pause after a copy that this node could not store.
+const COPY_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How often a stream that waits for compactions looks again.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
@@ -119,7 +123,7 @@ impl StreamReceiver {
     ///
     /// # Cancel safety
     /// Safe: the next start streams again.
-    pub fn run(self) -> impl Future<Output = ()> {
+    pub fn run(self: Rc<Self>) -> impl Future<Output = ()> {
         self.env.injections.register(&[BEFORE_FETCH, BEFORE_IMPORT]);
         async move {
             let postponed = Postponed::default();
@@ -139,20 +143,80 @@ impl StreamReceiver {
                 continue;
             };
             let job = Arc::new(job);
-            let stream = Stream {
-                receiver: self,
-                postponed,
-                job: Arc::clone(&job),
-                active,
-                batch: None,
-            };
-            let closed = async { while self.is_open(&job, states.changed().await) {} };
-            tokio::select! {
-                biased;
-                () = closed => tracing::debug!(session = %job.session, "the session of a stream is closed"),
-                received = stream.receive() => self.report(&job, received),
+            match self.receive(&job, active, postponed).await {
+                Some(received) => self.report(&job, received),
+                None => {
+                    tracing::debug!(session = %job.session, "the session of a stream is closed")
+                }
             }
         }
+    }
+
+    /// `None` if its session is closed first.
+    async fn receive(
+        &self,
+        job: &Arc<StreamJob>,
+        active: ActiveStream,
+        postponed: &Postponed,
+    ) -> Option<Result<(), ReceiveError>> {
+        let mut states = self.states.subscribe();
+        let stream = Stream {
+            receiver: self,
+            postponed,
+            job: Arc::clone(job),
+            active,
+            batch: None,
+        };
+        let closed = async {
+            while self.is_open(job, states.load()) {
+                states.changed().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = closed => None,
+            received = stream.receive() => Some(received),
+        }
+    }
+
+    /// Merges the rows of another replica into those of this one; returns whether all are durable.
+    ///
+    /// # Cancel safety
+    /// Safe: some of the rows may be in.
+    pub async fn copy_tablet(&self, copy: &TabletCopy) -> bool {
+        let job = StreamJob::of_copy(&self.states.load(), copy).map(Arc::new);
+        let Some((job, active)) = job.and_then(|job| Some((Arc::clone(&job), self.begin(&job)?)))
+        else {
+            return false;
+        };
+        let error = match self.receive(&job, active, &Postponed::default()).await {
+            Some(Ok(())) => {
+                self.streams.counters().completed.add(1);
+                return true;
+            }
+            None
+            | Some(Err(
+                ReceiveError::SourceSilent | ReceiveError::SessionClosed | ReceiveError::Refused(_),
+            )) => return false,
+            Some(Err(error)) => error,
+        };
+        self.streams.counters().failed.add(1);
+        tracing::warn!(table = %job.table, last_token = job.last.0, %error, "failed to copy a strongly consistent tablet");
+        let state = self.states.load();
+        let tablet = state
+            .tablets
+            .get(job.table)
+            .and_then(|map| map.tablet(job.last));
+        if let Some((_, Completeness::Pending(session))) =
+            tablet.and_then(|tablet| tablet.storage_on(state.local.host_id))
+        {
+            self.change_progress(|progress| {
+                progress.failed.insert(session, error.to_string());
+            });
+        }
+        drop(state);
+        sleep(COPY_RETRY_INTERVAL).await;
+        false
     }
 
     fn is_open(&self, job: &StreamJob, state: &ClusterState) -> bool {
@@ -186,9 +250,14 @@ impl StreamReceiver {
         let job = jobs
             .into_iter()
             .find(|job| !postponed.contains(&job.session))?;
+        let active = self.begin(&job)?;
+        Some((job, active))
+    }
+
+    fn begin(&self, job: &StreamJob) -> Option<ActiveStream> {
         let StreamJob {
             table, first, last, ..
-        } = job;
+        } = *job;
         let status = StreamStatus {
             table,
             first,
@@ -198,8 +267,7 @@ impl StreamReceiver {
             elapsed: Duration::ZERO,
             fraction: 0.0,
         };
-        let active = self.streams.begin(job.session, status);
-        Some((job, active))
+        Some(self.streams.begin(job.session, status))
     }
 
     fn report(&self, job: &StreamJob, received: Result<(), ReceiveError>) {
@@ -246,16 +314,19 @@ impl StreamReceiver {
                     .chain(progress.failed.keys())
                     .copied(),
             );
-            if closed.is_empty() {
+            let mut ended = progress.reconfigured.clone();
+            if closed.is_empty() && ended.is_empty() {
                 continue;
             }
             for (.., transition) in states.load().tablets.transitions() {
+                ended.remove(&transition.id);
                 transition.session().inspect(|session| {
                     closed.remove(session);
                 });
             }
-            if !closed.is_empty() {
+            if !closed.is_empty() || !ended.is_empty() {
                 self.change_progress(|progress| {
+                    progress.reconfigured.retain(|id| !ended.contains(id));
                     progress
                         .streamed
                         .retain(|session| !closed.contains(session));
@@ -291,7 +362,7 @@ impl Stream<'_> {
             job.sources.len()
         };
         // The Paxos state first, so that a ballot that arrives as committed has its rows behind it.
-        let parts: &[bool] = if injected_bug!(bugs, SkipPaxosStream) {
+        let parts: &[bool] = if job.members.is_some() || injected_bug!(bugs, SkipPaxosStream) {
             &[false]
         } else {
             &[true, false]
@@ -329,6 +400,7 @@ impl Stream<'_> {
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
                 // The Paxos state may have to be changed on its way in.
                 row_format: (!is_paxos_state && !job.has_views).then_some(StoredRows::FORMAT),
+                member: job.members.map(|(_, source)| source),
             };
             let chunk = self.fetch(source, &request).await?;
             let received = chunk.len() as u64;
@@ -397,6 +469,10 @@ impl Stream<'_> {
             }
             receiver.streams.counters().retries.add(1);
             retries += 1;
+            // Another member may lead by now, and offers its own snapshot.
+            if self.job.members.is_some() && retries > 1 {
+                return Err(ReceiveError::SourceSilent);
+            }
             if retries - refusals >= RETRIES_BEFORE_YIELDING {
                 // Those with this source would fare no better.
                 let others = receiver.waiting_jobs(&receiver.states.load());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{TableId, Token, Uuid};
+use cql_types::{TableId, Token, Uuid, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::ClusterState;
 use node_env::spawn::{OffloadError, offload};
@@ -15,6 +15,7 @@ use node_rpc::body::{self, BadBody};
 use node_rpc::{Handlers, Reply, Request, verb};
 use node_storage::{ExportCursor, SmallRows, Storage, StorageError, StoredRows};
 
+use crate::copy::TabletCopy;
 use crate::job::StreamJob;
 use crate::message::{ChunkRequest, encode_chunk};
 use crate::streams::Streams;
@@ -76,7 +77,9 @@ impl StreamSource {
             .run(self.await_session(&request))
             .await;
         let job = job.map_err(|_| SourceError::NoSession)?;
-        if !self.streams.is_flushed(job.session)
+        // The Raft group of a strongly consistent tablet has flushed it.
+        if job.members.is_none()
+            && !self.streams.is_flushed(job.session)
             && !injected_bug!(self.env.bugs, ExportWithoutFlush)
         {
             self.flush(&job).await?;
@@ -137,14 +140,28 @@ impl StreamSource {
             TableId(Uuid::from_u128(request.table)),
             self.states.subscribe(),
         );
+        let (first, last) = (Token(request.first), Token(request.last));
         loop {
-            if let Some(job) = StreamJob::find(
-                states.load(),
-                table,
-                Token(request.first),
-                Token(request.last),
-            ) && (job.session.as_u128(), job.truncation.0)
-                == (request.session, request.truncation)
+            let state = states.load();
+            let job = match request.member {
+                None => StreamJob::find(state, table, first, last),
+                Some(member) => StreamJob::of_copy(
+                    state,
+                    &TabletCopy {
+                        group: Uuid::from_u128(request.session),
+                        table,
+                        first,
+                        last,
+                        truncation: WriteTime(request.truncation),
+                        member,
+                        source: state.local.host_id,
+                        source_member: member,
+                    },
+                ),
+            };
+            if let Some(job) = job
+                && (job.session.as_u128(), job.truncation.0)
+                    == (request.session, request.truncation)
                 && job.is_source
             {
                 return job;

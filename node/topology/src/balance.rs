@@ -5,10 +5,10 @@ use node_cluster::{Tablet, TabletMap, TabletReplica, shard_for_tablet};
 
 /// The same tablets, split if there are too few, with those of `host` spread over its shards so that their counts differ by
 /// one at most. `None` if they are balanced, or if they were and an operator has moved some since, or while some are in
-/// transition.
+/// transition, or if they have Raft groups, whose state stays on its shard.
 #[must_use]
 pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<TabletMap> {
-    if map.has_transitions() {
+    if map.has_transitions() || map.is_strongly_consistent() {
         return None;
     }
     let is_local = |tablet: &Tablet| tablet.replicas.iter().any(|replica| replica.host == host);

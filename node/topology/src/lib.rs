@@ -21,6 +21,7 @@ mod plan;
 mod removal;
 mod step;
 mod tablet_move;
+mod tablet_recovery;
 mod tokens;
 mod transitions;
 mod voters;
@@ -46,6 +47,7 @@ pub use removal::{
 };
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
+pub use tablet_recovery::{TabletRecovery, survivors};
 pub use tokens::{TokenError, allocate_tokens, parse_tokens};
 pub use transitions::{
     NodeReport, Obstacle, StageChange, TabletStep, TransitionView, next_tablet_step, obstacles,

@@ -81,7 +81,9 @@ pub fn tablets_for_new_table(
     let ring = ring_without(topology, &avoided);
     let homes = Homes::new(&ring, &rules.replication);
     let counts = Counts::new(keyspace, &rules, homes.cuts().len());
-    let fitting = fitting_tablets(limits.bytes_max, rules.reachable());
+    // The rows of a Raft group take as much as the replicas.
+    let fitting = fitting_tablets(limits.bytes_max, rules.reachable())
+        >> u8::from(table.is_strongly_consistent);
     let count = even_count(keyspace, table, counts, fitting, warnings);
     let cuts = if keyspace.uses_vnodes() {
         ring_cuts(&ring)
@@ -115,6 +117,7 @@ pub fn tablets_for_new_table(
                 })
                 .collect(),
             transition: None,
+            raft_group: None,
         }
     }));
     assign_shards(&mut tablets, &nodes);

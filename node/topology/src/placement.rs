@@ -109,6 +109,7 @@ pub(crate) fn place_tablets(
             last_token,
             replicas: replicas(index, count as usize, &data_centers),
             transition: None,
+            raft_group: None,
         })
         .collect();
     assign_shards(&mut tablets, nodes);

@@ -59,6 +59,11 @@ pub enum TabletMoveError {
     /// The ring alone places its table.
     #[error("the tablets of a keyspace with vnodes stay where the ring puts them")]
     Vnodes,
+    /// The Raft state of a replica stays on its shard.
+    #[error(
+        "a tablet of a strongly consistent table does not move within a node; move it to another node"
+    )]
+    StronglyConsistent,
     /// The move is within this other node.
     #[error("a node moves only its own tablets; send the request to node {0}")]
     NotLocal(HostId),
@@ -201,6 +206,9 @@ pub fn plan_move(
     let map = state.tablets.get(table).ok_or(TabletMoveError::NoTablets)?;
     movable_tablet(state, table, token)?;
     check_hosts(state, from.host, to.host)?;
+    if map.is_strongly_consistent() {
+        return Err(TabletMoveError::StronglyConsistent);
+    }
     let local = &state.local;
     // Other nodes have their own shard counts.
     let effective = |replica: &TabletReplica| TabletReplica {
@@ -232,9 +240,8 @@ pub fn plan_move(
         let replicas = tablet.replicas.iter().map(effective);
         let replicas = Vec::from_iter(replicas.map(|one| if is_moved(one) { to } else { one }));
         (replicas != tablet.replicas && tablet.transition.is_none()).then_some(Tablet {
-            last_token: tablet.last_token,
             replicas,
-            transition: tablet.transition.clone(),
+            ..tablet.clone()
         })
     });
     Ok(changed.collect())

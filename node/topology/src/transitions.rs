@@ -77,6 +77,10 @@ pub enum Obstacle {
     Requests(HostId),
     /// This node is still receiving the data.
     Stream(HostId),
+    /// This replica of a strongly consistent tablet does not have the new voters of its Raft group yet.
+    Voters(HostId),
+    /// This replica of a strongly consistent tablet is left without a majority.
+    Recovery(HostId),
 }
 
 /// The next step; `None` while all tablets must wait.
@@ -123,7 +127,13 @@ pub fn next_tablet_step(state: &ClusterState, view: &TransitionView<'_>) -> Opti
             {
                 step.fence_version = step.fence_version.max(version);
             }
-            Some(Obstacle::Replica(_) | Obstacle::Requests(_) | Obstacle::Stream(_)) => {}
+            Some(
+                Obstacle::Replica(_)
+                | Obstacle::Requests(_)
+                | Obstacle::Stream(_)
+                | Obstacle::Voters(_)
+                | Obstacle::Recovery(_),
+            ) => {}
         }
     }
     (!step.changes.is_empty() || step.fence_version > topology.fence_version).then_some(step)
@@ -191,12 +201,33 @@ fn find_obstacle(
     let reports = |host: &HostId, holds: &dyn Fn(&NodeReport) -> bool| {
         view.reports.get(host).is_some_and(holds)
     };
+    let or_recovery = |obstacle| {
+        let mut survivors = tablet
+            .replicas
+            .iter()
+            .filter(|one| !topology.is_excluded(one.host));
+        let survivor = survivors
+            .next()
+            .filter(|_| tablet.has_lost_majority(topology));
+        survivor.map_or(obstacle, |one| Obstacle::Recovery(one.host))
+    };
     if transition.stage == TabletStage::Streaming {
         let mut receivers = tablet.stream_plan(topology).receivers.into_iter();
         let is_done = |report: &NodeReport| report.progress.streamed.contains(&transition.id);
         return receivers
             .find(|host| !reports(host, &is_done))
-            .map(Obstacle::Stream);
+            .map(|host| or_recovery(Obstacle::Stream(host)));
+    }
+    if transition.stage == TabletStage::UseNew && tablet.raft_group.is_some() {
+        let mut new = transition
+            .new_replicas
+            .iter()
+            .map(|replica| replica.host)
+            .filter(|host| !topology.is_excluded(*host));
+        let is_done = |report: &NodeReport| report.progress.reconfigured.contains(&transition.id);
+        if let Some(host) = new.find(|host| !reports(host, &is_done)) {
+            return Some(or_recovery(Obstacle::Voters(host)));
+        }
     }
     if view.skips_barriers {
         return None;
@@ -345,6 +376,7 @@ mod tests {
                 reason: "test".into(),
             };
             let tablet = Tablet {
+                raft_group: None,
                 last_token: Token::MAX,
                 replicas: on([1, 2]),
                 transition: Some(Box::new(transition)),

@@ -66,7 +66,10 @@ pub(super) fn apply<'r>(
         };
         for change in changes {
             if let Some(preceding) = &change.preceding {
-                merge(&mut current, &retime::row(preceding.as_ref(), table, time));
+                merge(
+                    &mut current,
+                    &retime::row(preceding.as_ref(), Some(table), time),
+                );
             }
             let cells = change.cells(table, current.as_ref().map(RowBuf::as_ref), time, now)?;
             if cells.as_ref().is_empty() {

@@ -8,7 +8,22 @@ use crate::range::RangeTombstone;
 use crate::row::{CellRef, ColumnRef, Deletion, Liveness, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
-pub(super) fn update(update: &PartitionUpdate, table: &Table, time: WriteTime) -> PartitionUpdate {
+impl PartitionUpdate {
+    /// An update that was bound at [`ConditionalUpdate::UNASSIGNED`](super::ConditionalUpdate::UNASSIGNED), as written at `time`.
+    #[must_use]
+    pub fn at_time(&self, table: &Table, time: WriteTime) -> Self {
+        update(self, Some(table), time)
+    }
+
+    /// The same with all write times so much later. Its list elements keep their positions, so it merges with the original.
+    #[must_use]
+    pub fn delayed(&self, micros: i64) -> Self {
+        update(self, None, WriteTime(micros))
+    }
+}
+
+/// With a table, the positions of list elements advance too.
+fn update(update: &PartitionUpdate, table: Option<&Table>, time: WriteTime) -> PartitionUpdate {
     let mut retimed = PartitionUpdate {
         deletion: update.deletion.map(|old| deletion(old, time)),
         static_row: update
@@ -33,7 +48,7 @@ pub(super) fn update(update: &PartitionUpdate, table: &Table, time: WriteTime) -
     retimed
 }
 
-pub(super) fn row(row: RowRef<'_>, table: &Table, time: WriteTime) -> RowBuf {
+pub(super) fn row(row: RowRef<'_>, table: Option<&Table>, time: WriteTime) -> RowBuf {
     let mut out = RowBuilder::with_capacity([row.as_bytes().len()].into_iter());
     if let Some(marker) = row.liveness() {
         out.liveness(Liveness {
@@ -59,7 +74,7 @@ pub(super) fn row(row: RowRef<'_>, table: &Table, time: WriteTime) -> RowBuf {
             out.collection_deletion(number, deletion(old, time));
         }
         let is_list = table
-            .column_by_number(number)
+            .and_then(|table| table.column_by_number(number))
             .is_some_and(|column| matches!(column.ty, CqlType::List { .. }));
         for (path, old) in complex.elements() {
             match path.try_into() {

@@ -18,6 +18,8 @@ use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
 pub(crate) struct CellStamp {
+    /// Whether Paxos or a Raft leader adds the write time later.
+    pub(crate) is_unassigned: bool,
     pub(crate) timestamp: WriteTime,
     pub(crate) ttl: u32,
     pub(crate) now: Seconds,
@@ -139,10 +141,10 @@ impl<'s> Cells<'s> {
     /// statement in its batch and of the element in the statement; then comes randomness, against another node at the same
     /// microsecond.
     fn list_path(&self, place: ListEnd, serial: u16) -> [u8; 16] {
-        // A conditional update adds its write time later.
-        let time = match self.found.deferred {
-            Some(_) => ConditionalUpdate::UNASSIGNED.0,
-            None => self.ctx.node_time,
+        let time = if self.stamp.is_unassigned {
+            ConditionalUpdate::UNASSIGNED.0
+        } else {
+            self.ctx.node_time
         };
         // A clock before 1970 tells no order.
         let time = u64::try_from(time).unwrap_or(0) % LIST_MIDDLE;

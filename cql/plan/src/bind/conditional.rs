@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    ClusteringKey, ColumnSet, Condition, ConditionalUpdate, PageLimit, PartitionUpdateBuilder,
-    Partitions, ReadCommand, RowName, RowTest, Slice, Slices, Statics,
+    ClusteringKey, ColumnSet, Condition, ConditionalUpdate, PageLimit, PartitionUpdate,
+    PartitionUpdateBuilder, Partitions, ReadCommand, RowName, RowTest, Slice, Slices, Statics,
 };
 use cql_schema::{ColumnKind, Table};
 use cql_types::{PartitionKey, Seconds};
@@ -117,10 +117,6 @@ impl ConditionalBinder {
         ctx: &BindContext,
     ) -> Result<(), PlanError> {
         self.allow(plan.timeout.as_ref(), values, ctx)?;
-        let ctx = &BindContext {
-            timestamp: ConditionalUpdate::UNASSIGNED,
-            ..*ctx
-        };
         match &plan.json {
             None => self.add_bound(plan, values, ctx),
             Some(json) => self.add_bound(plan, &json.read(&plan.table, values, ctx)?, ctx),
@@ -164,6 +160,29 @@ impl ConditionalBinder {
         self.failure.updates_regular_rows |=
             plan.table.clustering().is_empty() || !plan.clustering.is_empty();
         self.ignores_timestamp |= plan.has_timestamp();
+        self.add_changes(plan, values, ctx)
+    }
+
+    /// For the writes to a partition that have no conditions.
+    pub(super) fn unconditional(table: &Arc<Table>, key: PartitionKey) -> Self {
+        Self {
+            partition: Some((Arc::clone(table), key)),
+            ..Self::default()
+        }
+    }
+
+    /// Adds changes that need no read.
+    pub(super) fn add_update(&mut self, update: PartitionUpdate) {
+        self.update.add(update);
+    }
+
+    /// Adds what a statement writes.
+    pub(super) fn add_changes(
+        &mut self,
+        plan: &WritePlan,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
         let unread = PriorCells {
             deferred: Some(&self.lists),
             ..PriorCells::default()

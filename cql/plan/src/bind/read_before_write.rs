@@ -12,11 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{Mutation, Partitions, ReadCommand, ReadResult, Slice, Slices, Statics};
+use cql_mutation::{
+    ConditionalUpdate, Mutation, Partitions, ReadCommand, ReadResult, Slice, Slices, Statics,
+};
 use cql_schema::Table;
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, Seconds, TableId};
 
 use crate::bind::cells::{Disclosure, PriorCells};
+use crate::bind::conditional::ConditionalBinder;
 use crate::bind::keys::partition_keys;
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, OwnedValues};
@@ -173,6 +176,57 @@ impl ReadBeforeWrite {
             );
         }
         Ok(())
+    }
+}
+
+/// The read-before-writes of a request to strongly consistent tables. Each partition gets one update, whose lists its Raft
+/// leader reads.
+#[derive(Debug, Default)]
+pub struct ListUpdates(BTreeMap<(TableId, PartitionKey), (Seconds, ConditionalBinder)>);
+
+impl ListUpdates {
+    /// Adds a statement.
+    ///
+    /// # Errors
+    /// As [`WritePlan::bind`].
+    pub fn add(
+        &mut self,
+        ReadBeforeWrite {
+            plan,
+            values,
+            ctx,
+            keys,
+            ..
+        }: &ReadBeforeWrite,
+    ) -> Result<(), PlanError> {
+        for key in keys {
+            let new = || {
+                (
+                    ctx.now,
+                    ConditionalBinder::unconditional(&plan.table, key.clone()),
+                )
+            };
+            let (_, binder) = self
+                .0
+                .entry((plan.table.id, key.clone()))
+                .or_insert_with(new);
+            binder.add_changes(plan, &**values, ctx)?;
+        }
+        Ok(())
+    }
+
+    /// The updates. They take over those of `mutations` that write to their partitions.
+    pub fn finish(mut self, mutations: &mut Vec<Mutation>) -> Vec<ConditionalUpdate> {
+        mutations.retain_mut(|mutation| {
+            let partition = self.0.get_mut(&(mutation.table, mutation.key.clone()));
+            partition
+                .map(|(_, binder)| binder.add_update(std::mem::take(&mut mutation.update)))
+                .is_none()
+        });
+        self.0
+            .into_values()
+            .map(|(now, binder)| binder.finish(now).update)
+            .collect()
     }
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_mutation::{
-    ClusteringKey, Mutation, PartitionUpdate, PartitionUpdateBuilder, RangeTombstone, RowBuf,
-    RowBuilder,
+    ClusteringKey, ConditionalUpdate, Mutation, PartitionUpdate, PartitionUpdateBuilder,
+    RangeTombstone, RowBuf, RowBuilder,
 };
 use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exact, push_element};
 
@@ -180,9 +180,11 @@ impl WritePlan {
         ctx: &BindContext,
         found: &PriorCells<'_>,
     ) -> Result<CellStamp, PlanError> {
+        let is_unassigned = found.deferred.is_some() || self.table.is_strongly_consistent;
         let timestamp = match &self.timestamp {
-            Some(term) if found.deferred.is_none() => timestamp(term, values, ctx)?,
-            _ => ctx.timestamp,
+            _ if is_unassigned => ConditionalUpdate::UNASSIGNED,
+            Some(term) => timestamp(term, values, ctx)?,
+            None => ctx.timestamp,
         };
         let default = self.table.options.default_time_to_live;
         let ttl = match &self.ttl {
@@ -195,6 +197,7 @@ impl WritePlan {
             },
         };
         Ok(CellStamp {
+            is_unassigned,
             timestamp,
             ttl,
             now: ctx.now,

@@ -45,6 +45,8 @@ pub struct BatchContents {
     /// Whether one writes to a counter table.
     pub has_counters: bool,
     has_others: bool,
+    /// That of the first.
+    is_strongly_consistent: Option<bool>,
 }
 
 impl BatchContents {
@@ -61,7 +63,13 @@ impl BatchContents {
     ) -> Result<(), PlanError> {
         self.has_counters |= plan.table.is_counter();
         self.has_others |= !plan.table.is_counter();
-        if is_counter_batch && self.has_others {
+        let is_strong = plan.table.is_strongly_consistent;
+        if *self.is_strongly_consistent.get_or_insert(is_strong) != is_strong {
+            Err(PlanError::invalid(
+                "A batch cannot write to strongly consistent tables and to others",
+            )
+            .help("use two batches"))
+        } else if is_counter_batch && self.has_others {
             Err(refuse(
                 "Cannot include non-counter statement in a counter batch",
                 "use a batch of its own",

@@ -148,6 +148,9 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     if plan.per_partition_limit.is_some() {
         lines.push("skips to the next partition at PER PARTITION LIMIT".to_owned());
     }
+    if table.is_strongly_consistent {
+        lines.push("strongly consistent: above ONE, one replica reads after a Raft read barrier for each tablet; at ONE it may be stale".to_owned());
+    }
     lines
 }
 
@@ -194,6 +197,18 @@ fn write(plan: &WritePlan) -> Vec<String> {
             Conditions::NotExists => "condition: the row does not exist".to_owned(),
             Conditions::Columns(_) => format!("condition: on {}", columns.join(", ")),
         });
+    }
+    if table.is_strongly_consistent {
+        let reads = plan.conditions.is_some() || plan.lists.is_some() || table.is_counter();
+        let first = if reads {
+            "the leader reads the partition, then "
+        } else {
+            ""
+        };
+        lines.push(format!("strongly consistent: {first}one Raft round for each partition, at any consistency level"));
+        return lines;
+    }
+    if plan.conditions.is_some() {
         lines.push(
             "lightweight transaction: Paxos, or one locked read and write if there is one replica"
                 .to_owned(),

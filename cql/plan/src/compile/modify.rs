@@ -115,6 +115,12 @@ pub(crate) fn insert(
     checked(plan, insert.table.span())
 }
 
+fn timestamp_in_raft_order(span: Span) -> PlanError {
+    PlanError::invalid("USING TIMESTAMP is not supported on a strongly consistent table: its writes are ordered by their Raft log")
+        .at(span)
+        .help("remove USING TIMESTAMP")
+}
+
 fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
     let Table { keyspace, name, .. } = &*plan.table;
     if (plan.conditions.is_some() || plan.ttl.is_some() || plan.timestamp.is_some())
@@ -125,6 +131,9 @@ fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
         ))
         .at(span)
         .help("remove IF and USING"));
+    }
+    if plan.has_timestamp() && plan.table.is_strongly_consistent {
+        return Err(timestamp_in_raft_order(span));
     }
     check_conditional(&plan, span)?;
     check_counter(&plan, span)?;
@@ -368,6 +377,9 @@ pub(crate) fn batch(
                 "Timestamp must be set either on BATCH or individual statements",
             )
             .at(statement.span));
+        }
+        if using.timestamp.is_some() && plan.table.is_strongly_consistent {
+            return Err(timestamp_in_raft_order(statement.span));
         }
         contents
             .add(

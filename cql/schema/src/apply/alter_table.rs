@@ -6,7 +6,8 @@ use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::follow_base::altered_views;
 use super::table::{
-    MAX_COLUMNS, check_counters, checked_mask, find, read_column, static_without_clustering,
+    MAX_COLUMNS, check_counters, check_tombstone_gc, checked_mask, find, read_column,
+    static_without_clustering,
 };
 use super::transaction::{Transaction, table_error};
 use crate::apply::table::NOT_COMPACT;
@@ -91,6 +92,7 @@ pub(super) fn alter(
         Table::from_parts(parts).map_err(|error| table_error(&error))?,
     );
     check_counters(&after)?;
+    check_tombstone_gc(&after)?;
     let views = altered_views(transaction.schema, table, &after)?;
     let changes = views.into_iter().chain([after]).map(Into::into).collect();
     let mut delta = transaction.change_tables(&keyspace, version, changes);

@@ -84,7 +84,11 @@ pub(super) fn create(
         .at(&create.table));
     };
     // The entry of a global index lives as long as one cell of one row, which key and static columns do not have.
-    if index.class == IndexClass::Plain && column.kind == ColumnKind::Regular {
+    // It would also be eventually consistent.
+    if index.class == IndexClass::Plain
+        && column.kind == ColumnKind::Regular
+        && !table.is_strongly_consistent
+    {
         index.table = Some(transaction.proposer.table_id());
     }
     let entries = index_table(table, &index);

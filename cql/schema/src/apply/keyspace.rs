@@ -29,6 +29,7 @@ struct Settings {
     replication: Option<Replication>,
     durable_writes: Option<bool>,
     tablets: Option<Tablets>,
+    is_strongly_consistent: Option<bool>,
     /// About what is accepted and has no effect.
     warnings: Vec<String>,
 }
@@ -58,6 +59,14 @@ pub(super) fn create(
     let mut keyspace = Keyspace::new(name, KeyspaceKind::User, replication);
     keyspace.durable_writes = set.durable_writes.unwrap_or(true);
     keyspace.tablets = set.tablets;
+    keyspace.is_strongly_consistent = set.is_strongly_consistent == Some(true);
+    if keyspace.is_strongly_consistent && keyspace.uses_vnodes() {
+        return Err(SchemaError::config(
+            "Only eventual consistency is supported for keyspaces without tablets",
+        )
+        .at("consistency")
+        .help("remove tablets = {'enabled': false}"));
+    }
     let version = transaction.proposer.version();
     let mut delta = transaction.put_keyspace(keyspace, version);
     delta.warnings.extend(warning);
@@ -102,6 +111,16 @@ pub(super) fn alter(
     }
     let mut set = read(&alter.properties, Some(&before), transaction)?;
     let mut keyspace = Keyspace::clone(&before);
+    if set
+        .is_strongly_consistent
+        .is_some_and(|is_strong| is_strong != before.is_strongly_consistent)
+    {
+        return Err(
+            SchemaError::invalid("Cannot alter the consistency of an existing keyspace")
+                .at("consistency")
+                .help("create another keyspace and copy the rows"),
+        );
+    }
     let mut warning = None;
     if let Some(replication) = set.replication {
         warning = replication::too_few_nodes(&alter.name, &replication, transaction.proposer);
@@ -206,14 +225,7 @@ fn read(
                         .help("remove the 'storage' option"));
                 }
             },
-            "consistency" => {
-                let text = property.text()?;
-                if !text.eq_ignore_ascii_case("eventual") {
-                    return Err(property
-                        .invalid(format!("consistency '{text}' is not supported yet"))
-                        .help("write 'eventual'"));
-                }
-            }
+            "consistency" => set.is_strongly_consistent = Some(is_strongly_consistent(property)?),
             unknown => {
                 return Err(property
                     .syntax(format!("Unknown property '{unknown}'"))
@@ -222,6 +234,17 @@ fn read(
         }
     }
     Ok(set)
+}
+
+fn is_strongly_consistent(property: Reader<'_>) -> Result<bool, SchemaError> {
+    let text = property.text()?;
+    let error = match text.to_ascii_lowercase().as_str() {
+        "eventual" => return Ok(false),
+        "global" => return Ok(true),
+        "local" => property.invalid("consistency 'local' is not supported".to_owned()),
+        _ => property.config(format!("Unknown consistency '{text}'")),
+    };
+    Err(error.help("write 'eventual' or 'global'"))
 }
 
 fn tablets(property: Reader<'_>) -> Result<Tablets, SchemaError> {

@@ -12,7 +12,7 @@ use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::mask::Mask;
 use crate::names;
-use crate::options::TableOptions;
+use crate::options::{TableOptions, TombstoneGc};
 use crate::table::{Dependents, Table, TableParts};
 use crate::types;
 
@@ -90,9 +90,11 @@ pub(super) fn create(
         options: altered.options,
         dependents: Dependents::default(),
         view: None,
+        is_strongly_consistent: keyspace.is_strongly_consistent,
     })
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;
+    check_tombstone_gc(&table)?;
     let mut delta = transaction.change_tables(&keyspace, table.version, vec![table.into()]);
     delta.warnings = altered.warnings;
     Ok(delta)
@@ -154,6 +156,18 @@ pub(super) fn check_counters(table: &Table) -> Result<(), SchemaError> {
         .at("default_time_to_live"));
     }
     Ok(())
+}
+
+/// A replica that has missed entries of the Raft log copies the rows of another, and must find the tombstones among them.
+pub(super) fn check_tombstone_gc(table: &Table) -> Result<(), SchemaError> {
+    if !table.is_strongly_consistent || table.options.tombstone_gc.awaits_repair() {
+        return Ok(());
+    }
+    Err(SchemaError::config(
+        "A strongly consistent table purges tombstones only after a repair: a replica that was down could bring deleted rows back",
+    )
+    .at(TombstoneGc::NAME)
+    .help("leave tombstone_gc out, or write tombstone_gc = {'mode': 'repair'}"))
 }
 
 /// The columns of another table, as if they were written here: user types are those of the new table's keyspace.

@@ -40,6 +40,14 @@ pub(super) fn create(
         Some(_) => return Err(SchemaError::table_exists(&create.keyspace, name)),
         None => names::check_table(name)?,
     }
+    if keyspace.is_strongly_consistent {
+        return Err(SchemaError::invalid(format!(
+            "Materialized views are not supported in the strongly consistent keyspace {}",
+            keyspace.name
+        ))
+        .at(name)
+        .help("create an index, or write a second table in a logged batch"));
+    }
     let Some(base) = transaction.schema.table_by_id(create.base).cloned() else {
         return Err(SchemaError::invalid(format!(
             "The base table of '{name}' was dropped"

@@ -14,7 +14,7 @@ use crate::admin::RaftAdminOp;
 /// How long an operator waits who does not say it.
 const TIMEOUT_SECONDS: u64 = 60;
 
-const GROUP: Parameter = Parameter::optional("group_id", "ignored; group 0 is the only Raft group");
+const GROUP: Parameter = Parameter::optional("group_id", "ignored; these routes concern group 0");
 
 pub(super) const TIMEOUT: Parameter =
     Parameter::optional("timeout", "seconds to wait; default: 60");
@@ -58,6 +58,16 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         }),
     )
     .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses of all other members, which can never come back")]),
+    Endpoint::get(
+        "/raft/tablet_recovery",
+        "the strongly consistent tablets that have lost their Raft majority to removed nodes, each with its best replica",
+        Handler::LongRunning(|services, _| services.admin().recover_tablets(false).map(|lost| json(lost?)).boxed()),
+    ),
+    Endpoint::post(
+        "/raft/tablet_recovery",
+        "lets each of them go on from that replica, without the writes that only the removed nodes had; returns the tablets",
+        Handler::Waiting(|services, _| services.admin().recover_tablets(true).map(|lost| json(lost?)).boxed()),
+    ),
 ];
 
 /// Has a task of the Raft log done.

@@ -356,6 +356,22 @@ impl AdminApi for FakeNode {
         self.work(format!("{operation:?}"))
     }
 
+    fn recover_tablets(
+        &self,
+        force: bool,
+    ) -> BoxFuture<'static, Result<Vec<node_api::LostTablet>, AdminError>> {
+        let lost = node_api::LostTablet {
+            keyspace: "shop".to_owned(),
+            table: "orders".to_owned(),
+            first_token: 0,
+            last_token: 9,
+            survivor: "10.0.0.1".to_owned(),
+        };
+        self.work(format!("recover tablets, force: {force}"))
+            .map(|done| done.map(|()| vec![lost]))
+            .boxed()
+    }
+
     fn role_upgrade_state(&self) -> &'static str {
         "not_upgraded"
     }

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use crate::counters::CoordinatorCounters;
 use crate::options::CoordinatorOptions;
 use crate::remote_replicas::RemoteReplicas;
+use crate::strong_write::StrongWriter;
 use crate::system_tables::SystemTableStore;
 use crate::unique_ids::UniqueIds;
 use crate::write::ReplicatedWriter;
@@ -27,6 +28,7 @@ pub struct BatchlogManager {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) remote: Rc<RemoteReplicas>,
     pub(crate) writer: Rc<ReplicatedWriter>,
+    pub(crate) strong: Rc<StrongWriter>,
     pub(crate) tables: Rc<SystemTableStore>,
     pub(crate) ids: Rc<UniqueIds>,
     pub(crate) clock: Arc<NodeClock>,

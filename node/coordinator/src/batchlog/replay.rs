@@ -11,6 +11,7 @@ use node_env::Deadline;
 use node_replica::batchlog_entry::{VERSION, age};
 use node_replica::truncation::tables_of;
 use node_replica::{AllPinned, Fence, ShardView, WriteCause, WriteError};
+use node_strong::Operation;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -19,6 +20,7 @@ use super::entry::{MUTATIONS_PER_SLICE, mutations_of};
 use super::manager::{BatchlogManager, RETRY_INTERVAL, Recovery};
 use crate::injection_points::REPLAY_BATCH;
 use crate::quorum::Quorum;
+use crate::strong_write::StrongWrite;
 use crate::system_tables::ReplayError;
 use crate::write::{HintPolicy, ReplicaGroup};
 
@@ -250,7 +252,7 @@ impl BatchlogManager {
     ) -> Result<(), WriteError> {
         // An entry without an age has come since the last round, which would have given it one.
         let age_at_arrival = age(&self.clock, written_at).unwrap_or(PERIOD) + deadline.remaining();
-        let mut groups = Vec::new();
+        let (mut groups, mut strong) = (Vec::new(), Vec::new());
         for mutation in mutations {
             let table = state
                 .schema
@@ -260,6 +262,12 @@ impl BatchlogManager {
             if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into()
                 && !state.predates_repair(table, mutation.token, Seconds(written_at.0 / 1_000))
             {
+                if table.is_strongly_consistent {
+                    strong.push(StrongWrite::new(state, mutation, |_, mutation| {
+                        Operation::Replay(mutation)
+                    })?);
+                    continue;
+                }
                 let sets = route.replica_sets(mutation.token);
                 let pending = sets
                     .pending
@@ -281,6 +289,9 @@ impl BatchlogManager {
         }
         self.writer
             .write_groups(state, groups, None, HintPolicy::NoHint, deadline)
+            .await?;
+        self.strong
+            .write(strong, Consistency::Quorum, deadline)
             .await
     }
 

@@ -5,7 +5,10 @@ use cql_types::{Consistency, HostId, Uuid, WriteTime};
 use node_env::Deadline;
 use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
 use node_replica::truncation::{check_same_tables, request_truncation, tables_of};
-use node_replica::{ApplyError, LogError, Origin, Unavailable, WriteBatch, WriteCause, WriteError};
+use node_replica::{
+    ApplyError, LogError, Origin, ShardView, Unavailable, WriteBatch, WriteCause, WriteError,
+};
+use node_strong::{ENTRY_BYTES_MAX, Operation};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -13,6 +16,7 @@ use system_tables::types::BatchStage;
 use super::manager::{BatchlogManager, Entry, EntryGuard};
 use crate::injection_points::{BATCH_LOGGED, REMOVE_BATCH};
 use crate::quorum::Quorum;
+use crate::strong_write::StrongWrite;
 use crate::write::{HintPolicy, ReplicaGroup, WriteTargets};
 
 /// Nodes with this feature look for the entries of others while they run.
@@ -37,8 +41,26 @@ impl BatchlogManager {
         let parts = match targets {
             WriteTargets::Shards(parts, _) => parts,
             WriteTargets::Nodes(groups) => {
+                for group in &groups {
+                    self.check_size(&group.mutations)?;
+                }
+                let apply = async || {
+                    let state = self.local.state();
+                    for group in &groups {
+                        check_same_tables(&state, &group.mutations, planned)?;
+                    }
+                    let writing = self.writer.write_groups(
+                        &state,
+                        groups,
+                        assigned,
+                        HintPolicy::Hint,
+                        deadline,
+                    );
+                    drop(state);
+                    writing.await
+                };
                 return self
-                    .write_replicated((key, row), groups, level, assigned, deadline)
+                    .write_replicated((key, row), level, deadline, apply)
                     .await;
             }
         };
@@ -120,19 +142,68 @@ impl BatchlogManager {
         (key, row)
     }
 
-    /// Writes a batch over several nodes whole.
+    /// Writes a batch over several partitions of strongly consistent tables whole. Its mutations have no write time yet.
+    ///
+    /// The entry has them at a time after all earlier writes. Their leaders apply them later than that, so a replay changes
+    /// only what the first attempt has missed, and overwrites nothing that was written since.
+    pub(crate) async fn write_strong(
+        &self,
+        state: &ShardView,
+        mut mutations: Vec<Mutation>,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        /// More than a Raft entry takes beside a mutation.
+        const OVERHEAD: usize = 4 << 10;
+        let max = self
+            .local
+            .batch_max()
+            .min(ENTRY_BYTES_MAX)
+            .saturating_sub(OVERHEAD);
+        if let Some(bytes) = mutations
+            .iter()
+            .map(Mutation::encoded_len)
+            .find(|bytes| *bytes > max)
+        {
+            return Err(WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max)));
+        }
+        let last = self
+            .strong
+            .last_write_time(state, &mutations, level, deadline)
+            .await?;
+        let time = WriteTime(last.max(self.clock.newest_time()).0.saturating_add(1));
+        for mutation in &mut mutations {
+            let table = state
+                .schema
+                .table_by_id(mutation.table)
+                .ok_or_else(|| WriteError::no_table(mutation.table))?;
+            mutation.update = mutation.update.at_time(table, time);
+        }
+        let entry = self.new_entry(&mutations, self.clock.write_time());
+        let logged = |mutation| {
+            StrongWrite::new(state, mutation, |_, mutation| {
+                Operation::Logged(mutation, time)
+            })
+        };
+        let writes = mutations
+            .into_iter()
+            .map(logged)
+            .collect::<Result<_, _>>()?;
+        self.local.note(|| "Writing the batchlog entry".to_owned());
+        self.write_replicated(entry, level, deadline, async || {
+            self.strong.write(writes, level, deadline).await
+        })
+        .await
+    }
+
+    /// Stores the entry of a batch on other nodes, has it applied, and removes the entry.
     async fn write_replicated(
         &self,
         (mut key, mut row): (batchlog_v2::Key, batchlog_v2::Row),
-        groups: Vec<ReplicaGroup>,
         level: Consistency,
-        assigned: Option<WriteTime>,
         deadline: Deadline,
+        apply: impl AsyncFnOnce() -> Result<(), WriteError>,
     ) -> Result<(), WriteError> {
-        let planned = self.local.state().time();
-        for group in &groups {
-            self.check_size(&group.mutations)?;
-        }
         // Other nodes take only the current format.
         let endpoints = if key.version == VERSION {
             self.endpoints(level)?
@@ -181,26 +252,13 @@ impl BatchlogManager {
             .map_err(|injected| {
                 WriteError::Unknown(after_logging(WriteCause::Injected(injected)))
             })?;
-        for group in &groups {
-            check_same_tables(&self.local.state(), &group.mutations, planned)
-                .map_err(WriteError::into_partial)?;
-        }
-        self.writer
-            .write_groups(
-                &self.local.state(),
-                groups,
-                assigned,
-                HintPolicy::Hint,
-                deadline,
-            )
-            .await
-            .map_err(|error| match error {
-                WriteError::TooFewResponses { responses, cause } => WriteError::TooFewResponses {
-                    responses,
-                    cause: Box::new(after_logging(*cause)),
-                },
-                other => WriteError::Unknown(after_logging(other.into_cause())),
-            })?;
+        apply().await.map_err(|error| match error {
+            WriteError::TooFewResponses { responses, cause } => WriteError::TooFewResponses {
+                responses,
+                cause: Box::new(after_logging(*cause)),
+            },
+            other => WriteError::Unknown(after_logging(other.into_cause())),
+        })?;
         if self.injections.check(REMOVE_BATCH).is_ok() {
             let deadline = Deadline::after(self.options.get().write_timeout);
             // Nobody waits: an entry that stays is replayed, which changes nothing.

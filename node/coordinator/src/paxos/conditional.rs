@@ -9,8 +9,7 @@ use cql_schema::Table;
 use cql_types::Consistency;
 use node_env::Deadline;
 use node_replica::{
-    FencingToken, LogPosition, Operation, ResponseCounts, ShardView, Update, Updated, WriteCause,
-    WriteError,
+    FencingToken, LogPosition, Operation, ShardView, Update, Updated, WriteCause, WriteError,
 };
 
 use super::attempt::{Decided, Goal};
@@ -65,7 +64,7 @@ impl Paxos {
                     return Ok(CasOutcome::Local(result, position));
                 }
                 Ok(_) | Err(WriteError::Stale) => {}
-                Err(error) => return Err(direct_error(error)),
+                Err(error) => return Err(CasError::of_single_call(error)),
             }
         }
         let paxos = Rc::clone(self);
@@ -89,19 +88,8 @@ impl Paxos {
         conditional: &ConditionalUpdate,
         options: &CasOptions,
     ) -> Result<(), WriteError> {
-        let (table, is_serial) = (&partition.table, |level| {
-            matches!(level, Consistency::Serial | Consistency::LocalSerial)
-        });
-        if !is_serial(options.serial) {
-            return Err(WriteError::Rejected(WriteCause::Consistency(
-                "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL",
-            )));
-        }
-        if is_serial(options.commit) {
-            return Err(WriteError::Rejected(WriteCause::Consistency(
-                "SERIAL is not supported as conditional update commit consistency; set it as the serial consistency, and use another level such as QUORUM",
-            )));
-        }
+        let table = &partition.table;
+        options.check_levels()?;
         if !state.feature_enabled(FEATURE) {
             return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
         }
@@ -194,30 +182,7 @@ impl Paxos {
             }
             // Paxos waits for the newer state.
             Err(WriteError::Stale) => Ok(None),
-            Err(error) => Err(direct_error(error)),
-        }
-    }
-}
-
-/// The error of the only replica, as that of the transaction.
-fn direct_error(error: WriteError) -> CasError {
-    if error.is_failure() {
-        return CasError::Refused(error);
-    }
-    let responses = ResponseCounts {
-        required: 1,
-        received: 0,
-        failed: Box::default(),
-    };
-    if error.may_be_applied() {
-        CasError::Unknown {
-            responses,
-            cause: Box::new(error.into_cause()),
-        }
-    } else {
-        CasError::Timeout {
-            responses,
-            cause: Box::new(error.into_cause()),
+            Err(error) => Err(CasError::of_single_call(error)),
         }
     }
 }

@@ -62,6 +62,29 @@ fn reason_of(error: &WriteError) -> String {
 }
 
 impl CasError {
+    /// The error of the only replica, or of a Raft leader, as that of the transaction.
+    pub(crate) fn of_single_call(error: WriteError) -> Self {
+        if error.is_failure() {
+            return Self::Refused(error);
+        }
+        let responses = ResponseCounts {
+            required: 1,
+            received: 0,
+            failed: Box::default(),
+        };
+        if error.may_be_applied() {
+            Self::Unknown {
+                responses,
+                cause: Box::new(error.into_cause()),
+            }
+        } else {
+            Self::Timeout {
+                responses,
+                cause: Box::new(error.into_cause()),
+            }
+        }
+    }
+
     /// As the error of a SERIAL read, which has no value of its own.
     pub(super) fn into_read_error(self) -> ReadError {
         let cause = |error| ReadCause::Paxos(Box::new(error));

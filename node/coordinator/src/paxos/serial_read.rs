@@ -26,6 +26,7 @@ impl Paxos {
         state.route(table.id).is_some()
             && table.partitioner == state_row::TABLE.partitioner
             && !table.is_counter()
+            && !table.is_strongly_consistent
             && state.feature_enabled(FEATURE)
     }
 

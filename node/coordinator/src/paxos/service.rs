@@ -9,7 +9,7 @@ use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Token};
 use node_env::{InjectedBugs, Setting};
 use node_paxos::ProposerId;
-use node_replica::{ApplyError, LocalShards, LogError, PartitionLocks, WriteError};
+use node_replica::{ApplyError, LocalShards, LogError, PartitionLocks, WriteCause, WriteError};
 
 use super::ballots::Ballots;
 use super::majority::MajorityChoice;
@@ -81,6 +81,23 @@ pub struct CasOptions {
     pub timeout: Option<Duration>,
     /// For rows that are too large to come with the promises.
     pub read_limit: PageLimit,
+}
+
+impl CasOptions {
+    pub(crate) fn check_levels(&self) -> Result<(), WriteError> {
+        let is_serial = |level| matches!(level, Consistency::Serial | Consistency::LocalSerial);
+        if !is_serial(self.serial) {
+            return Err(WriteError::Rejected(WriteCause::Consistency(
+                "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL",
+            )));
+        }
+        if is_serial(self.commit) {
+            return Err(WriteError::Rejected(WriteCause::Consistency(
+                "SERIAL is not supported as conditional update commit consistency; set it as the serial consistency, and use another level such as QUORUM",
+            )));
+        }
+        Ok(())
+    }
 }
 
 /// The partition of a transaction.

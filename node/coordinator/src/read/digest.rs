@@ -11,7 +11,7 @@ use node_rpc::verb;
 use smallvec::SmallVec;
 
 use super::executor::{ReadKind, ReplicatedRead, ReplicatedReader};
-use crate::quorum::Quorum;
+use crate::quorum::{Quorum, needs_one_replica};
 use crate::remote_replicas::verb_supported;
 
 enum ReadResponse {
@@ -32,6 +32,9 @@ impl ReplicatedReader {
         mode: ReadMode,
         deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
+        if table.is_strongly_consistent && !needs_one_replica(level) {
+            return Box::pin(self.strong.read(table, command, level, mode, deadline)).await;
+        }
         let hold = self.local.replica().hold_version();
         let version = hold.version();
         let read = self.plan(hosts, table, command, level, mode, (version, deadline))?;

@@ -14,6 +14,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::ClusterState;
 use node_env::{Deadline, InjectedBugs, NodeClock};
 use node_replica::{LocalShards, ReadCause, ReadError, ReadMode, ResponseCounts};
+use node_strong::StrongClient;
 use smallvec::SmallVec;
 
 use super::speculation::Speculation;
@@ -28,6 +29,7 @@ const REPAIR_BACKOFF: Duration = Duration::from_secs(10);
 pub(crate) struct ReplicatedReader {
     pub(super) local: Rc<LocalShards>,
     pub(super) remote: Rc<RemoteReplicas>,
+    pub(super) strong: Rc<StrongClient>,
     pub(super) counters: Arc<CoordinatorCounters>,
     pub(super) bugs: InjectedBugs,
     clock: Arc<NodeClock>,
@@ -102,6 +104,7 @@ impl ReplicatedReader {
     pub(crate) fn new(
         local: Rc<LocalShards>,
         remote: Rc<RemoteReplicas>,
+        strong: Rc<StrongClient>,
         clock: Arc<NodeClock>,
         counters: Arc<CoordinatorCounters>,
         bugs: InjectedBugs,
@@ -109,6 +112,7 @@ impl ReplicatedReader {
         Self {
             local,
             remote,
+            strong,
             counters,
             bugs,
             clock,

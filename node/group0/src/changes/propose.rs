@@ -10,8 +10,8 @@ use node_auth::{
     permission_rows_for_schema_change,
 };
 use node_cluster::{
-    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, REPAIR_FEATURE, TokenRanges, ViewBuild,
-    rows_of_delta, truncation_id,
+    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, REPAIR_FEATURE, STRONG_CONSISTENCY_FEATURE,
+    TokenRanges, ViewBuild, rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -30,6 +30,7 @@ use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
+use crate::rows::raft_groups::new_table_rows;
 use crate::rows::repair::{mode_change_rows, repair_rows};
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
@@ -184,6 +185,9 @@ pub(super) fn propose(
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }
+        ChangeKind::RecoverTablets(all) => tablet_draft(state, state_id, frame_max, |rows| {
+            all.iter().for_each(|one| rows.add_recovery(one))
+        }),
         ChangeKind::Operation(operation) => return operation_proposal(operation, state, state_id),
         // The requester has seen by now what is committed.
         ChangeKind::Barrier
@@ -441,6 +445,9 @@ fn schema_change(
                     None
                 };
                 draft.rows.add(tablet_rows(table, &tablets, at));
+                if table.is_strongly_consistent {
+                    draft.rows.add(new_table_rows(table.id, &tablets, state_id));
+                }
                 draft.spaces.push(SpaceChange {
                     table: table.id,
                     live,
@@ -515,6 +522,14 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                     TombstoneGcMode::TimeoutAndRepair | TombstoneGcMode::Timeout
                 )
             }),
+        ),
+        (
+            STRONG_CONSISTENCY_FEATURE,
+            delta
+                .keyspaces
+                .iter()
+                .filter_map(Diff::after)
+                .any(|keyspace| keyspace.is_strongly_consistent),
         ),
         ("counters", tables().any(|table| table.is_counter())),
         (

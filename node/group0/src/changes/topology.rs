@@ -16,8 +16,8 @@ use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::ChangeOutcome;
 use crate::rows::operations::{close_replication_change, operation_rows, replication_change_rows};
-use crate::rows::tablets::moved_tablet_rows;
-use crate::rows::transitions::{TabletRows, transition_id};
+use crate::rows::tablets::{moved_tablet_rows, transition_id};
+use crate::rows::transitions::TabletRows;
 use crate::state_id::write_time;
 
 fn pending(id: Option<Uuid>) -> ChangeOutcome {

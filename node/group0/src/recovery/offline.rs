@@ -45,6 +45,9 @@ pub enum OfflineError {
     /// The topology lacks it.
     #[error("replica {0}:{1} is named twice, or the cluster has no such node or shard")]
     InvalidReplica(HostId, u16),
+    /// Its Raft group would not follow the edit.
+    #[error("the tablet is strongly consistent; use `nodetool recovertablets` on a running node")]
+    StronglyConsistent,
     /// A table cannot be read.
     #[error(transparent)]
     Table(Box<TableError>),
@@ -145,6 +148,10 @@ impl OfflineEdit {
             } => (tablets_key(tables, table)?, *last_token, replicas),
         };
         let row = tablets::Clustering { last_token };
+        if matches!(tablets::read(tables, &key), Ok(Some((_, rows))) if rows.iter().any(|row| row.raft_group_id.is_some()))
+        {
+            return Err(OfflineError::StronglyConsistent);
+        }
         let mut rows = tablets::delete_row(&key, &row, at.previous());
         if !replicas.is_empty() {
             rows.add(tablets::set_replicas(

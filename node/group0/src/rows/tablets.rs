@@ -1,7 +1,7 @@
 //! The rows of `system.tablets`.
 
 use cql_schema::Table;
-use cql_types::{TableId, WriteTime};
+use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica};
 use node_topology::{TABLET_BYTES, balance_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
@@ -18,6 +18,27 @@ pub(crate) fn int(number: impl TryInto<i32> + Copy + std::fmt::Display) -> i32 {
         Ok(number) => number,
         Err(_) => unreachable!("shard or tablet count {number} does not fit in an int"),
     }
+}
+
+pub(super) fn keys(
+    table: TableId,
+    last_token: Token,
+) -> (system::tablets::Key, system::tablets::Clustering) {
+    (
+        system::tablets::Key { table_id: table.0 },
+        system::tablets::Clustering {
+            last_token: last_token.0,
+        },
+    )
+}
+
+/// The id of the transition that a command begins for a tablet.
+pub(crate) fn transition_id(state_id: Uuid, table: TableId, last_token: Token) -> Uuid {
+    let (time, unique) = state_id.as_u64_pair();
+    let (high, low) = table.0.as_u64_pair();
+    // Tablets of one table differ in their tokens; the products keep tables apart.
+    let mixed = high.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ low.wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
+    Uuid::from_u64_pair(time, unique ^ mixed ^ last_token.unsigned())
 }
 
 /// The rows of a table's tablets.

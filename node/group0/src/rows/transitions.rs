@@ -6,16 +6,20 @@ use std::collections::BTreeSet;
 
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
-    ClusterState, RepairTimes, Tablet, TabletMap, TabletReplica, Transition, topology_key,
+    ClusterState, RaftGroup, RepairTimes, Tablet, TabletMap, TabletReplica, Transition,
+    topology_key,
 };
 use node_env::injected_bug;
-use node_topology::{Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletStep};
+use node_topology::{
+    Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletRecovery, TabletStep,
+};
 use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
 use system_tables::{Change, Group0, Timestamp};
 
+use super::raft_groups::{child_rows, founding_rows, kept_member_rows, member_rows};
 use super::repair::time_rows;
-use super::tablets::{int, rows_for_each, rows_of_tablets, stored};
+use super::tablets::{int, keys, rows_for_each, rows_of_tablets, stored, transition_id};
 use crate::command::COMMAND_MAX;
 use crate::state_id::write_time;
 
@@ -40,22 +44,9 @@ pub(crate) struct TabletRows<'s> {
     moves_vnodes: bool,
 }
 
-fn keys(table: TableId, last_token: Token) -> (tablets::Key, tablets::Clustering) {
-    (
-        tablets::Key { table_id: table.0 },
-        tablets::Clustering {
-            last_token: last_token.0,
-        },
-    )
-}
-
-/// The id of the transition that a command begins for a tablet.
-pub(crate) fn transition_id(state_id: Uuid, table: TableId, last_token: Token) -> Uuid {
-    let (time, unique) = state_id.as_u64_pair();
-    let (high, low) = table.0.as_u64_pair();
-    // Tablets of one table differ in their tokens; the products keep tables apart.
-    let mixed = high.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ low.wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
-    Uuid::from_u64_pair(time, unique ^ mixed ^ last_token.unsigned())
+/// The most bytes that the replicas of a tablet take in a frame. As members of a Raft group they take as much again.
+fn replica_bytes(tablet: &Tablet) -> usize {
+    (tablet.all_replicas().count() * TABLET_BYTES) << u8::from(tablet.raft_group.is_some())
 }
 
 impl<'s> TabletRows<'s> {
@@ -91,7 +82,7 @@ impl<'s> TabletRows<'s> {
 
     /// Claims a tablet and bytes of the command for it.
     fn claim(&mut self, table: TableId, tablet: &Tablet, bytes: usize) -> bool {
-        let bytes = bytes + tablet.all_replicas().count() * TABLET_BYTES;
+        let bytes = bytes + replica_bytes(tablet);
         let fits = bytes <= self.bytes_left || self.changed.is_empty();
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
         fits && self.changed.insert((table, tablet.last_token))
@@ -183,6 +174,19 @@ impl<'s> TabletRows<'s> {
         ));
         self.rows
             .add(tablets::set_transition(&key, &row, kind, self.at));
+        if let Some((group, pending)) = tablet.raft_group.as_ref().zip(pending.first()) {
+            let mut members = group.members.clone();
+            let reused = leaving
+                .first()
+                .filter(|_| injected_bug!(self.state.local.bugs, ReuseMemberId));
+            let reused = reused.and_then(|leaving| members.remove(leaving));
+            members.insert(
+                *pending,
+                reused.unwrap_or(RaftGroup::new_member(self.state.topology.version + 1)),
+            );
+            self.rows
+                .add(member_rows(table, tablet.last_token, &members, self.at));
+        }
         self.set_stage(table, tablet.last_token, transition);
     }
 
@@ -241,6 +245,15 @@ impl<'s> TabletRows<'s> {
                 reason,
                 "a tablet has lost its last replica, and begins again empty"
             );
+            if tablet.raft_group.is_some() {
+                self.rows.add(founding_rows(
+                    table,
+                    map,
+                    tablet.last_token,
+                    &change.to,
+                    self.state_id,
+                ));
+            }
         }
         let (key, row) = keys(table, tablet.last_token);
         self.rows.add(tablets::set_replicas(
@@ -264,7 +277,7 @@ impl<'s> TabletRows<'s> {
             else {
                 continue;
             };
-            let bytes = (1 + tablet.replicas.len()) * TABLET_BYTES;
+            let bytes = TABLET_BYTES + replica_bytes(tablet);
             if claimed == Some(tablet.last_token) && bytes <= self.bytes_left {
                 self.bytes_left -= bytes;
             } else if !self.claim(table, tablet, TABLET_BYTES) {
@@ -280,6 +293,9 @@ impl<'s> TabletRows<'s> {
             tracing::info!(%table, tablets = new.len(), reason, "splitting tablets");
             let key = tablets::Key { table_id: table.0 };
             self.rows.add(rows_of_tablets(&key, &new, self.at));
+            self.rows.add(rows_for_each(&new, &|tablet| {
+                child_rows(table, tablet, self.state_id)
+            }));
             self.rows.add(rows_for_each(&new, &|tablet| {
                 time_rows(
                     table,
@@ -412,20 +428,40 @@ impl<'s> TabletRows<'s> {
             self.set_stage(table, last_token, next);
             return true;
         }
-        let ((key, row), at) = (keys(table, last_token), self.at);
+        let replicas = if transition.is_rolling_back() {
+            &tablet.replicas
+        } else {
+            &transition.new_replicas
+        };
+        self.settle(table, tablet, replicas);
+        true
+    }
+
+    /// Leaves a tablet with these replicas, and without a transition.
+    fn settle(&mut self, table: TableId, tablet: &Tablet, replicas: &[TabletReplica]) {
+        let ((key, row), at) = (keys(table, tablet.last_token), self.at);
         let mut rows = tablets::clear_stage(&key, &row, at);
         rows.add(tablets::clear_new_replicas(&key, &row, at));
         rows.add(tablets::clear_transition(&key, &row, at));
         rows.add(tablets::clear_migration_task_info(&key, &row, at));
-        if !transition.is_rolling_back() {
-            rows.add(tablets::set_replicas(
-                &key,
-                &row,
-                &stored(&transition.new_replicas),
-                at,
-            ));
+        if tablet.replicas != replicas {
+            rows.add(tablets::set_replicas(&key, &row, &stored(replicas), at));
         }
-        self.rows.add(rows);
-        true
+        self.rows
+            .add(rows.and(kept_member_rows(table, tablet, replicas, at)));
+    }
+
+    /// Leaves a tablet that has lost its majority with one replica, which then goes on alone.
+    pub(crate) fn add_recovery(&mut self, recovery: &TabletRecovery) {
+        let table = recovery.table;
+        let Some((tablet, survivor)) = recovery
+            .check(self.state)
+            .filter(|(tablet, _)| self.claim(table, tablet, TRANSITION_BYTES))
+        else {
+            return;
+        };
+        let (key, row) = keys(table, tablet.last_token);
+        self.rows.add(tablets::clear_session(&key, &row, self.at));
+        self.settle(table, tablet, &[survivor]);
     }
 }

@@ -115,9 +115,8 @@ pub(super) fn run(
         .warnings
         .extend(ignores_timestamp.then(|| IGNORED_TIMESTAMP.to_owned()));
     if reply.responder.wants_routing {
-        reply.routing = Routing::unless_at(coordinator.shard(), &state, table.id, || {
-            table.token(&update.key)
-        });
+        reply.routing =
+            Routing::for_write(&coordinator, &state, table.id, table.token(&update.key));
     }
     let options = CasOptions {
         serial: serial.unwrap_or(Consistency::Serial),
@@ -131,10 +130,7 @@ pub(super) fn run(
         },
     };
     let update = Arc::new(update);
-    let outcome =
-        coordinator
-            .paxos()
-            .update(&state, Arc::clone(&table), Arc::clone(&update), options);
+    let outcome = coordinator.update(&state, Arc::clone(&table), Arc::clone(&update), options);
     let reply = ConditionalReply {
         reply,
         serial: options.serial,

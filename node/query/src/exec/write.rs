@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{BoundConditional, ReadBeforeWrite, Writes};
+use cql_plan::{BoundConditional, ListUpdates, ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
 use node_auth::GuardrailCheck;
 use node_coordinator::{
@@ -278,6 +278,14 @@ impl WriteExecution {
             kind,
             ..
         } = self.reply;
+        if drafts
+            .first()
+            .is_some_and(|one| one.draft.table().is_strongly_consistent)
+        {
+            let response = self.write_lists(mutations, drafts).await;
+            return response
+                .unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE));
+        }
         let mut position = LogPosition::NONE;
         let finished = self.finish(drafts, &mut mutations, &mut position).await;
         if let Err(error) = finished {
@@ -292,6 +300,55 @@ impl WriteExecution {
             request_kind: RequestKind::Write(level, kind),
         };
         Response { sync, ..response }
+    }
+
+    /// Writes to strongly consistent tables, whose Raft leaders read the lists of the drafts.
+    async fn write_lists(
+        mut self,
+        mut mutations: Vec<Mutation>,
+        drafts: Vec<StatementDraft>,
+    ) -> Result<Response, ErrorBody> {
+        let (mut updates, is_concealed) = (
+            ListUpdates::default(),
+            drafts.iter().any(|one| one.draft.is_concealed()),
+        );
+        for StatementDraft { text, draft } in &drafts {
+            updates
+                .add(draft)
+                .map_err(|error| failure::plan(&error, text))?;
+        }
+        let updates = updates.finish(&mut mutations);
+        let measured = updates.iter().filter_map(|one| {
+            let table = self.state.schema.table_by_id(one.read.table)?;
+            Some(Mutation::new(table, one.key.clone(), one.update.clone()))
+        });
+        let measured = Vec::from_iter(measured.chain(mutations.iter().cloned()));
+        if is_concealed {
+            check_concealed_size(&measured)?;
+        }
+        self.admit(&measured)?;
+        let (terms, logged) = (self.reply.terms, self.reply.kind == WriteType::Batch);
+        let written =
+            match self
+                .coordinator
+                .write_strong(&self.state, mutations, updates, terms, logged)
+            {
+                Ok(writing) => self.coordinator.written(writing, terms).await,
+                Err(error) => Err(error),
+            };
+        match written {
+            Err(error) if is_concealed && error.is_about_list() => {
+                let outcome = if error.may_be_applied() {
+                    "; other partitions may have been written"
+                } else {
+                    ""
+                };
+                Err(failure::invalid(format!(
+                    "List index out of bound{outcome}"
+                )))
+            }
+            written => self.reply.respond(written),
+        }
     }
 
     /// Reads what the drafts must know, makes mutations of them and admits these; `position` is what the reads depend on.
@@ -324,17 +381,7 @@ impl WriteExecution {
                 })
                 .map_err(|error| failure::plan(&error, &text))?;
         }
-        if measured
-            .as_deref()
-            .is_some_and(|measured| row_bytes(measured) > CONCEALED_BYTES_MAX)
-        {
-            return Err(ErrorBody::new(
-                ErrorKind::Unauthorized,
-                format!(
-                    "a write of more than {CONCEALED_BYTES_MAX} bytes that reads a list needs the SELECT permission; update the list in a separate request"
-                ),
-            ));
-        }
+        measured.as_deref().map_or(Ok(()), check_concealed_size)?;
         self.admit(measured.as_ref().unwrap_or(mutations))
     }
 
@@ -391,9 +438,7 @@ impl WriteExecution {
             && let [one] = &mutations[..]
         {
             self.reply.routing =
-                Routing::unless_at(self.coordinator.shard(), &self.state, one.table, || {
-                    one.token
-                });
+                Routing::for_write(&self.coordinator, &self.state, one.table, one.token);
         }
         self.coordinate(mutations)
     }
@@ -406,7 +451,13 @@ impl WriteExecution {
             is_counter,
             ..
         } = self.reply;
-        if is_counter {
+        // The Raft leader of a strongly consistent table adds to its counters.
+        let is_strong = |one: &Mutation| {
+            self.state
+                .route(one.table)
+                .is_some_and(|route| route.is_strongly_consistent())
+        };
+        if is_counter && !mutations.first().is_some_and(is_strong) {
             return self
                 .coordinator
                 .counter_coordinator()
@@ -415,6 +466,18 @@ impl WriteExecution {
         self.coordinator
             .write(&self.state, mutations, terms, kind == WriteType::Batch)
     }
+}
+
+fn check_concealed_size(mutations: &[Mutation]) -> Result<(), ErrorBody> {
+    if row_bytes(mutations) <= CONCEALED_BYTES_MAX {
+        return Ok(());
+    }
+    Err(ErrorBody::new(
+        ErrorKind::Unauthorized,
+        format!(
+            "a write of more than {CONCEALED_BYTES_MAX} bytes that reads a list needs the SELECT permission; update the list in a separate request"
+        ),
+    ))
 }
 
 fn row_bytes(mutations: &[Mutation]) -> usize {

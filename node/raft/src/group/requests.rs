@@ -1,5 +1,6 @@
 //! Requests: proposals that wait for a leader, read barriers that are retried, and configuration changes.
 
+use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
 
 use super::{Group, READ_TICKS};
@@ -125,15 +126,33 @@ impl Group {
         }
     }
 
+    fn proposal(&self, payload: &Payload) -> Message {
+        let mut message = Message::default();
+        message.set_msg_type(MessageType::MsgPropose);
+        message.from = self.member.get();
+        message.set_entries(vec![proto_entry(payload)].into());
+        message
+    }
+
+    pub(crate) fn propose_in(&mut self, term: u64, command: Bytes) -> Option<u64> {
+        if !self.can_propose() || self.raw.raft.term != term {
+            return None;
+        }
+        let message = self.proposal(&Payload::Command(command));
+        self.call_and_observe(|raw| {
+            raw.raft
+                .step(message)
+                .ok()
+                .map(|()| raw.raft.raft_log.last_index())
+        })?
+    }
+
     pub(super) fn propose(&mut self, mut waiter: Waiter) {
         let WaitFor::Propose { payload, wait } = &waiter.what else {
             return;
         };
         let (is_change, wait) = (matches!(payload, Payload::Members(_)), *wait);
-        let mut message = Message::default();
-        message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.member.get();
-        message.set_entries(vec![proto_entry(payload)].into());
+        let message = self.proposal(payload);
         // The library does not say where it put the entry: look immediately.
         let proposed = self.call_and_observe(|raw| {
             raw.raft.step(message)?;
@@ -203,11 +222,7 @@ impl Group {
     /// Leaves a joint phase, whoever entered it.
     pub(super) fn leave_joint(&mut self) {
         if self.is_leader() && self.members.is_joint() && !self.raw.raft.has_pending_conf() {
-            let mut message = Message::default();
-            message.set_msg_type(MessageType::MsgPropose);
-            message.from = self.member.get();
-            let leave = Payload::Members(MembersChange::leave());
-            message.set_entries(vec![proto_entry(&leave)].into());
+            let message = self.proposal(&Payload::Members(MembersChange::leave()));
             // Refused: tried again after the next entry or tick.
             self.call_and_observe(|raw| drop(raw.raft.step(message)));
         }

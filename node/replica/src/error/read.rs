@@ -147,6 +147,14 @@ pub enum ReadCause {
     /// A SERIAL read could not finish the transactions in progress.
     #[error(transparent)]
     Paxos(Box<WriteCause>),
+    /// No replica of a strongly consistent tablet has passed a read barrier.
+    #[error(
+        "the Raft group of the tablet has no reachable leader; try again later, or read at ONE, which may be stale"
+    )]
+    NoLeader,
+    /// Its Raft group has refused the read barrier.
+    #[error(transparent)]
+    Raft(Box<WriteError>),
     /// The read repair did not end in time.
     #[error("the replicas differ, and read repair timed out")]
     RepairTimedOut,

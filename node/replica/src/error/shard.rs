@@ -85,6 +85,14 @@ pub enum FetchError {
     NoResponse(NoResponse),
 }
 
+impl FetchError {
+    /// Whether one row exceeds the limit of the read.
+    #[must_use]
+    pub const fn is_row_too_large(&self) -> bool {
+        matches!(self, Self::Storage(StorageError::RowOutgrowsPage))
+    }
+}
+
 /// Why another shard did not respond.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NoResponse {

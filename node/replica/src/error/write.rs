@@ -175,6 +175,37 @@ pub enum WriteCause {
     /// All replicas of the partition are excluded.
     #[error("the partition has no replica")]
     NoReplicas,
+    /// No replica of a strongly consistent tablet has taken the write as its leader.
+    #[error(
+        "the Raft group of the tablet has no reachable leader; nothing was written, try again later"
+    )]
+    NoLeader,
+    /// A leader had it when the time was up.
+    #[error("its Raft group has not committed it in time; read at QUORUM to learn the outcome")]
+    NotCommitted,
+    /// It is in the log of a replica that will not learn the outcome.
+    #[error("its Raft leader has changed; read at QUORUM to learn the outcome")]
+    LeaderChanged,
+    /// Too many requests wait for one Raft group.
+    #[error(
+        "too many requests are waiting for this tablet; try again later, or spread them over more partitions"
+    )]
+    TabletQueueFull,
+    /// Its bytes, and the most that a Raft entry has.
+    #[error(
+        "the write to one partition takes {0} bytes, and a strongly consistent table allows {1}; write less at a time"
+    )]
+    EntryTooLarge(usize, usize),
+    /// The rows that a Raft leader must read for it exceed so many bytes.
+    #[error(
+        "the rows that the statement must read exceed {0} bytes or the tombstone limit; test fewer rows or smaller columns"
+    )]
+    ConditionTooLarge(u64),
+    /// The batchlog could not replay what depends on a read.
+    #[error(
+        "a logged batch over several partitions of strongly consistent tables cannot change lists by index or by value; use an unlogged batch, or one partition"
+    )]
+    ListsInLoggedBatch,
     /// An injection point failed it.
     #[error(transparent)]
     Injected(Injected),
@@ -285,6 +316,15 @@ impl WriteError {
             | Self::TooLarge(_)
             | Self::Stale
             | Self::NotLogged(_) => false,
+        }
+    }
+
+    /// Whether it tells how long a stored list is.
+    pub fn is_about_list(&self) -> bool {
+        match self {
+            Self::Rejected(WriteCause::Condition(error)) => *error != ConditionError::DroppedColumn,
+            Self::Unknown(WriteCause::Partial(error)) => error.is_about_list(),
+            _ => false,
         }
     }
 

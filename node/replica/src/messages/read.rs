@@ -20,13 +20,15 @@ const NAMES_VERSION: u8 = 0xff;
 const COMMAND_BYTES: usize = 128;
 
 /// A decoded request.
-pub(crate) struct ReadRequest {
+pub struct ReadRequest {
     /// That of the topology by which it was routed; the largest if it names none.
     pub(crate) version: i64,
     /// The last truncation of the table that the coordinator knows.
     pub(crate) truncation: WriteTime,
-    pub(crate) command: ReadCommand,
-    pub(crate) mode: ReadMode,
+    /// What to read.
+    pub command: ReadCommand,
+    /// Within which limits.
+    pub mode: ReadMode,
 }
 
 /// Encodes a request. Its [`ReadMode`] is implied by the limits of the command.
@@ -49,7 +51,11 @@ pub fn encode(
     request
 }
 
-pub(crate) fn decode(body: &[u8]) -> Result<ReadRequest, ReadError> {
+/// Decodes a request.
+///
+/// # Errors
+/// It is malformed.
+pub fn decode(body: &[u8]) -> Result<ReadRequest, ReadError> {
     let (version, body) = match body.split_first_chunk::<9>() {
         Some(([NAMES_VERSION, version @ ..], rest)) => (i64::from_le_bytes(*version), rest),
         Some(_) | None => (i64::MAX, body),

@@ -25,7 +25,9 @@ fn decode_text(text: &[u8]) -> Box<str> {
     String::from_utf8_lossy(text).into()
 }
 
-pub(crate) fn encode_write(written: Result<(), WriteError>) -> Bytes {
+/// Encodes the response to a write.
+#[must_use]
+pub fn encode_write(written: Result<(), WriteError>) -> Bytes {
     let Err(error) = written else {
         return Bytes::from_static(&[OK]);
     };
@@ -65,10 +67,8 @@ pub fn decode_write(response: &Bytes) -> Result<(), WriteError> {
     })
 }
 
-pub(crate) fn encode_read<T>(
-    read: Result<T, ReadError>,
-    encode: impl FnOnce(&T, &mut Vec<u8>),
-) -> Bytes {
+/// Encodes the response to a read.
+pub fn encode_read<T>(read: Result<T, ReadError>, encode: impl FnOnce(&T, &mut Vec<u8>)) -> Bytes {
     let error = match read {
         Ok(content) => {
             // A digest fits exactly, so it is not copied.

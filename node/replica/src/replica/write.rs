@@ -67,9 +67,12 @@ impl Replica {
         Ok(tables)
     }
 
-    /// Appends checked mutations as one frame.
+    /// Appends mutations as one frame. The caller has checked that this shard owns them, and has had them admitted.
+    ///
+    /// # Errors
+    /// Storage refuses them.
     #[inline]
-    pub(super) fn append(
+    pub fn append(
         &self,
         view: &ShardView,
         mutations: Vec<Mutation>,

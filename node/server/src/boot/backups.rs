@@ -93,7 +93,7 @@ pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
 }
 
 impl ShardBackups {
-    /// Lets the shard settle Paxos state, and adds the verb for steps.
+    /// Lets the shard settle Paxos state and Raft logs, and adds the verb for steps.
     pub(super) fn start(
         self,
         coordinator: &Coordinator,
@@ -107,12 +107,20 @@ impl ShardBackups {
             },
             paxos,
         ) = (self, Rc::clone(coordinator.paxos()));
+        let strong = (coordinator.shard() == ShardId(0)).then(|| Rc::clone(coordinator.strong()));
         spawn_until_stopped(tasks, "Paxos for backups", async move {
             while let Some((tables, done)) = settlements.recv().await {
                 let mut result = Ok(());
                 for table in tables {
                     if let Err(error) = paxos.settle(table, Token::MIN..=Token::MAX).await {
                         result = Err(format!("failed to finish a conditional write: {error}"));
+                    }
+                    if let Some(strong) = &strong
+                        && let Err(error) = strong.catch_up(table, Token::MIN, Token::MAX).await
+                    {
+                        result = Err(format!(
+                            "a strongly consistent replica cannot catch up: {error}"
+                        ));
                     }
                 }
                 let _is_awaited = done.send(result);

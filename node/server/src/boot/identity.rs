@@ -59,6 +59,7 @@ pub const VERSIONS: Versions = Versions {
         node_cluster::REPAIR_FEATURE,
         "roles",
         node_auth::VERSION_1_FEATURE,
+        node_cluster::STRONG_CONSISTENCY_FEATURE,
         "table_incarnations",
         "topology_barrier",
         "traces",

@@ -14,6 +14,7 @@ use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
 use node_snapshot::Snapshots;
 use node_storage::{Owner, ReplayReport, Replayed, Storage};
 use node_streaming::{StreamReceiver, StreamSource};
+use node_strong::{GroupHost, HostParts, StrongHandle};
 use tokio::sync::mpsc;
 
 use super::backups::ShardBackups;
@@ -67,6 +68,7 @@ impl Shard {
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
+    groups: node_strong::Inbox,
     incoming: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
@@ -81,9 +83,10 @@ pub(super) struct ShardSenders {
     pub(super) counters: Vec<Arc<RequestCounters>>,
 }
 
-pub(super) fn inboxes(shards: u32) -> (ShardSenders, Vec<Inbox>) {
+pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
     let mut senders = ShardSenders::default();
-    let inboxes = ShardId::all(shards).map(|number| {
+    let (strong, groups) = StrongHandle::new(shards);
+    let inboxes = ShardId::all(shards).zip(groups).map(|(number, groups)| {
         let (handle, others) = ShardHandle::new();
         let (connections, incoming) = mpsc::channel(peers::CONNECTIONS_QUEUED_MAX);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
@@ -95,13 +98,14 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, Vec<Inbox>) {
         Inbox {
             number,
             others,
+            groups,
             incoming,
             events,
             counters,
         }
     });
     let inboxes = inboxes.collect();
-    (senders, inboxes)
+    (senders, strong, inboxes)
 }
 
 /// Gives the frames of older logs to the shards that own their partitions now.
@@ -209,11 +213,12 @@ impl ShardInit {
         spawn_until_stopped(&tasks, "cross-shard requests", serving)?;
         let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;
-        let peers = Peers::new(shared.endpoint.clone(), inbox.number);
+        let peers = Rc::new(Peers::new(shared.endpoint.clone(), inbox.number));
         let coordinator = Rc::new(Coordinator::new(CoordinatorParts {
             replica: Rc::clone(&replica),
             shard_client,
-            peers,
+            peers: Rc::clone(&peers),
+            strong: shared.strong.clone(),
             down: shared.down.subscribe(),
             peer_schemas: shared.peer_schemas.clone(),
             states: Arc::clone(&shared.published),
@@ -236,7 +241,19 @@ impl ShardInit {
         let answers = coordinator.register_handlers(answers);
         let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
-        let answers = start_streaming(&shared, &replica, answers, &tasks)?;
+        let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
+        let groups = GroupHost::new(HostParts {
+            env: env.clone(),
+            replica: Rc::clone(&replica),
+            peers,
+            streams,
+            handle: shared.strong.clone(),
+            inbox: inbox.groups,
+            states: shared.published.subscribe(),
+            down: shared.down.subscribe(),
+            progress: shared.group0.reports().progress.clone(),
+        });
+        spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
@@ -340,9 +357,9 @@ fn start_streaming(
     replica: &Rc<Replica>,
     handlers: Handlers,
     tasks: &TaskGroup,
-) -> Result<Handlers, BootError> {
+) -> Result<(Handlers, Rc<StreamReceiver>), BootError> {
     let (shard, options) = (replica.shard(), shared.balancing.clone());
-    let receiver = StreamReceiver {
+    let receiver = Rc::new(StreamReceiver {
         replica: Rc::clone(replica),
         shard,
         env: shared.env.clone(),
@@ -353,8 +370,8 @@ fn start_streaming(
         progress: shared.group0.reports().progress.clone(),
         rate: Box::new(move || options.load().stream_bytes_per_second),
         free_space: load::free_space(shared),
-    };
-    spawn_until_stopped(tasks, "incoming streams", receiver.run())?;
+    });
+    spawn_until_stopped(tasks, "incoming streams", Rc::clone(&receiver).run())?;
     let source = StreamSource {
         env: shared.env.clone(),
         storage: shared.storage.clone(),
@@ -362,5 +379,5 @@ fn start_streaming(
         shards: shared.requests.clone(),
         streams: shared.streams.clone(),
     };
-    Ok(source.register_handlers(handlers))
+    Ok((source.register_handlers(handlers), receiver))
 }

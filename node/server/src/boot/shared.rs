@@ -18,6 +18,7 @@ use node_rpc::Endpoint;
 use node_snapshot::{BackupService, Snapshots};
 use node_storage::Storage;
 use node_streaming::Streams;
+use node_strong::StrongHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::clock_file::ClockFile;
@@ -79,6 +80,8 @@ pub struct NodeShared {
     pub balancing: Published<BalancerOptions>,
     /// The tablets that it sends and receives.
     pub streams: Streams,
+    /// The Raft groups of its strongly consistent tablets.
+    pub strong: StrongHandle,
     /// The repairs that it coordinates.
     pub repairs: Arc<Repairs>,
     /// The view checks that it runs.

@@ -24,6 +24,7 @@ const LOGGERS: &[&str] = &[
     "node_snapshot",
     "node_storage",
     "node_streaming",
+    "node_strong",
     "node_tls",
     "node_topology",
 ];

@@ -142,6 +142,7 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
             tablets: tablets
                 .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
                 .count(),
+            is_strongly_consistent: table.is_strongly_consistent,
             repair_age_seconds: repair.as_ref().map(|repair| repair.age_s),
             repair_blocked_by: repair
                 .iter()

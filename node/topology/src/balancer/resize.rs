@@ -105,7 +105,8 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
     let room = count
         .saturating_sub(minimum as usize)
         .min(planner.tokens_left());
-    if room == 0 {
+    // Two Raft logs cannot become one.
+    if room == 0 || table.map.is_strongly_consistent() {
         return;
     }
     // Whether `right` may join the tablets from `first` to `left`, if their shards agree.

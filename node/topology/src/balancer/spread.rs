@@ -247,7 +247,9 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
     let hosts = hosts.filter(|host| uneven_shards(planner, *host).is_some());
     for (host, views) in tablets_on(
         planner,
-        tables.iter().filter(|table| !table.is_small),
+        tables
+            .iter()
+            .filter(|table| !table.is_small && !table.map.is_strongly_consistent()),
         hosts,
     ) {
         let mut on_shard: BTreeMap<ShardId, Vec<TabletView<'_>>> = BTreeMap::new();

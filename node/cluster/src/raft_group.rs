@@ -1,0 +1,96 @@
+//! The Raft group of a strongly consistent tablet, as group 0 records it.
+
+use std::collections::BTreeMap;
+
+use cql_types::{HostId, Token, Uuid, length_u32};
+
+use crate::tablet::{Tablet, TabletReplica};
+use crate::topology::Topology;
+use system_tables::types::TabletStage;
+
+/// The cluster feature with which keyspaces may be strongly consistent.
+pub const STRONG_CONSISTENCY_FEATURE: &str = "strongly_consistent_tables";
+
+/// The ids of members that join later begin here, above those of all founders.
+const JOINERS_FROM: u64 = 1 << 16;
+
+/// The group of a tablet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RaftGroup {
+    /// It stays with the last token of the tablet.
+    pub id: Uuid,
+    /// The member id of each old and new replica. None is used twice: a replica that starts empty under the id of another
+    /// would have forgotten its votes and entries.
+    pub members: BTreeMap<HostId, u64>,
+    /// `None` if a split began it.
+    pub founding: Option<Founding>,
+}
+
+/// How a group began without any data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Founding {
+    /// Its voters had the ids from 1 to this.
+    pub members: u32,
+    /// The first token of its tablet.
+    pub first: Token,
+}
+
+impl RaftGroup {
+    /// That of a new, empty tablet.
+    #[must_use]
+    pub fn founded(id: Uuid, first: Token, replicas: &[TabletReplica]) -> Self {
+        Self {
+            id,
+            members: replicas
+                .iter()
+                .map(|replica| replica.host)
+                .zip(1..)
+                .collect(),
+            founding: Some(Founding {
+                members: length_u32(replicas.len()),
+                first,
+            }),
+        }
+    }
+
+    /// The id for a replica that is added in a version of the topology.
+    #[must_use]
+    pub const fn new_member(version: i64) -> u64 {
+        JOINERS_FROM + version.unsigned_abs()
+    }
+
+    /// The id of a node's replica.
+    #[must_use]
+    pub fn member(&self, host: HostId) -> Option<u64> {
+        self.members.get(&host).copied()
+    }
+
+    /// The node of a member.
+    #[must_use]
+    pub fn host(&self, member: u64) -> Option<HostId> {
+        self.members
+            .iter()
+            .find_map(|(host, id)| (*id == member).then_some(*host))
+    }
+}
+
+impl Tablet {
+    /// Whether it has a group that can elect no leader any more, because half of its voters were removed from the cluster.
+    #[must_use]
+    pub fn has_lost_majority(&self, topology: &Topology) -> bool {
+        let is_lost = |voters: &[TabletReplica]| {
+            2 * voters
+                .iter()
+                .filter(|one| topology.is_excluded(one.host))
+                .count()
+                >= voters.len()
+        };
+        // The voters change at some time in `use_new`.
+        let is_changing = self
+            .transition
+            .as_ref()
+            .is_some_and(|one| one.stage == TabletStage::UseNew);
+        self.raft_group.is_some()
+            && (is_lost(self.replica_sets().write) || is_changing && is_lost(&self.replicas))
+    }
+}

@@ -1,0 +1,211 @@
+//! Writes to strongly consistent tables: one operation for each partition, to the Raft leader of its tablet.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::{
+    ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, MutationsByPartition,
+};
+use cql_schema::Table;
+use cql_types::{Consistency, Token, WriteTime};
+use futures_util::{StreamExt as _, stream};
+use node_env::Deadline;
+use node_replica::{ShardView, WriteCause, WriteError};
+use node_strong::{Operation, Outcome, StrongClient};
+
+/// So many partitions of a request are in flight at a time.
+const CONCURRENCY: usize = 64;
+
+/// An operation on one partition or tablet, with what its coordinator knew of the table.
+pub(crate) struct StrongWrite {
+    table: Arc<Table>,
+    truncation: WriteTime,
+    token: Token,
+    operation: Operation,
+}
+
+impl StrongWrite {
+    /// The operation that `of` makes of a mutation.
+    pub(crate) fn new(
+        state: &ShardView,
+        mutation: Mutation,
+        of: impl FnOnce(&Table, Mutation) -> Operation,
+    ) -> Result<Self, WriteError> {
+        let table = state
+            .schema
+            .table_by_id(mutation.table)
+            .filter(|table| table.is_strongly_consistent);
+        let table = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
+        Ok(Self::of(
+            state,
+            Arc::clone(table),
+            mutation.token,
+            of(table, mutation),
+        ))
+    }
+
+    /// A plain write, or an update of counters.
+    pub(crate) fn plain(state: &ShardView, mutation: Mutation) -> Result<Self, WriteError> {
+        Self::new(state, mutation, |table, mutation| {
+            if table.is_counter() {
+                Operation::Increment(CounterUpdate(mutation))
+            } else {
+                Operation::Write(mutation)
+            }
+        })
+    }
+
+    pub(crate) fn conditional(
+        state: &ShardView,
+        table: Arc<Table>,
+        update: Arc<ConditionalUpdate>,
+    ) -> Self {
+        let token = table.token(&update.key);
+        Self::of(state, table, token, Operation::Conditional(update))
+    }
+
+    fn of(state: &ShardView, table: Arc<Table>, token: Token, operation: Operation) -> Self {
+        Self {
+            truncation: state.last_truncation([table.id]),
+            table,
+            token,
+            operation,
+        }
+    }
+}
+
+/// One mutation for each partition, so that what a batch does to it takes one entry.
+pub(crate) fn by_partition(mutations: Vec<Mutation>) -> Vec<Mutation> {
+    if mutations.len() < 2 {
+        return mutations;
+    }
+    let mut merged = MutationsByPartition::default();
+    mutations
+        .into_iter()
+        .for_each(|mutation| merged.add(mutation));
+    merged.finish().collect()
+}
+
+/// Submits the writes of one shard.
+pub(crate) struct StrongWriter {
+    pub(crate) client: Rc<StrongClient>,
+}
+
+impl StrongWriter {
+    async fn submit(
+        &self,
+        write: StrongWrite,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<Outcome, WriteError> {
+        let StrongWrite {
+            table,
+            truncation,
+            token,
+            operation,
+        } = write;
+        match self
+            .client
+            .submit((&table, truncation), token, operation, level, deadline)
+            .await?
+        {
+            Outcome::Conditional(Err(error)) => {
+                Err(WriteError::Rejected(WriteCause::Condition(error)))
+            }
+            outcome => Ok(outcome),
+        }
+    }
+
+    /// Applies a conditional update if its conditions hold.
+    pub(crate) async fn update(
+        &self,
+        write: StrongWrite,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<ConditionalResult, WriteError> {
+        match self.submit(write, level, deadline).await? {
+            Outcome::Conditional(Ok(result)) => Ok(result),
+            other => unreachable!("a conditional update got {other:?}"),
+        }
+    }
+
+    /// Writes each partition by itself.
+    pub(crate) async fn write(
+        &self,
+        writes: Vec<StrongWrite>,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        match <[StrongWrite; 1]>::try_from(writes) {
+            Ok([one]) => self.submit(one, level, deadline).await.map(drop),
+            Err(several) => Box::pin(self.write_several(several, level, deadline)).await,
+        }
+    }
+
+    async fn write_several(
+        &self,
+        writes: Vec<StrongWrite>,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let mut results = stream::iter(writes)
+            .map(|write| self.submit(write, level, deadline))
+            .buffer_unordered(CONCURRENCY);
+        let (mut failure, mut is_partial) = (None, false);
+        while let Some(result) = results.next().await {
+            is_partial |= result.as_ref().err().is_none_or(WriteError::may_be_applied);
+            failure = failure.or(result.err());
+        }
+        failure.map_or(Ok(()), |error| {
+            Err(if is_partial {
+                error.into_partial()
+            } else {
+                error
+            })
+        })
+    }
+
+    /// A write time that is not before any write that the tablets of some mutations have acknowledged, whatever the clocks say.
+    pub(crate) async fn last_write_time(
+        &self,
+        state: &ShardView,
+        mutations: &[Mutation],
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<WriteTime, WriteError> {
+        let (mut lowest, mut last) = (BTreeMap::new(), WriteTime::MIN);
+        for &Mutation {
+            table: id, token, ..
+        } in mutations
+        {
+            let (table, route) = state
+                .schema
+                .table_by_id(id)
+                .zip(state.route(id))
+                .ok_or_else(|| WriteError::no_table(id))?;
+            last = table
+                .void()
+                .iter()
+                .map(|(_, until)| *until)
+                .fold(last, Ord::max);
+            let (_, known) = lowest
+                .entry((id, route.tablet(token).last_token))
+                .or_insert((table, token));
+            *known = token.min(*known);
+        }
+        let barriers = lowest.into_values().map(|(table, token)| {
+            StrongWrite::of(state, Arc::clone(table), token, Operation::Barrier)
+        });
+        let mut results = stream::iter(barriers)
+            .map(|barrier| self.submit(barrier, level, deadline))
+            .buffer_unordered(CONCURRENCY);
+        while let Some(result) = results.next().await {
+            match result? {
+                Outcome::Time(time) => last = last.max(time),
+                other => unreachable!("a barrier got {other:?}"),
+            }
+        }
+        Ok(last)
+    }
+}

@@ -1,0 +1,139 @@
+//! What operators see of strongly consistent tables, and the recovery of tablets that have lost their majority.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::Table;
+use cql_types::Token;
+use node_api::{AdminError, LostTablet};
+use node_cluster::{ClusterState, Tablet};
+use node_env::Deadline;
+use node_topology::{TabletRecovery, survivors};
+
+use crate::boot::NodeShared;
+use crate::tablets::from_group0_error;
+
+/// How long a replica has to say where its log ends.
+const LOG_END_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The tablets that need a recovery, each with its first token.
+fn lost_tablets(state: &ClusterState) -> impl Iterator<Item = (&Arc<Table>, Token, &Tablet)> {
+    let has_exclusions = state.topology.nodes.values().any(|node| node.is_excluded);
+    let tables = state
+        .tablets
+        .strongly_consistent()
+        .filter(move |_| has_exclusions);
+    let maps = tables.filter_map(|id| state.schema.table_by_id(id).zip(state.tablets.get(id)));
+    let tablets = maps.flat_map(|(table, map)| {
+        map.ranges()
+            .map(move |(first, tablet)| (table, first, tablet))
+    });
+    tablets.filter(|(_, _, tablet)| !survivors(state, tablet).is_empty())
+}
+
+/// For the status of the node.
+pub(crate) fn problems(
+    node: &NodeShared,
+    state: &ClusterState,
+) -> impl Iterator<Item = String> + use<> {
+    let (lost, leaderless, failed) = (
+        lost_tablets(state).count(),
+        node.strong.leaderless_groups(),
+        node.strong.failed_groups(),
+    );
+    let quorum = if lost > 0 {
+        Some(format!(
+            "{lost} strongly consistent tablets have lost their Raft majority; see `messina nodetool recovertablets`"
+        ))
+    } else {
+        (leaderless > 0).then(|| {
+            format!("{leaderless} strongly consistent tablets have no Raft leader; start the nodes that are down, or check the network")
+        })
+    };
+    let failed = (failed > 0).then(|| {
+        format!("{failed} replicas of strongly consistent tablets have stopped after an error, which the log names; restart or replace the node")
+    });
+    quorum.into_iter().chain(failed)
+}
+
+/// The survivor whose log has all that is committed in any of the others.
+async fn best_survivor(
+    node: &NodeShared,
+    state: &ClusterState,
+    table: &Arc<Table>,
+    tablet: &Tablet,
+) -> Result<TabletRecovery, AdminError> {
+    let (mut best, last_token) = (None, tablet.last_token);
+    for host in survivors(state, tablet)
+        .into_iter()
+        .map(|replica| replica.host)
+    {
+        let asking = node.strong.log_end(
+            state,
+            table,
+            last_token,
+            host,
+            Deadline::after(LOG_END_TIMEOUT),
+        );
+        let end = asking.await.ok_or_else(|| AdminError::Failed {
+            why: format!(
+                "node {} has a replica of {}.{} and does not respond; start it, or remove it too. Nothing was changed",
+                state.topology.format_addresses([host]).unwrap_or_default(), table.keyspace, table.name
+            ),
+        })?;
+        best = best.max(Some((end, host)));
+    }
+    let Some((_, survivor)) = best else {
+        unreachable!("a tablet that can be recovered has a survivor")
+    };
+    Ok(TabletRecovery {
+        table: table.id,
+        last_token,
+        survivor,
+    })
+}
+
+/// Lists the tablets that have lost their Raft majority to removed nodes; with `force`, each goes on from its best replica.
+///
+/// # Errors
+/// A survivor does not respond, or group 0 has no quorum.
+///
+/// # Cancel safety
+/// Some tablets may be recovered; the next call does the rest.
+pub async fn recover_tablets(node: NodeShared, force: bool) -> Result<Vec<LostTablet>, AdminError> {
+    node.group0
+        .read_barrier(node.group0.timeouts().load().change)
+        .await
+        .map_err(from_group0_error)?;
+    let (state, mut left, mut report) = (node.published.load(), Vec::new(), Vec::new());
+    let lost = Vec::from_iter(lost_tablets(&state));
+    for (table, first, tablet) in lost {
+        let recovery = best_survivor(&node, &state, table, tablet).await?;
+        report.push(LostTablet {
+            keyspace: table.keyspace.to_string(),
+            table: table.name.to_string(),
+            first_token: first.0,
+            last_token: tablet.last_token.0,
+            survivor: state
+                .topology
+                .format_addresses([recovery.survivor])
+                .unwrap_or_default(),
+        });
+        left.push(recovery);
+    }
+    drop(state);
+    while force && !left.is_empty() {
+        node.group0
+            .recover_tablets(left.clone())
+            .await
+            .map_err(from_group0_error)?;
+        let (state, before) = (node.published.load(), left.len());
+        left.retain(|recovery| recovery.check(&state).is_some());
+        if left.len() == before {
+            return Err(AdminError::Failed {
+                why: format!("{before} tablets were not recovered; try again"),
+            });
+        }
+    }
+    Ok(report)
+}

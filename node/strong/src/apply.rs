@@ -1,0 +1,173 @@
+//! Applies committed entries, and responds to those who have proposed them.
+
+use cql_types::Token;
+use node_env::InjectionPoint;
+use node_raft::{GroupId, GroupState, LogEntry, Members, Payload};
+use node_replica::MessageError;
+
+use crate::command::{Command, Machine, Split, Writes};
+use crate::context::Context;
+use crate::group::Group;
+use crate::log_store::Identity;
+use crate::operation::Refusal;
+
+pub(crate) const BEFORE_MEMBERS: InjectionPoint = InjectionPoint::new(
+    "tablet_before_applying_members",
+    "a replica of a strongly consistent tablet has stored a change of members, and is about to apply it; a failure is retried",
+);
+
+/// A group that a split begins.
+pub(crate) struct Child {
+    pub(crate) id: GroupId,
+    pub(crate) identity: Identity,
+    pub(crate) state: GroupState,
+    /// Whether this member leads its parent.
+    pub(crate) campaigns: bool,
+}
+
+/// Applies entries until one needs a newer state of the cluster, or is a split. That returns its children, which must be
+/// created before this goes on.
+pub(crate) fn apply(group: &mut Group, cx: &mut Context) -> Option<Vec<Child>> {
+    let before = group.applied;
+    let (mut children, mut has_new_members) = (None, false);
+    while children.is_none()
+        && let Some(entry) = group.unapplied.pop_front()
+    {
+        let command = match command_of(group, &entry) {
+            Ok(command) => command,
+            Err(error) => {
+                cx.driver.fail(
+                    group.id,
+                    &format!("entry {} cannot be read: {error}", entry.index),
+                );
+                group.unapplied.clear();
+                break;
+            }
+        };
+        let can_apply = match &command {
+            Some(Command::Write(writes)) => {
+                writes.truncation <= cx.route(group.identity).truncation()
+            }
+            Some(Command::Split(split)) => split.version <= cx.state.topology.version,
+            None => {
+                !matches!(entry.payload, Payload::Members(_))
+                    || cx.injections.check(BEFORE_MEMBERS).is_ok()
+            }
+        };
+        if !can_apply {
+            group.unapplied.push_front(entry);
+            break;
+        }
+        let Some(machine) = &mut group.machine else {
+            unreachable!("group {} has an entry before its first snapshot", group.id)
+        };
+        match command {
+            Some(Command::Write(writes)) => {
+                machine.last_time = machine.last_time.max(writes.time);
+                group.replicated = writes.replicated;
+                cx.frames
+                    .push_writes(writes.mutations, group.identity.member, writes.truncation);
+                cx.handle.counters().entries_applied.add(1);
+            }
+            Some(Command::Split(split)) => {
+                children = Some(divide(
+                    group.id,
+                    group.identity,
+                    machine,
+                    entry.index,
+                    &split,
+                    cx,
+                ));
+                group.splitting_in = None;
+            }
+            None => has_new_members |= matches!(entry.payload, Payload::Members(_)),
+        }
+        (group.applied, group.applied_term) = (entry.index, entry.term);
+        respond(group, &entry, cx);
+    }
+    if group.applied > before {
+        cx.driver.applied(group.id, group.applied);
+        cx.touched.insert(group.id);
+    }
+    if has_new_members && children.is_none() {
+        group.take_snapshot(cx);
+    }
+    children
+}
+
+/// A leader still has the mutations of its own entries, and need not decode them.
+fn command_of(group: &mut Group, entry: &LogEntry) -> Result<Option<Command>, MessageError> {
+    let Payload::Command(data) = &entry.payload else {
+        return Ok(None);
+    };
+    let own = group.proposals.front_mut();
+    match own.filter(|own| (own.index, own.term) == (entry.index, entry.term)) {
+        Some(own) if !own.batch.writes.mutations.is_empty() => {
+            let writes = &mut own.batch.writes;
+            let mutations = std::mem::take(&mut writes.mutations);
+            Ok(Some(Command::Write(Writes {
+                mutations,
+                ..*writes
+            })))
+        }
+        Some(_) | None => Command::decode(data).map(Some),
+    }
+}
+
+/// An entry decides the proposal for its index, and refutes all those of earlier terms.
+fn respond(group: &mut Group, entry: &LogEntry, cx: &mut Context) {
+    while let Some(proposal) = group
+        .proposals
+        .pop_front_if(|one| one.index <= entry.index || one.term < entry.term)
+    {
+        let is_committed = (proposal.index, proposal.term) == (entry.index, entry.term);
+        let mut leader = group
+            .leader
+            .as_mut()
+            .filter(|leader| leader.term == proposal.term);
+        for (token, responder, outcome) in proposal.batch.waiters {
+            if let Some(leader) = &mut leader {
+                leader.release(token);
+            }
+            let response = is_committed.then_some(outcome).ok_or(Refusal::Retry(None));
+            cx.responses.push((responder, response));
+        }
+    }
+}
+
+fn divide(
+    parent: GroupId,
+    identity: Identity,
+    machine: &mut Machine,
+    index: u64,
+    split: &Split,
+    cx: &Context,
+) -> Vec<Child> {
+    let members = cx.driver.members_at(parent, index);
+    let voters = Members::of_voters(
+        members
+            .into_iter()
+            .flat_map(|all| all.voters.iter().copied()),
+    );
+    let campaigns = cx.driver.position(parent).is_some_and(|at| at.is_leader);
+    let mut children = Vec::new();
+    // Every member skips the same ones, should a split be proposed twice.
+    let from = machine.first;
+    for &(id, last) in split
+        .children
+        .iter()
+        .filter(|(_, last)| (from..identity.last).contains(last))
+    {
+        let mut state = GroupState::initial(voters.clone());
+        // With the last write time, so that the child's writes come after its parent's.
+        state.snapshot.data = machine.encode();
+        machine.first = Token(last.0 + 1);
+        children.push(Child {
+            id,
+            identity: Identity { last, ..identity },
+            state,
+            campaigns,
+        });
+    }
+    children
+}

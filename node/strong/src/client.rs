@@ -1,0 +1,508 @@
+//! Finds the replica for a request, and tries again as long as nothing was done.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{ReadCommand, ReadResult};
+use cql_schema::Table;
+use cql_types::{Consistency, HostId, TableId, Token, Uuid, WriteTime, length_u32};
+use futures_util::{TryStreamExt as _, stream};
+use node_cluster::Tablet;
+use node_env::{Deadline, Reader};
+use node_replica::messages::read;
+use node_replica::messages::response::decode_read;
+use node_replica::{
+    LocalShards, ReadCause, ReadError, ReadMode, ShardView, Unavailable, WriteCause, WriteError,
+};
+use node_rpc::{CallError, Handlers, Peer, Peers, RemoteError, verb};
+
+use crate::envelope::peer;
+use crate::handle::StrongHandle;
+use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::request::{self, Header};
+use crate::service::{StrongService, lowest_tokens};
+
+/// The pause between attempts doubles from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// So many leaders are remembered; then all are forgotten.
+const LEADERS_MAX: usize = 16_384;
+
+/// How long a replica has for a read before another one is asked, if the read has more time than that.
+const READ_ATTEMPT_MIN: Duration = Duration::from_secs(1);
+
+/// So many replicas catch up at a time, each within this time.
+const CATCH_UPS_MAX: usize = 64;
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// One shard's client of all groups of the cluster.
+pub struct StrongClient {
+    service: Rc<StrongService>,
+    peers: Rc<Peers>,
+    down: RefCell<Reader<BTreeSet<HostId>>>,
+    /// By group, where that is not the preferred one.
+    leaders: RefCell<BTreeMap<Uuid, HostId>>,
+}
+
+/// The attempts of one request.
+struct Attempts {
+    count: usize,
+    /// The leader that the last replica has named.
+    hint: Option<HostId>,
+    /// The last replica that was asked without a hint.
+    unhinted: Option<HostId>,
+    pause: Duration,
+}
+
+impl Attempts {
+    const fn new() -> Self {
+        Self {
+            count: 0,
+            hint: None,
+            unhinted: None,
+            pause: PAUSE_MIN,
+        }
+    }
+
+    /// Pauses, unless this is the first attempt to follow a hint; returns whether there is time for another.
+    async fn next(&mut self, host: HostId, hint: Option<HostId>, deadline: Deadline) -> bool {
+        if self.hint.is_none() {
+            self.unhinted = Some(host);
+        }
+        // Every other attempt goes by no hint, so that two replicas that name each other cannot hide the third.
+        self.hint = hint.filter(|_| self.hint.is_none());
+        self.count += 1;
+        let is_redirect = self.hint.is_some_and(|hint| hint != host);
+        // One that is sent at the last moment would end as unknown, where nothing has happened.
+        if deadline.remaining() <= self.pause + PAUSE_MAX {
+            return false;
+        }
+        if !is_redirect || self.count > 2 {
+            tokio::time::sleep(self.pause).await;
+            self.pause = (self.pause * 2).min(PAUSE_MAX);
+        }
+        true
+    }
+}
+
+fn call_error(host: HostId, operation: &Operation, error: CallError) -> Refusal {
+    let kind = match &error {
+        CallError::TooLarge(_) => WriteError::TooLarge,
+        error if operation.is_write() && error.may_have_executed() => WriteError::Unknown,
+        _ => return Refusal::Retry(None),
+    };
+    Refusal::Failed(kind(WriteCause::Call(host, Box::new(error))))
+}
+
+pub(crate) async fn call(
+    peers: &Peers,
+    peer: Option<Peer>,
+    host: HostId,
+    (header, token): (Header, Token),
+    operation: &Operation,
+    deadline: Deadline,
+) -> Response {
+    let (peer, body) = (
+        peer.ok_or(Refusal::Retry(None))?,
+        request::encode(header, token, operation),
+    );
+    let response = peers
+        .call(peer, &verb::TABLET_OPERATION, &body, deadline)
+        .await;
+    request::decode_response(
+        &response.map_err(|error| call_error(host, operation, error))?,
+        operation,
+    )
+}
+
+impl StrongClient {
+    /// For the shard of `local`.
+    #[must_use]
+    pub fn new(
+        local: Rc<LocalShards>,
+        handle: StrongHandle,
+        peers: Rc<Peers>,
+        down: Reader<BTreeSet<HostId>>,
+    ) -> Self {
+        let service = Rc::new(StrongService::new(local, handle));
+        Self {
+            service,
+            peers,
+            down: RefCell::new(down),
+            leaders: RefCell::default(),
+        }
+    }
+
+    /// The groups of this node.
+    #[must_use]
+    pub fn handle(&self) -> &StrongHandle {
+        &self.service.handle
+    }
+
+    /// Adds the verbs of its service to the handlers of this shard.
+    #[must_use]
+    pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
+        self.service.register_handlers(handlers)
+    }
+
+    fn is_up(&self, state: &ShardView, host: HostId) -> bool {
+        !self.down.borrow_mut().load().contains(&host) && !state.topology.is_excluded(host)
+    }
+
+    /// Refuses at once what has no majority.
+    fn check_majority(
+        &self,
+        state: &ShardView,
+        tablet: &Tablet,
+        level: Consistency,
+    ) -> Result<(), Unavailable> {
+        let voters = tablet.replica_sets().write;
+        let (required, alive) = (
+            voters.len() / 2 + 1,
+            voters
+                .iter()
+                .filter(|one| self.is_up(state, one.host))
+                .count(),
+        );
+        if alive >= required {
+            return Ok(());
+        }
+        Err(Unavailable {
+            level,
+            required: length_u32(required),
+            alive: length_u32(alive),
+            missing_replicas: None,
+        })
+    }
+
+    /// The replica to ask next: the leader as far as it is known, and after a failure each of the others in turn.
+    fn choose(
+        &self,
+        state: &ShardView,
+        table: &Table,
+        token: Token,
+        attempts: &Attempts,
+    ) -> Option<HostId> {
+        let map = state.tablets.get(table.id)?;
+        let tablet = map.tablet(token)?;
+        let is_usable =
+            |host: &HostId| tablet.storage_on(*host).is_some() && self.is_up(state, *host);
+        let known = || {
+            let leader = self
+                .leaders
+                .borrow()
+                .get(&tablet.raft_group.as_ref()?.id)
+                .copied();
+            leader
+                .filter(is_usable)
+                .or_else(|| Some(map.preferred_leader(table.id, token)?.host))
+        };
+        let first = if attempts.count == 0 {
+            known()
+        } else {
+            attempts.hint
+        };
+        first.filter(is_usable).or_else(|| {
+            let others =
+                BTreeSet::from_iter(tablet.all_replicas().map(|one| one.host).filter(is_usable));
+            let mut later = others
+                .iter()
+                .filter(|host| Some(**host) > attempts.unhinted);
+            later.next().or(others.first()).copied()
+        })
+    }
+
+    fn remember(&self, table: &Table, token: Token, host: HostId) {
+        let state = self.service.local.state();
+        let map = state.tablets.get(table.id);
+        let Some((map, group)) =
+            map.and_then(|map| Some((map, map.tablet(token)?.raft_group.as_ref()?)))
+        else {
+            return;
+        };
+        let mut leaders = self.leaders.borrow_mut();
+        if leaders.len() >= LEADERS_MAX {
+            leaders.clear();
+        }
+        if map
+            .preferred_leader(table.id, token)
+            .is_some_and(|one| one.host == host)
+        {
+            leaders.remove(&group.id);
+        } else {
+            leaders.insert(group.id, host);
+        }
+    }
+
+    /// Runs an operation on the leader of a token's tablet. A replay is void after any truncation later than `truncation`.
+    ///
+    /// # Errors
+    /// [`WriteError`] says whether it may have been applied.
+    ///
+    /// # Cancel safety
+    /// It may have been applied.
+    pub async fn submit(
+        &self,
+        (table, truncation): (&Arc<Table>, WriteTime),
+        token: Token,
+        operation: Operation,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<Outcome, WriteError> {
+        let (operation, counters) = (Arc::new(operation), self.handle().counters());
+        let result = self
+            .submit_until((table, truncation), token, &operation, level, deadline)
+            .await;
+        if operation.is_write() {
+            counters.writes.add(1);
+            match &result {
+                Ok(_) => {}
+                Err(error) if error.may_be_applied() => counters.writes_unknown.add(1),
+                Err(_) => counters.writes_failed.add(1),
+            }
+        }
+        result
+    }
+
+    async fn submit_until(
+        &self,
+        (table, truncation): (&Arc<Table>, WriteTime),
+        token: Token,
+        operation: &Arc<Operation>,
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<Outcome, WriteError> {
+        let (local, counters, mut attempts) = (
+            &self.service.local,
+            self.handle().counters(),
+            Attempts::new(),
+        );
+        loop {
+            let state = local.state();
+            let route = state
+                .route(table.id)
+                .filter(|route| !route.has_replaced(table));
+            let route = route.ok_or_else(|| WriteError::no_table(table.id))?;
+            self.check_majority(&state, route.tablet(token), level)
+                .map_err(WriteError::Unavailable)?;
+            let Some(host) = self.choose(&state, table, token, &attempts) else {
+                return Err(WriteError::Unreachable(WriteCause::NoLeader));
+            };
+            let remote = (host != state.local.host_id).then(|| peer(&state, host));
+            drop((route, state));
+            local.note(|| format!("Sending the request to the Raft leader {host}"));
+            let response = match remote {
+                None => {
+                    self.service
+                        .run((table, truncation), token, operation, deadline)
+                        .await
+                }
+                Some(peer) => {
+                    counters.forwarded.add(1);
+                    call(
+                        &self.peers,
+                        peer,
+                        host,
+                        (Header::new(table, truncation), token),
+                        operation,
+                        deadline,
+                    )
+                    .await
+                }
+            };
+            match response {
+                Ok(outcome) => {
+                    if attempts.count > 0 && operation.is_write() {
+                        self.remember(table, token, host);
+                    }
+                    return Ok(outcome);
+                }
+                Err(Refusal::Failed(error)) => return Err(error),
+                Err(Refusal::Retry(hint))
+                    if Box::pin(attempts.next(host, hint, deadline)).await =>
+                {
+                    counters.retries.add(1)
+                }
+                Err(Refusal::Retry(_)) => {
+                    return Err(WriteError::Unreachable(WriteCause::NoLeader));
+                }
+            }
+        }
+    }
+
+    /// Reads a part of a page from one replica, behind a read barrier in each of its tablets. This node is asked first.
+    ///
+    /// # Errors
+    /// It is [stale](ReadError::stale) if its tablets no longer share their replicas.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn read(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        level: Consistency,
+        mode: ReadMode,
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        let (local, counters, mut attempts) = (
+            &self.service.local,
+            self.handle().counters(),
+            Attempts::new(),
+        );
+        counters.reads.add(1);
+        loop {
+            let state = local.state();
+            let route = state
+                .route(table.id)
+                .filter(|route| !route.has_replaced(table));
+            let route = route.ok_or_else(|| ReadError::no_table(table))?;
+            let tokens = lowest_tokens(&route, table, command);
+            let Some((&token, others)) = tokens.split_first() else {
+                return Ok(ReadResult::default());
+            };
+            self.check_majority(&state, route.tablet(token), level)
+                .map_err(ReadError::Unavailable)?;
+            let is_here = attempts.count == 0 && route.read_owner(token).is_some();
+            let host = is_here
+                .then_some(state.local.host_id)
+                .or_else(|| self.choose(&state, table, token, &attempts));
+            let host = host.ok_or(ReadError::Timeout(ReadCause::NoLeader))?;
+            let hosts = |token| BTreeSet::from_iter(route.read_hosts(token));
+            if others.iter().any(|other| hosts(*other) != hosts(token)) {
+                return Err(ReadError::stale());
+            }
+            let remote = (host != state.local.host_id)
+                .then(|| (peer(&state, host), Header::new(table, route.truncation())));
+            drop((route, state));
+            let rows = match remote {
+                None => self.service.read(table, command, mode, deadline).await,
+                Some((peer, header)) => {
+                    Box::pin(self.read_remote(peer, host, header, command, deadline)).await
+                }
+            };
+            match rows {
+                Err(ReadError::Timeout(_))
+                    if Box::pin(attempts.next(host, None, deadline)).await =>
+                {
+                    counters.retries.add(1)
+                }
+                // A replica may have a damaged block.
+                Err(ReadError::Failed(_))
+                    if attempts.count < 2
+                        && Box::pin(attempts.next(host, None, deadline)).await =>
+                {
+                    counters.retries.add(1)
+                }
+                Err(error) if error.is_stale() => {
+                    return Err(ReadError::Timeout(ReadCause::NoLeader));
+                }
+                rows => return rows,
+            }
+        }
+    }
+
+    /// Waits until this node's replicas of some tokens have applied all that was committed before. Other tables have nothing
+    /// to wait for.
+    ///
+    /// # Errors
+    /// A replica finds no leader.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn catch_up(
+        &self,
+        table: TableId,
+        first: Token,
+        last: Token,
+    ) -> Result<(), WriteError> {
+        let state = self.service.local.state();
+        let table = state
+            .schema
+            .table_by_id(table)
+            .filter(|table| table.is_strongly_consistent)
+            .cloned();
+        let Some((map, table)) =
+            table.and_then(|table| Some((state.tablets.get(table.id)?.clone(), table)))
+        else {
+            return Ok(());
+        };
+        drop(state);
+        let pass = async |token: Token| {
+            let (deadline, mut attempts) = (Deadline::after(CATCH_UP_TIMEOUT), Attempts::new());
+            loop {
+                let state = self.service.local.state();
+                let Some(route) = state
+                    .route(table.id)
+                    .filter(|route| route.read_owner(token).is_some())
+                else {
+                    return Ok(());
+                };
+                let (host, truncation) = (state.local.host_id, route.truncation());
+                drop((route, state));
+                match self
+                    .service
+                    .run((&table, truncation), token, &self.service.barrier, deadline)
+                    .await
+                {
+                    Ok(_) => return Ok(()),
+                    Err(Refusal::Failed(error)) => return Err(error),
+                    Err(Refusal::Retry(_)) if attempts.next(host, None, deadline).await => {}
+                    Err(Refusal::Retry(_)) => {
+                        return Err(WriteError::Unreachable(WriteCause::NoLeader));
+                    }
+                }
+            }
+        };
+        let tokens = map
+            .ranges()
+            .filter(|(from, tablet)| *from <= last && first <= tablet.last_token);
+        stream::iter(tokens.map(|(from, _)| Ok(from)))
+            .try_for_each_concurrent(CATCH_UPS_MAX, &pass)
+            .await
+    }
+
+    async fn read_remote(
+        &self,
+        peer: Option<Peer>,
+        host: HostId,
+        header: Header,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        let mut body = Vec::with_capacity(160);
+        header.encode(&mut body);
+        body.extend(read::encode(None, None, command));
+        self.handle().counters().forwarded.add(1);
+        self.service
+            .local
+            .note(|| format!("Sending the read to replica {host}"));
+        let attempt =
+            Deadline::after(READ_ATTEMPT_MIN.max(deadline.remaining() / 2)).or_earlier(deadline);
+        let response = self
+            .peers
+            .call(
+                peer.ok_or(ReadError::stale())?,
+                &verb::TABLET_READ,
+                &body,
+                attempt,
+            )
+            .await;
+        let response = response.map_err(|error| match error {
+            CallError::Remote(RemoteError::TooLarge(size)) => {
+                ReadError::Rejected(ReadCause::ResponseTooLarge(host, size))
+            }
+            CallError::TooLarge(size) => {
+                ReadError::Rejected(ReadCause::RequestTooLarge(host, size))
+            }
+            error => ReadError::Timeout(ReadCause::Call(host, Box::new(error))),
+        })?;
+        ReadResult::decode_response(&decode_read(&response)?, command).map_err(|error| {
+            ReadError::Failed(ReadCause::BadResponse(host, Box::new(error.into())))
+        })
+    }
+}

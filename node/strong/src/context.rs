@@ -1,0 +1,150 @@
+//! What all groups of a shard share.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::ReadResult;
+use cql_types::{HostId, Uuid, WriteTime};
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use node_cluster::Tablet;
+use node_env::{InjectedBugs, Injections, NodeClock};
+use node_raft::{Driver, GroupId, MemberId, Snapshot};
+use node_replica::{LogPosition, Replica, Route, ShardView, WriteError};
+use node_rpc::Peers;
+use node_streaming::StreamReceiver;
+use tokio::sync::Semaphore;
+
+use crate::envelope::{Content, Envelope, Outbox};
+use crate::frames::Frames;
+use crate::handle::{Request, Responder, StrongHandle};
+use crate::log_store::Identity;
+use crate::membership::replica_of;
+use crate::operation::Response;
+
+/// No entry is longer, so that every node can receive it.
+pub const ENTRY_BYTES_MAX: usize = 15 << 20;
+
+/// What the rows around an entry take of its frame, at most.
+const ENTRY_OVERHEAD: usize = 2 << 10;
+
+/// Work that took more than one turn.
+pub(crate) enum Completed {
+    Read(Box<CompletedRead>),
+    /// A member has copied the rows of a snapshot, or failed to.
+    Copy {
+        group: GroupId,
+        member: MemberId,
+        snapshot: Option<Box<Snapshot>>,
+    },
+    /// It has responded by itself.
+    Request,
+}
+
+/// The rows that a leader has read for a request.
+pub(crate) struct CompletedRead {
+    pub(crate) group: GroupId,
+    pub(crate) term: u64,
+    pub(crate) request: Request,
+    /// The last truncation of the table when the read began.
+    pub(crate) truncation: WriteTime,
+    /// `None` if it must be read again.
+    pub(crate) rows: Result<Option<ReadResult>, WriteError>,
+}
+
+/// What follows when the frames of a turn are durable.
+pub(crate) enum AfterSync {
+    /// The write of a group with this number is.
+    Persisted(GroupId, u64),
+    /// The pending replica of this transition has its snapshot.
+    Streamed(Uuid),
+    /// A replica has the voters that this transition asks for.
+    Reconfigured(Uuid),
+}
+
+pub(crate) struct Context {
+    pub(crate) replica: Rc<Replica>,
+    pub(crate) peers: Rc<Peers>,
+    pub(crate) streams: Rc<StreamReceiver>,
+    pub(crate) handle: StrongHandle,
+    pub(crate) clock: Arc<NodeClock>,
+    pub(crate) bugs: InjectedBugs,
+    pub(crate) injections: Injections,
+    pub(crate) driver: Driver,
+    /// The state that the groups were last brought in line with.
+    pub(crate) state: Rc<ShardView>,
+    pub(crate) down: Arc<BTreeSet<HostId>>,
+    pub(crate) is_stopping: bool,
+    pub(crate) frames: Frames,
+    pub(crate) after_sync: Vec<AfterSync>,
+    /// The same for earlier turns, by the position of their last frame.
+    pub(crate) unsynced: VecDeque<(LogPosition, Vec<AfterSync>)>,
+    pub(crate) outbox: Outbox,
+    /// They leave when the frames are written, so that no client is told of a row that a read could miss.
+    pub(crate) responses: Vec<(Responder, Response)>,
+    /// The groups whose requests may be able to go on.
+    pub(crate) touched: BTreeSet<GroupId>,
+    pub(crate) work: FuturesUnordered<LocalBoxFuture<'static, Completed>>,
+    pub(crate) large_reads: Rc<Semaphore>,
+    pub(crate) copies: Rc<Semaphore>,
+}
+
+impl Context {
+    /// The route to the table of a running group.
+    pub(crate) fn route(&self, identity: Identity) -> Rc<Route> {
+        match self.state.route(identity.table) {
+            Some(route) => route,
+            None => unreachable!("a group of the dropped table {} runs", identity.table),
+        }
+    }
+
+    /// Takes a group out of the driver. Its write numbers begin again with its next start, so no earlier sync may count for them.
+    pub(crate) fn stop(&mut self, group: GroupId) {
+        self.driver.stop(group);
+        let earlier = self.unsynced.iter_mut().map(|(_, all)| all);
+        for all in earlier.chain([&mut self.after_sync]) {
+            all.retain(|one| !matches!(one, AfterSync::Persisted(id, _) if *id == group));
+        }
+    }
+
+    pub(crate) fn is_up(&self, host: HostId) -> bool {
+        !self.down.contains(&host) && !self.state.topology.is_excluded(host)
+    }
+
+    pub(crate) fn is_member_up(&self, tablet: &Tablet, member: MemberId) -> bool {
+        replica_of(tablet, member).is_some_and(|replica| self.is_up(replica.host))
+    }
+
+    /// The most bytes of an entry that this shard can store.
+    pub(crate) fn entry_bytes_max(&self) -> usize {
+        let frame = self.replica.store().batch_max();
+        frame.saturating_sub(ENTRY_OVERHEAD).min(ENTRY_BYTES_MAX)
+    }
+
+    /// Sends to a member, unless the tablet does not name it yet or any more.
+    pub(crate) fn send(
+        &mut self,
+        group: GroupId,
+        identity: Identity,
+        to: MemberId,
+        content: Content,
+    ) {
+        let route = self.route(identity);
+        if let Some(replica) = replica_of(route.tablet(identity.last), to) {
+            let envelope = Envelope {
+                group,
+                truncation: route.truncation(),
+                content,
+            };
+            self.outbox
+                .push(&self.peers, &self.state, replica, &envelope);
+        }
+    }
+
+    /// The node that leads a group, as far as this member knows.
+    pub(crate) fn leader_host(&self, group: GroupId, identity: Identity) -> Option<HostId> {
+        let leader = self.driver.position(group)?.leader?;
+        Some(replica_of(self.route(identity).tablet(identity.last), leader)?.host)
+    }
+}

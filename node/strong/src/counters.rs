@@ -1,0 +1,40 @@
+//! The metrics of strongly consistent tables.
+
+use std::sync::atomic::AtomicU64;
+
+node_env::counters! {
+    /// What the strongly consistent tables of a node have done.
+    pub struct StrongCounters {
+        /// Writes to strongly consistent tables that this node has coordinated, one for each partition.
+        writes: node_env::Counter = "messina_strong_writes_total",
+        /// Those whose outcome is unknown.
+        writes_unknown: node_env::Counter = "messina_strong_writes_unknown_total",
+        /// Those that failed and were not applied.
+        writes_failed: node_env::Counter = "messina_strong_writes_failed_total",
+        /// Linearizable reads that this node has coordinated, one for each part of a page.
+        reads: node_env::Counter = "messina_strong_reads_total",
+        /// Requests that this node has sent to another one, because that leads or has a replica.
+        forwarded: node_env::Counter = "messina_strong_forwarded_total",
+        /// Requests that were sent again, because a node did not lead or did not respond.
+        retries: node_env::Counter = "messina_strong_retries_total",
+        /// Raft entries with writes that this node has applied.
+        entries_applied: node_env::Counter = "messina_strong_entries_applied_total",
+        /// Times that this node became the leader of a tablet.
+        elections_won: node_env::Counter = "messina_strong_elections_won_total",
+        /// Tablets that this node has copied, because it was new or behind the Raft log.
+        snapshots_installed: node_env::Counter = "messina_strong_snapshots_installed_total",
+        /// Raft messages that were dropped: their group or sender is unknown or outdated, or the shard is behind.
+        messages_dropped: node_env::Counter = "messina_strong_messages_dropped_total",
+    }
+}
+
+/// The groups of one shard at its last tick.
+#[derive(Debug, Default)]
+pub(crate) struct Gauges {
+    pub(crate) groups: AtomicU64,
+    pub(crate) leaders: AtomicU64,
+    pub(crate) awake: AtomicU64,
+    pub(crate) leaderless: AtomicU64,
+    pub(crate) failed: AtomicU64,
+    pub(crate) log_bytes: AtomicU64,
+}

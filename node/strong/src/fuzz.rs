@@ -1,0 +1,164 @@
+//! The fuzz target of all that a strongly consistent tablet reads from other nodes and from its log.
+
+use bytes::Bytes;
+
+use crate::command::{Command, Machine};
+use crate::envelope::Envelope;
+use crate::operation::Operation;
+use crate::request;
+
+/// Reads any bytes as an entry, a snapshot, a message, a request and a response. What is accepted must survive another encoding.
+///
+/// # Panics
+/// If it does not.
+pub fn tablet_raft(bytes: &[u8]) {
+    if let Ok(command) = Command::decode(bytes) {
+        let again = match &command {
+            Command::Write(writes) => writes.encode(0),
+            Command::Split(split) => split.encode(),
+        };
+        assert_eq!(Command::decode(&again), Ok(command));
+    }
+    if let Ok(machine) = Machine::decode(bytes) {
+        assert_eq!(machine.encode(), bytes);
+    }
+    if let Ok(envelope) = Envelope::decode(&mut &*bytes) {
+        let mut again = Vec::new();
+        envelope.encode(&mut again);
+        assert_eq!(Envelope::decode(&mut &again[..]), Ok(envelope));
+    }
+    let mut operations = vec![Operation::Barrier, Operation::Flush(0), Operation::LogEnd];
+    if let Ok((header, token, operation)) = request::decode(bytes) {
+        let again = request::decode(&request::encode(header, token, &operation));
+        assert_eq!(again, Ok((header, token, operation.clone())));
+        operations.push(operation);
+    }
+    for operation in &operations {
+        if let Ok(outcome) = request::decode_response(&Bytes::copy_from_slice(bytes), operation) {
+            let again = request::encode_response(Ok(outcome.clone()));
+            assert_eq!(
+                request::decode_response(&again, operation).ok(),
+                Some(outcome)
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
+    use cql_schema::{ColumnNumber, Table};
+    use cql_types::{CqlType, PartitionKey, Token, WriteTime};
+    use node_env::{Rng as _, SeededRng};
+    use node_raft::GroupId;
+
+    use super::*;
+    use crate::command::{Split, Writes};
+    use crate::envelope::Content;
+    use crate::operation::{LogEnd, Outcome};
+    use crate::request::Header;
+
+    fn examples() -> Vec<Vec<u8>> {
+        let table = Table::builder("k", "t")
+            .partition_key("p", CqlType::Int)
+            .build()
+            .unwrap();
+        let mut row = RowBuilder::new();
+        row.set(ColumnNumber(0), WriteTime(5), b"v");
+        let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.finish());
+        let mutation = Mutation::new(
+            &table,
+            PartitionKey::from_components(&[b"key"]).unwrap(),
+            update,
+        );
+        let writes = Writes {
+            truncation: WriteTime(1),
+            time: WriteTime(5),
+            replicated: 3,
+            mutations: vec![mutation.clone(); 2],
+        };
+        let split = Split {
+            version: 4,
+            children: vec![(GroupId(1), Token(-5)), (GroupId(2), Token(5))],
+        };
+        let mut quiesce = Vec::new();
+        let content = Content::Quiesce {
+            term: 2,
+            index: 9,
+            replicated: 8,
+        };
+        Envelope {
+            group: GroupId(1),
+            truncation: WriteTime(0),
+            content,
+        }
+        .encode(&mut quiesce);
+        let operations = [
+            Operation::Write(mutation.clone()),
+            Operation::Increment(CounterUpdate(mutation.clone())),
+            Operation::Logged(mutation.clone(), WriteTime(5)),
+            Operation::Replay(mutation.clone()),
+            Operation::Barrier,
+            Operation::Flush(7),
+            Operation::LogEnd,
+        ];
+        let header = Header::new(&table, WriteTime(1));
+        let requests = operations.iter().map(|operation| {
+            let bytes = request::encode(header, mutation.token, operation);
+            assert_eq!(
+                request::decode(&bytes),
+                Ok((header, mutation.token, operation.clone()))
+            );
+            bytes
+        });
+        let outcomes = [
+            Outcome::Done,
+            Outcome::Time(WriteTime(5)),
+            Outcome::LogEnd(LogEnd { term: 2, index: 9 }),
+        ];
+        let responses = outcomes.map(|outcome| request::encode_response(Ok(outcome)).to_vec());
+        assert_eq!(
+            Command::decode(&writes.encode(0)),
+            Ok(Command::Write(writes.clone()))
+        );
+        assert_eq!(
+            Command::decode(&split.encode()),
+            Ok(Command::Split(split.clone()))
+        );
+        let others = [
+            writes.encode(0).to_vec(),
+            split.encode().to_vec(),
+            Machine::new(Token(1)).encode().to_vec(),
+            quiesce,
+        ];
+        requests.chain(responses).chain(others).collect()
+    }
+
+    #[test]
+    fn damaged_bytes_are_refused_or_survive_another_encoding() {
+        let mut rng = SeededRng::new(1);
+        for example in examples() {
+            for length in 0..=example.len() {
+                tablet_raft(&example[..length]);
+            }
+            for _ in 0..500 {
+                let mut damaged = example.clone();
+                for _ in 0..=rng.index(3) {
+                    let at = rng.index(damaged.len());
+                    damaged[at] = rng.next_u64().to_le_bytes()[0];
+                }
+                tablet_raft(&damaged);
+            }
+        }
+    }
+
+    #[test]
+    fn a_write_to_another_token_than_its_key_has_is_refused() {
+        let mut write = examples().remove(0);
+        write[32] ^= 1;
+        assert_eq!(
+            request::decode(&write),
+            Err(node_replica::MessageError::Inconsistent)
+        );
+    }
+}

@@ -1,0 +1,301 @@
+//! Which groups run on a shard: those of the tablets that it stores.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cql_types::{TableId, Token};
+use node_cluster::{RaftGroup, Tablet, TabletMap};
+use node_raft::{GroupId, GroupState, MemberId, Members};
+
+use crate::apply::{Child, apply};
+use crate::command::Machine;
+use crate::context::Context;
+use crate::group::Group;
+use crate::log_store::{GroupRows, Identity, LoadError, Stored};
+use crate::recovery;
+
+#[derive(Default)]
+pub(crate) struct Groups {
+    pub(crate) running: BTreeMap<GroupId, Group>,
+    /// By table and last token.
+    by_token: BTreeMap<(TableId, Token), GroupId>,
+    /// The tablets that the groups were last brought in line with.
+    maps: BTreeMap<TableId, TabletMap>,
+    /// Those whose tablet is in transition.
+    pub(crate) moving: BTreeSet<GroupId>,
+    /// Those that have committed entries to apply.
+    pub(crate) behind: BTreeSet<GroupId>,
+    /// Those that do not run, and must not start afresh: they would forget their votes.
+    pub(crate) failed: BTreeSet<GroupId>,
+    /// Whether one has started since this was last cleared.
+    pub(crate) has_started: bool,
+}
+
+fn id_of(group: &RaftGroup) -> GroupId {
+    GroupId(group.id.as_u128())
+}
+
+/// The group and the member that this shard must run for a tablet.
+fn wanted<'t>(tablet: &'t Tablet, cx: &Context) -> Option<(&'t RaftGroup, MemberId)> {
+    let (local, group) = (&cx.state.local, tablet.raft_group.as_deref()?);
+    let is_here = tablet.shard_on(local.host_id, local.shards) == Some(cx.replica.shard());
+    Some((
+        group,
+        MemberId::new(group.member(local.host_id).filter(|_| is_here)?)?,
+    ))
+}
+
+fn is_wanted(id: GroupId, identity: Identity, cx: &Context) -> bool {
+    let map = cx.state.tablets.get(identity.table);
+    let tablet = map.and_then(|map| map.tablet(identity.last));
+    tablet
+        .and_then(|tablet| wanted(tablet, cx))
+        .is_some_and(|(group, member)| (id_of(group), member) == (id, identity.member))
+}
+
+impl Groups {
+    /// Starts the stored groups, and deletes those whose tablet has left. No published state is older than their rows.
+    pub(crate) fn restore(
+        &mut self,
+        stored: BTreeMap<GroupId, Result<Stored, LoadError>>,
+        cx: &mut Context,
+    ) {
+        for (id, stored) in stored {
+            match stored {
+                Ok(Stored { identity, state }) if is_wanted(id, identity, cx) => {
+                    match Group::start(id, identity, state, cx) {
+                        Ok(group) => self.insert(group, true, cx),
+                        Err(error) => self.fail(id, &error),
+                    }
+                }
+                Ok(_) => cx
+                    .frames
+                    .push(GroupRows::new(cx.replica.shard(), id).erase(cx.clock.write_time())),
+                Err(error) => self.fail(id, &error),
+            }
+        }
+    }
+
+    fn fail(&mut self, id: GroupId, error: &dyn std::fmt::Display) {
+        if self.failed.insert(id) {
+            tracing::error!(group = %id, %error, "a replica of a strongly consistent tablet cannot start");
+        }
+    }
+
+    /// With `may_campaign`, the preferred leader saves the others their election timeout.
+    fn insert(&mut self, group: Group, may_campaign: bool, cx: &mut Context) {
+        let Identity { table, last, .. } = group.identity;
+        let preferred = cx
+            .state
+            .tablets
+            .get(table)
+            .and_then(|map| map.preferred_leader(table, last));
+        if may_campaign
+            && group.machine.is_some()
+            && preferred.is_some_and(|one| one.host == cx.state.local.host_id)
+        {
+            cx.driver.campaign_if_voter(group.id);
+        }
+        self.by_token.insert((table, last), group.id);
+        self.running.insert(group.id, group);
+        self.has_started = true;
+    }
+
+    /// Takes a group away, and leaves its rows.
+    pub(crate) fn remove(&mut self, id: GroupId, cx: &mut Context) -> Option<Group> {
+        let mut group = self.running.remove(&id)?;
+        self.by_token
+            .remove(&(group.identity.table, group.identity.last));
+        self.moving.remove(&id);
+        self.behind.remove(&id);
+        group.stop(cx);
+        Some(group)
+    }
+
+    /// Brings the groups in line with the state of `cx`, for the tables whose tablets have changed.
+    pub(crate) fn follow(&mut self, cx: &mut Context) {
+        let tablets = cx.state.tablets.clone();
+        let is_same = |table: &TableId| {
+            tablets
+                .get(*table)
+                .zip(self.maps.get(table))
+                .is_some_and(|(new, old)| new.is(old))
+        };
+        let known = self.maps.keys().copied();
+        let changed = BTreeSet::from_iter(
+            known
+                .chain(tablets.strongly_consistent())
+                .filter(|table| !is_same(table)),
+        );
+        for table in changed {
+            self.follow_table(table, cx);
+        }
+        if !self.failed.is_empty() {
+            let tables = tablets
+                .strongly_consistent()
+                .filter_map(|table| tablets.get(table));
+            let all = tables
+                .flat_map(TabletMap::tablets)
+                .filter_map(|tablet| wanted(tablet, cx));
+            let all = BTreeSet::from_iter(all.map(|(group, _)| id_of(group)));
+            let shard = cx.replica.shard();
+            for gone in self.failed.extract_if(.., |id| !all.contains(id)) {
+                cx.frames
+                    .push(GroupRows::new(shard, gone).erase(cx.clock.write_time()));
+            }
+        }
+    }
+
+    pub(crate) fn follow_table(&mut self, table: TableId, cx: &mut Context) {
+        let own = self
+            .by_token
+            .range((table, Token::MIN)..=(table, Token::MAX));
+        let own = own.filter_map(|(_, id)| self.running.get(id));
+        let gone = Vec::from_iter(
+            own.filter(|group| !is_wanted(group.id, group.identity, cx))
+                .map(|group| group.id),
+        );
+        for id in gone {
+            if let Some(group) = self.remove(id, cx) {
+                cx.frames.push(group.rows.erase(cx.clock.write_time()));
+            }
+        }
+        let Some(map) = cx
+            .state
+            .tablets
+            .get(table)
+            .filter(|map| map.is_strongly_consistent())
+            .cloned()
+        else {
+            self.maps.remove(&table);
+            return;
+        };
+        // From the top, because a tablet that was split off lies below its parent.
+        for (first, tablet) in Vec::from_iter(map.ranges()).into_iter().rev() {
+            let Some((group, member)) = wanted(tablet, cx) else {
+                continue;
+            };
+            let (id, last) = (id_of(group), tablet.last_token);
+            if !self.running.contains_key(&id) && !self.failed.contains(&id) {
+                self.create(
+                    tablet,
+                    group,
+                    Identity {
+                        table,
+                        last,
+                        member,
+                    },
+                    cx,
+                );
+            }
+            self.update(id, first, tablet, cx);
+        }
+        self.maps.insert(table, map);
+    }
+
+    fn create(&mut self, tablet: &Tablet, group: &RaftGroup, identity: Identity, cx: &mut Context) {
+        let (id, local) = (id_of(group), &cx.state.local);
+        if let Some((replica, _)) = tablet
+            .storage_on(local.host_id)
+            .filter(|(one, _)| one.shard.0 >= local.shards)
+        {
+            let why = format!(
+                "it is on shard {}; start the node with --smp {} or more",
+                replica.shard,
+                replica.shard.0 + 1
+            );
+            return self.fail(id, &why);
+        }
+        let is_pending = tablet
+            .pending_replica()
+            .is_some_and(|one| one.host == local.host_id);
+        let state = match group
+            .founding
+            .filter(|founding| identity.member.get() <= founding.members.into())
+        {
+            Some(founding) => {
+                let voters = (1..=founding.members.into()).filter_map(MemberId::new);
+                let mut state = GroupState::initial(Members::of_voters(voters));
+                state.snapshot.data = Machine::new(founding.first).encode();
+                state
+            }
+            None if !is_pending && self.may_split_off(identity) => return,
+            None => GroupState::joining(),
+        };
+        let group = Group::create(id, identity, state, cx);
+        self.insert(group, true, cx);
+    }
+
+    /// Whether a group of this shard may still apply the split that begins a tablet's group.
+    fn may_split_off(
+        &self,
+        Identity {
+            table,
+            last,
+            member,
+        }: Identity,
+    ) -> bool {
+        let above = self.by_token.range((table, last)..=(table, Token::MAX));
+        let mut above = above.filter_map(|(_, id)| self.running.get(id));
+        above
+            .find(|group| group.identity.member == member)
+            .is_some_and(|parent| parent.machine.is_none_or(|machine| machine.first <= last))
+    }
+
+    fn update(&mut self, id: GroupId, first: Token, tablet: &Tablet, cx: &mut Context) {
+        let Some(group) = self.running.get_mut(&id) else {
+            return;
+        };
+        group.first = first;
+        if recovery::is_due(group, tablet, cx) {
+            if let Err(error) = recovery::recover(group, cx) {
+                self.remove(id, cx);
+                return self.fail(id, &error);
+            }
+            group.first = first;
+        }
+        let has_moved = match tablet.transition {
+            Some(_) => self.moving.insert(id),
+            None => self.moving.remove(&id),
+        };
+        if has_moved
+            || tablet.transition.is_some()
+            || group.machine.is_some_and(|machine| machine.first < first)
+        {
+            group.wake(cx);
+        }
+    }
+
+    /// Applies what the groups that are behind can.
+    pub(crate) fn apply(&mut self, cx: &mut Context) {
+        for id in std::mem::take(&mut self.behind) {
+            while let Some(group) = self.running.get_mut(&id) {
+                let table = group.identity.table;
+                let Some(children) = apply(group, cx) else {
+                    if !group.unapplied.is_empty() {
+                        self.behind.insert(id);
+                    }
+                    break;
+                };
+                children
+                    .into_iter()
+                    .for_each(|child| self.split_off(child, cx));
+                // Behind the rows of its children: a start that lacks these must apply the split again.
+                if let Some(group) = self.running.get_mut(&id) {
+                    group.take_snapshot(cx);
+                }
+                self.follow_table(table, cx);
+            }
+        }
+    }
+
+    fn split_off(&mut self, child: Child, cx: &mut Context) {
+        let is_known = self.running.contains_key(&child.id) || self.failed.contains(&child.id);
+        if !is_known && is_wanted(child.id, child.identity, cx) {
+            let group = Group::create(child.id, child.identity, child.state, cx);
+            self.insert(group, false, cx);
+            if child.campaigns {
+                cx.driver.campaign_if_voter(child.id);
+            }
+        }
+    }
+}

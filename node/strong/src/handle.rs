@@ -1,0 +1,264 @@
+//! The way to the groups of a node, from any of its threads.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use cql_schema::Table;
+use cql_types::{HostId, ShardId, Token, WriteTime};
+use node_cluster::ClusterState;
+use node_env::{Deadline, Metric, metrics};
+use node_replica::{NoResponse, WriteCause, WriteError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+
+use crate::counters::{Gauges, StrongCounters};
+use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
+
+/// Events that may wait for one shard.
+const EVENTS_MAX: usize = 8_192;
+
+/// The KiB of Raft messages that may wait for one shard: twice the largest entry.
+const MESSAGE_KIB_MAX: usize = 32 << 10;
+
+/// An operation on its way to a group.
+pub(crate) struct Request {
+    pub(crate) table: Arc<Table>,
+    pub(crate) token: Token,
+    /// The last truncation that its coordinator knew.
+    pub(crate) truncation: WriteTime,
+    pub(crate) operation: Arc<Operation>,
+    pub(crate) responder: Responder,
+}
+
+/// Dropping it leaves the outcome unknown.
+pub(crate) struct Responder(oneshot::Sender<Response>);
+
+impl Responder {
+    pub(crate) fn respond(self, response: Response) {
+        // One who has given up takes no response.
+        drop(self.0.send(response));
+    }
+
+    pub(crate) fn retry(self, leader: Option<HostId>) {
+        self.respond(Err(Refusal::Retry(leader)));
+    }
+
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.0.is_closed()
+    }
+}
+
+pub(crate) enum Event {
+    Request(Request),
+    /// A request for another node, from a thread that has no connections.
+    Forward(HostId, Box<Request>, Deadline),
+    /// Envelopes from a node, with their share of the queue's memory.
+    Messages(HostId, Bytes, OwnedSemaphorePermit),
+    /// The node stops; the sender learns when its leaderships are elsewhere.
+    Stop(oneshot::Sender<()>),
+}
+
+struct Shard {
+    events: mpsc::Sender<Event>,
+    message_memory: Arc<Semaphore>,
+    gauges: Arc<Gauges>,
+}
+
+/// The input of one shard's [`GroupHost`](crate::GroupHost).
+pub struct Inbox {
+    pub(crate) events: mpsc::Receiver<Event>,
+    pub(crate) gauges: Arc<Gauges>,
+}
+
+/// Sends requests to the groups of all shards; a clone is the same.
+#[derive(Clone)]
+pub struct StrongHandle {
+    shards: Arc<[Shard]>,
+    counters: Arc<StrongCounters>,
+}
+
+impl StrongHandle {
+    /// A handle, and an inbox for each of so many shards.
+    #[must_use]
+    pub fn new(shards: u32) -> (Self, Vec<Inbox>) {
+        let pairs = ShardId::all(shards).map(|_| {
+            let ((sender, events), gauges) = (mpsc::channel(EVENTS_MAX), Arc::<Gauges>::default());
+            let shard = Shard {
+                events: sender,
+                message_memory: Arc::new(Semaphore::new(MESSAGE_KIB_MAX)),
+                gauges: Arc::clone(&gauges),
+            };
+            (shard, Inbox { events, gauges })
+        });
+        let (shards, inboxes): (Vec<_>, _) = pairs.unzip();
+        let handle = Self {
+            shards: shards.into(),
+            counters: Arc::default(),
+        };
+        (handle, inboxes)
+    }
+
+    /// The counters of the node.
+    #[must_use]
+    pub fn counters(&self) -> &StrongCounters {
+        &self.counters
+    }
+
+    fn total(&self, gauge: fn(&Gauges) -> &AtomicU64) -> u64 {
+        let shards = self.shards.iter();
+        shards
+            .map(|shard| gauge(&shard.gauges).load(Ordering::Relaxed))
+            .sum()
+    }
+
+    /// The replicas on this node that lead their group.
+    #[must_use]
+    pub fn led_groups(&self) -> u64 {
+        self.total(|gauges| &gauges.leaders)
+    }
+
+    /// The replicas on this node that send or expect heartbeats.
+    #[must_use]
+    pub fn awake_groups(&self) -> u64 {
+        self.total(|gauges| &gauges.awake)
+    }
+
+    /// The replicas on this node that have been without a leader for some seconds.
+    #[must_use]
+    pub fn leaderless_groups(&self) -> u64 {
+        self.total(|gauges| &gauges.leaderless)
+    }
+
+    /// The replicas on this node that have stopped after an error.
+    #[must_use]
+    pub fn failed_groups(&self) -> u64 {
+        self.total(|gauges| &gauges.failed)
+    }
+
+    /// The metrics of the node.
+    #[must_use]
+    pub fn metrics(&self) -> Vec<Metric> {
+        let now = metrics! {
+            /// Replicas of strongly consistent tablets on this node, each a member of a Raft group.
+            Gauge "messina_strong_groups" = self.total(|gauges| &gauges.groups),
+            /// Those that lead their group.
+            Gauge "messina_strong_groups_led" = self.led_groups(),
+            /// Those that are not idle, and send or expect heartbeats.
+            Gauge "messina_strong_groups_awake" = self.awake_groups(),
+            /// Those that have been without a leader for 5 s.
+            Gauge "messina_strong_groups_leaderless" = self.leaderless_groups(),
+            /// Those that have stopped after an error, which the log names.
+            Gauge "messina_strong_groups_failed" = self.failed_groups(),
+            /// Bytes of their Raft logs in memory.
+            Gauge "messina_strong_log_bytes" = self.total(|gauges| &gauges.log_bytes),
+        };
+        [now, self.counters.counts()].concat()
+    }
+
+    /// Runs an operation on the replica of this node.
+    ///
+    /// # Cancel safety
+    /// A write may have been applied.
+    pub(crate) async fn call(
+        &self,
+        shard: ShardId,
+        (table, truncation): (&Arc<Table>, WriteTime),
+        token: Token,
+        operation: &Arc<Operation>,
+        deadline: Deadline,
+    ) -> Response {
+        let (sender, response) = oneshot::channel();
+        let request = Event::Request(Request {
+            table: Arc::clone(table),
+            token,
+            truncation,
+            operation: Arc::clone(operation),
+            responder: Responder(sender),
+        });
+        let shard = self.shards.get(shard.index()).ok_or(Refusal::Retry(None))?;
+        match shard.events.try_send(request) {
+            Ok(()) => {}
+            Err(mpsc::error::TrySendError::Closed(_)) => return Err(Refusal::Retry(None)),
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                return Err(Refusal::Failed(NoResponse::NotSent.into()));
+            }
+        }
+        match deadline.run(response).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(_)) | Err(_) if !operation.is_write() => Err(Refusal::Retry(None)),
+            Ok(Err(_)) => Err(Refusal::unknown()),
+            Err(_) => Err(Refusal::Failed(WriteError::Unknown(
+                WriteCause::NotCommitted,
+            ))),
+        }
+    }
+
+    /// Where the log of a node's replica ends; `None` if it does not say in time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn log_end(
+        &self,
+        state: &ClusterState,
+        table: &Arc<Table>,
+        token: Token,
+        host: HostId,
+        deadline: Deadline,
+    ) -> Option<LogEnd> {
+        let (operation, truncation) = (Arc::new(Operation::LogEnd), state.truncation(table.id));
+        let response = if host == state.local.host_id {
+            self.call(
+                state.owner(table.id, token)?,
+                (table, truncation),
+                token,
+                &operation,
+                deadline,
+            )
+            .await
+        } else {
+            let (sender, response) = oneshot::channel();
+            let request = Request {
+                table: Arc::clone(table),
+                token,
+                truncation,
+                operation,
+                responder: Responder(sender),
+            };
+            self.shards
+                .first()?
+                .events
+                .try_send(Event::Forward(host, Box::new(request), deadline))
+                .ok()?;
+            deadline.run(response).await.ok()?.ok()?
+        };
+        match response {
+            Ok(Outcome::LogEnd(end)) => Some(end),
+            Ok(_) | Err(_) => None,
+        }
+    }
+
+    /// Queues envelopes for a shard, or drops them: Raft sends again what matters.
+    pub(crate) fn deliver(&self, shard: ShardId, from: HostId, envelopes: Bytes) {
+        let kib = u32::try_from(envelopes.len().div_ceil(1 << 10)).unwrap_or(u32::MAX);
+        let sent = self.shards.get(shard.index()).and_then(|shard| {
+            let memory = Arc::clone(&shard.message_memory).try_acquire_many_owned(kib);
+            let event = Event::Messages(from, envelopes, memory.ok()?);
+            shard.events.try_send(event).ok()
+        });
+        self.counters.messages_dropped.add(sent.is_none().into());
+    }
+
+    /// For a shard that stops: waits until other nodes lead its groups, as far as they can.
+    ///
+    /// # Cancel safety
+    /// Safe: the others elect leaders when it is gone.
+    pub async fn transfer_leaderships(&self, shard: ShardId) {
+        let (sender, done) = oneshot::channel();
+        if let Some(shard) = self.shards.get(shard.index())
+            && shard.events.send(Event::Stop(sender)).await.is_ok()
+        {
+            // An error means that the host has ended.
+            let _is_running = done.await;
+        }
+    }
+}

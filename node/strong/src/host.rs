@@ -1,0 +1,601 @@
+//! The task that runs all groups of a shard.
+//!
+//! ```text
+//! requests, messages, syncs, ticks ─► groups ─► driver.poll ─► messages ─► frames ─► responses
+//!                                        ▲                                             │
+//!                                        └──────── while a group can go on ────────────┘
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cql_types::{HostId, Uuid, length_usize};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use node_cluster::{ClusterState, LocalProgress};
+use node_env::{Deadline, Env, Published, Reader};
+use node_raft::{Driver, GroupId, Output, RequestId, Settings};
+use node_replica::{ApplyError, Replica};
+use node_rpc::Peers;
+use node_streaming::StreamReceiver;
+use system_tables::types::TabletStage;
+use tokio::sync::{Semaphore, oneshot};
+
+use crate::apply::BEFORE_MEMBERS;
+use crate::context::{AfterSync, Completed, Context, ENTRY_BYTES_MAX};
+use crate::envelope::{Content, peer};
+use crate::groups::Groups;
+use crate::handle::{Event, Inbox, Request, StrongHandle};
+use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
+use crate::membership::new_voters;
+use crate::operation::{LogEnd, Operation, Outcome};
+use crate::receive::Receiver;
+use crate::request::Header;
+use crate::{client, copy, log_store};
+
+/// An election begins after 0.6 to 1.2 s without a leader.
+const SETTINGS: Settings = Settings {
+    election_ticks: 12,
+    heartbeat_ticks: 3,
+    message_bytes: 256 << 10,
+    messages_in_flight: 32,
+    uncommitted_bytes: 32 << 20,
+    apply_bytes: 1 << 20,
+    command_bytes: ENTRY_BYTES_MAX,
+    max_pending_requests: 64,
+    snapshot_ticks: 20,
+};
+
+/// Events that are taken up in one turn.
+const EVENTS_PER_TURN: usize = 512;
+
+/// The Raft logs of a shard may take this part of what its memtables may.
+const LOG_PART: u64 = 4;
+
+/// So many reads of large rows for conditions run at a time, and so many tablets are copied.
+const LARGE_READS_MAX: usize = 4;
+const COPIES_MAX: usize = 2;
+
+const LOAD_RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What a host is made of.
+pub struct HostParts {
+    /// Clock, RNG and injected bugs.
+    pub env: Env,
+    /// The replica of its shard.
+    pub replica: Rc<Replica>,
+    /// The shard's connections to other nodes.
+    pub peers: Rc<Peers>,
+    /// Copies tablets.
+    pub streams: Rc<StreamReceiver>,
+    /// That of the node.
+    pub handle: StrongHandle,
+    /// That of the shard.
+    pub inbox: Inbox,
+    /// The states of the cluster.
+    pub states: Reader<ClusterState>,
+    /// The nodes that are marked down.
+    pub down: Reader<BTreeSet<HostId>>,
+    /// What group 0 reports to its leader.
+    pub progress: Published<LocalProgress>,
+}
+
+/// Runs the groups of one shard.
+pub struct GroupHost {
+    cx: Context,
+    groups: Groups,
+    receiver: Receiver,
+    inbox: Inbox,
+    states: Reader<ClusterState>,
+    down: Reader<BTreeSet<HostId>>,
+    progress: Published<LocalProgress>,
+    /// The groups of the barriers in flight.
+    barriers: BTreeMap<RequestId, GroupId>,
+    /// The transitions that are reported, or will be after a sync, by their stage.
+    reported: BTreeSet<(Uuid, bool)>,
+    next_tick: Deadline,
+    /// Whether the gauges may be outdated.
+    has_changed: bool,
+    on_transferred: Option<oneshot::Sender<()>>,
+}
+
+impl GroupHost {
+    /// A host without groups; created inside its shard's runtime.
+    #[must_use]
+    pub fn new(mut parts: HostParts) -> Self {
+        let rng = parts
+            .env
+            .rng(&format!("tablet groups {}", parts.replica.shard()));
+        parts.env.injections.register(&[BEFORE_MEMBERS]);
+        let cx = Context {
+            state: parts.replica.state(),
+            replica: parts.replica,
+            peers: parts.peers,
+            streams: parts.streams,
+            handle: parts.handle,
+            clock: Arc::clone(&parts.env.clock),
+            bugs: parts.env.bugs,
+            injections: parts.env.injections.clone(),
+            driver: Driver::new(SETTINGS, rng),
+            down: Arc::clone(parts.down.load()),
+            is_stopping: false,
+            frames: Default::default(),
+            after_sync: Vec::new(),
+            unsynced: VecDeque::new(),
+            outbox: Default::default(),
+            responses: Vec::new(),
+            touched: BTreeSet::new(),
+            work: FuturesUnordered::new(),
+            large_reads: Rc::new(Semaphore::new(LARGE_READS_MAX)),
+            copies: Rc::new(Semaphore::new(COPIES_MAX)),
+        };
+        Self {
+            cx,
+            groups: Groups::default(),
+            receiver: Receiver::default(),
+            inbox: parts.inbox,
+            states: parts.states,
+            down: parts.down,
+            progress: parts.progress,
+            barriers: BTreeMap::new(),
+            reported: BTreeSet::new(),
+            next_tick: Deadline::after(Duration::ZERO),
+            has_changed: false,
+            on_transferred: None,
+        }
+    }
+
+    /// Never ends.
+    ///
+    /// # Cancel safety
+    /// As a crash.
+    pub async fn run(mut self) {
+        let stored = loop {
+            match log_store::read(&self.cx.replica).await {
+                Ok(stored) => break stored,
+                Err(error) => {
+                    tracing::error!(%error, "failed to read the Raft state of strongly consistent tablets; retrying")
+                }
+            }
+            tokio::time::sleep(LOAD_RETRY_INTERVAL).await;
+        };
+        self.cx.state = self.cx.replica.state();
+        self.groups.restore(stored, &mut self.cx);
+        self.groups.follow(&mut self.cx);
+        let error = loop {
+            if let Err(error) = self.turn().await {
+                break error;
+            }
+            if let Err(error) = self.take_input().await {
+                break error;
+            }
+        };
+        // The commit log has failed or is closed, so the node ends.
+        tracing::debug!(%error, "the Raft groups of a shard have stopped");
+        self.groups
+            .running
+            .values_mut()
+            .for_each(|group| group.end_requests());
+        drop(self);
+        std::future::pending().await
+    }
+
+    /// Waits for something to do, and takes up all that is there.
+    async fn take_input(&mut self) -> Result<(), ApplyError> {
+        let (replica, sync) = (
+            Rc::clone(&self.cx.replica),
+            self.cx.unsynced.front().map(|(position, _)| *position),
+        );
+        let needs_ticks =
+            !self.groups.running.is_empty() || self.has_changed || !self.receiver.is_empty();
+        let (mut event, mut completed) = (None, None);
+        tokio::select! {
+            biased;
+            durable = replica.store().durable(sync.unwrap_or_default()), if sync.is_some() => durable.map_err(ApplyError::Log)?,
+            Some(next) = self.inbox.events.recv() => event = Some(next),
+            Some(next) = self.cx.work.next() => completed = Some(next),
+            _ = self.states.changed() => {}
+            _ = self.down.changed() => {}
+            () = tokio::time::sleep_until(self.next_tick.instant()), if needs_ticks => {}
+        }
+        self.follow_state();
+        self.follow_down();
+        while let Some((_, all)) = self
+            .cx
+            .unsynced
+            .pop_front_if(|(position, _)| replica.store().is_durable(*position))
+        {
+            all.into_iter().for_each(|one| self.on_synced(one));
+        }
+        if self.next_tick.has_passed() {
+            self.tick();
+        }
+        while let Some(next) = completed
+            .take()
+            .or_else(|| self.cx.work.next().now_or_never().flatten())
+        {
+            self.on_completed(next);
+        }
+        for _ in 0..EVENTS_PER_TURN {
+            match event.take().or_else(|| self.inbox.events.try_recv().ok()) {
+                Some(Event::Request(request)) => self.on_request(request),
+                Some(Event::Forward(host, request, deadline)) => {
+                    self.forward(host, *request, deadline)
+                }
+                Some(Event::Messages(from, body, _memory)) => {
+                    self.receiver
+                        .receive(from, &body, &mut self.groups, &mut self.cx)
+                }
+                Some(Event::Stop(done)) => self.begin_stop(done),
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    async fn turn(&mut self) -> Result<(), ApplyError> {
+        loop {
+            self.follow_state();
+            if std::mem::take(&mut self.groups.has_started) {
+                self.has_changed = true;
+                self.receiver.deliver_early(&mut self.groups, &mut self.cx);
+            }
+            for id in std::mem::take(&mut self.cx.touched) {
+                let begun = self
+                    .groups
+                    .running
+                    .get_mut(&id)
+                    .and_then(|group| group.serve(&mut self.cx));
+                self.barriers.extend(begun.map(|barrier| (barrier, id)));
+            }
+            let output = self.cx.driver.poll();
+            self.on_output(output);
+            self.groups.apply(&mut self.cx);
+            self.cx.outbox.send(&self.cx.peers, &self.cx.state);
+            self.write().await?;
+            for (responder, response) in self.cx.responses.drain(..) {
+                responder.respond(response);
+            }
+            let is_current = Rc::ptr_eq(&self.cx.state, &self.cx.replica.state());
+            if is_current
+                && self.cx.touched.is_empty()
+                && !self.cx.driver.is_dirty()
+                && !self.groups.has_started
+            {
+                break;
+            }
+            tokio::task::consume_budget().await;
+        }
+        if !self.inbox.events.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// Writes the frames of a turn; all groups share their sync.
+    async fn write(&mut self) -> Result<(), ApplyError> {
+        let cx = &mut self.cx;
+        if !cx.frames.is_empty() {
+            cx.frames.write(&cx.replica, cx.clock.write_time()).await?;
+        }
+        if !cx.after_sync.is_empty() {
+            let (store, position) = (cx.replica.store(), cx.replica.store().status().accepted);
+            store.require_sync(position);
+            cx.unsynced
+                .push_back((position, std::mem::take(&mut cx.after_sync)));
+        }
+        Ok(())
+    }
+
+    fn on_output(&mut self, output: Output) {
+        let (cx, groups) = (&mut self.cx, &mut self.groups);
+        for write in output.writes {
+            if let Some(group) = groups.running.get_mut(&write.group) {
+                group.persist(write, cx);
+            }
+        }
+        for outgoing in output.messages {
+            if let Some(group) = groups.running.get(&outgoing.group) {
+                cx.send(
+                    group.id,
+                    group.identity,
+                    outgoing.to,
+                    Content::Raft(outgoing.message),
+                );
+            }
+        }
+        for committed in output.committed {
+            if let Some(group) = groups.running.get_mut(&committed.group) {
+                group.unapplied.extend(committed.entries);
+                groups.behind.insert(group.id);
+            }
+        }
+        for id in output.snapshots_requested {
+            if let Some(group) = groups.running.get_mut(&id) {
+                group.take_snapshot(cx);
+            }
+        }
+        for offer in output.incoming_snapshots {
+            if let Some(group) = groups.running.get_mut(&offer.group) {
+                copy::begin(group, offer, cx);
+            }
+        }
+        for (request, result) in output.responses {
+            if let Some(group) = self
+                .barriers
+                .remove(&request)
+                .and_then(|id| groups.running.get_mut(&id))
+            {
+                cx.responses
+                    .extend(group.barriers.complete(request, result, group.machine));
+                cx.touched.insert(group.id);
+            }
+        }
+        for (id, _) in output.failed {
+            groups.remove(id, cx);
+            groups.failed.insert(id);
+            self.has_changed = true;
+        }
+    }
+
+    fn on_request(&mut self, request: Request) {
+        // Its sender may have seen a newer state than this turn began with.
+        self.follow_state();
+        let cx = &mut self.cx;
+        let route = cx
+            .state
+            .route(request.table.id)
+            .filter(|route| !route.has_replaced(&request.table));
+        let id = route.and_then(|route| {
+            Some(GroupId(
+                route
+                    .tablet(request.token)
+                    .raft_group
+                    .as_ref()?
+                    .id
+                    .as_u128(),
+            ))
+        });
+        let Some(group) = id.and_then(|id| self.groups.running.get_mut(&id)) else {
+            return match *request.operation {
+                Operation::LogEnd => request
+                    .responder
+                    .respond(Ok(Outcome::LogEnd(LogEnd::default()))),
+                _ => request.responder.retry(None),
+            };
+        };
+        match *request.operation {
+            Operation::Write(_)
+            | Operation::Conditional(_)
+            | Operation::Increment(_)
+            | Operation::Logged(..)
+            | Operation::Replay(_) => {
+                group.write(request, cx);
+            }
+            Operation::Barrier => group.barrier(request, cx),
+            Operation::Flush(index) => copy::flush(group, index, request, cx),
+            Operation::LogEnd => {
+                let end = cx.driver.position(group.id).map(|at| LogEnd {
+                    term: at.last_term,
+                    index: at.last_index,
+                });
+                request
+                    .responder
+                    .respond(Ok(Outcome::LogEnd(end.unwrap_or_default())));
+            }
+        }
+    }
+
+    fn forward(&self, host: HostId, request: Request, deadline: Deadline) {
+        let (peers, peer) = (Rc::clone(&self.cx.peers), peer(&self.cx.state, host));
+        self.cx.work.push(Box::pin(async move {
+            let target = (
+                Header::new(&request.table, request.truncation),
+                request.token,
+            );
+            request.responder.respond(
+                client::call(&peers, peer, host, target, &request.operation, deadline).await,
+            );
+            Completed::Request
+        }));
+    }
+
+    fn on_completed(&mut self, completed: Completed) {
+        let cx = &mut self.cx;
+        match completed {
+            Completed::Read(read) => match self.groups.running.get_mut(&read.group) {
+                Some(group) => group.on_read(*read, cx),
+                None => read.request.responder.retry(None),
+            },
+            Completed::Copy {
+                group,
+                member,
+                snapshot,
+            } => {
+                let group = self.groups.running.get_mut(&group);
+                if let Some(group) =
+                    group.filter(|group| group.is_copying && group.identity.member == member)
+                {
+                    copy::end(group, snapshot.as_deref(), cx);
+                    // The snapshot may be from after a split, whose children then need snapshots of their own.
+                    let table = group.identity.table;
+                    self.groups.follow_table(table, cx);
+                }
+            }
+            Completed::Request => {}
+        }
+    }
+
+    fn on_synced(&mut self, synced: AfterSync) {
+        match synced {
+            AfterSync::Persisted(group, number) => self.cx.driver.persisted(group, number),
+            AfterSync::Streamed(id) => self.report(|progress| progress.streamed.insert(id)),
+            AfterSync::Reconfigured(id) => self.report(|progress| progress.reconfigured.insert(id)),
+        }
+    }
+
+    fn report(&self, change: impl FnOnce(&mut LocalProgress) -> bool) {
+        self.progress.publish_with(|old| {
+            let mut progress = LocalProgress::clone(old);
+            change(&mut progress);
+            Arc::new(progress)
+        });
+    }
+
+    fn follow_state(&mut self) {
+        let state = self.cx.replica.state();
+        if !Rc::ptr_eq(&state, &self.cx.state) {
+            self.cx.state = state;
+            let before = self.groups.running.len() + self.groups.failed.len();
+            self.groups.follow(&mut self.cx);
+            self.has_changed |= before != self.groups.running.len() + self.groups.failed.len();
+        }
+    }
+
+    /// Wakes the followers of a node that went down, and the leaders of one that came back.
+    fn follow_down(&mut self) {
+        let (cx, down) = (&mut self.cx, self.down.load());
+        if Arc::ptr_eq(down, &cx.down) {
+            return;
+        }
+        let changed = BTreeSet::from_iter(down.symmetric_difference(&cx.down).copied());
+        cx.down = Arc::clone(down);
+        for group in self
+            .groups
+            .running
+            .values_mut()
+            .filter(|_| !changed.is_empty())
+        {
+            let (route, leader) = (
+                cx.route(group.identity),
+                cx.leader_host(group.id, group.identity),
+            );
+            let mut replicas = route.tablet(group.identity.last).all_replicas();
+            let is_concerned = if leader == Some(cx.state.local.host_id) {
+                replicas.any(|replica| changed.contains(&replica.host) && cx.is_up(replica.host))
+            } else {
+                leader.is_none_or(|leader| !cx.is_up(leader))
+            };
+            if is_concerned {
+                group.wake(cx);
+            }
+        }
+    }
+
+    fn begin_stop(&mut self, done: oneshot::Sender<()>) {
+        (self.cx.is_stopping, self.on_transferred) = (true, Some(done));
+        for group in self.groups.running.values_mut() {
+            if maintenance::has_successor(group, &self.cx) {
+                group.wake(&mut self.cx);
+            }
+        }
+        self.tick();
+    }
+
+    fn tick(&mut self) {
+        self.next_tick = Deadline::after(TICK);
+        let awake = Vec::from_iter(self.cx.driver.awake());
+        for id in &awake {
+            if let Some(group) = self.groups.running.get_mut(id) {
+                maintenance::tick(group, &mut self.cx);
+            }
+        }
+        self.cx.driver.tick(self.cx.clock.monotonic());
+        self.receiver.expire(&self.cx);
+        self.report_transitions();
+        if std::mem::replace(&mut self.has_changed, !awake.is_empty()) || !awake.is_empty() {
+            self.limit_logs();
+            self.publish_gauges(&awake);
+        }
+        let mut groups = self.groups.running.values();
+        if self.on_transferred.is_some()
+            && !groups.any(|group| {
+                !group.proposals.is_empty() || maintenance::has_successor(group, &self.cx)
+            })
+            && let Some(done) = self.on_transferred.take()
+        {
+            // One who has given up takes no response.
+            let _is_awaited = done.send(());
+        }
+    }
+
+    /// Tells the leader of group 0 which stages the groups have completed, once that is durable.
+    fn report_transitions(&mut self) {
+        let (cx, mut current) = (&mut self.cx, BTreeSet::new());
+        for group in self
+            .groups
+            .moving
+            .iter()
+            .filter_map(|id| self.groups.running.get(id))
+        {
+            let route = cx.route(group.identity);
+            let tablet = route.tablet(group.identity.last);
+            let Some(transition) = &tablet.transition else {
+                continue;
+            };
+            let is_pending = tablet
+                .pending_replica()
+                .is_some_and(|one| one.host == cx.state.local.host_id);
+            let members = cx
+                .driver
+                .members_at(group.id, group.applied)
+                .filter(|members| !members.is_joint());
+            let is_reconfigured = new_voters(tablet)
+                .zip(members)
+                .is_some_and(|(new, members)| new == members.voters);
+            let has_streamed =
+                transition.stage == TabletStage::Streaming && is_pending && group.machine.is_some();
+            let report = (transition.id, is_reconfigured);
+            if (has_streamed || is_reconfigured)
+                && current.insert(report)
+                && !self.reported.contains(&report)
+            {
+                let kind = if is_reconfigured {
+                    AfterSync::Reconfigured
+                } else {
+                    AfterSync::Streamed
+                };
+                cx.after_sync.push(kind(transition.id));
+            }
+        }
+        self.reported = current;
+    }
+
+    /// Compacts the longest logs when all together take too much. Those that a member is catching up with come last.
+    fn limit_logs(&mut self) {
+        let cx = &mut self.cx;
+        let limit = length_usize(cx.replica.store().memtable_bytes() / LOG_PART);
+        if cx.driver.log_bytes() <= limit {
+            return;
+        }
+        let mut logs = Vec::from_iter(self.groups.running.values_mut().filter_map(|group| {
+            let bytes = cx.driver.position(group.id)?.log_bytes;
+            (bytes > 0).then(|| ((!maintenance::is_catching_up(group, cx), bytes), group))
+        }));
+        logs.sort_by_key(|(order, _)| *order);
+        while cx.driver.log_bytes() > limit / 4 * 3
+            && let Some((_, group)) = logs.pop()
+        {
+            maintenance::shorten_log(group, cx);
+        }
+    }
+
+    fn publish_gauges(&self, awake: &[GroupId]) {
+        let (groups, gauges, driver) = (&self.groups, &self.inbox.gauges, &self.cx.driver);
+        let awake = awake.iter().filter_map(|id| groups.running.get(id));
+        let leaderless = awake.filter(|group| group.ticks.leaderless >= LEADERLESS_TICKS);
+        for (gauge, value) in [
+            (&gauges.groups, groups.running.len()),
+            (&gauges.leaders, driver.leaders()),
+            (&gauges.awake, driver.awake().len()),
+            (&gauges.leaderless, leaderless.count()),
+            (&gauges.failed, groups.failed.len()),
+            (&gauges.log_bytes, driver.log_bytes()),
+        ] {
+            gauge.store(value as u64, Ordering::Relaxed);
+        }
+    }
+}

@@ -1,0 +1,378 @@
+//! The writes of one term of a leader: their order, their write times and their entries.
+//!
+//! What reads a partition waits until the earlier writes to it are applied, and later writes wait for it. What it derives is
+//! proposed in the same term or never, so followers evaluate nothing.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
+use cql_types::{HostId, Token, WriteTime};
+use node_env::injected_bug;
+use node_raft::GroupId;
+use node_replica::{FetchError, WriteCause, WriteError};
+
+use crate::barriers::{Barriers, Waiter};
+use crate::command::Writes;
+use crate::context::{Completed, CompletedRead, Context};
+use crate::handle::{Request, Responder};
+use crate::operation::{Operation, Outcome, Refusal};
+
+/// Requests that may wait for one group.
+pub(crate) const REQUESTS_MAX: usize = 4_096;
+
+/// Their bytes.
+const REQUEST_BYTES_MAX: usize = 32 << 20;
+
+/// An entry takes no further write beyond so many bytes.
+const ENTRY_BYTES: usize = 128 << 10;
+
+/// While so many entries are uncommitted, writes gather in the next one.
+const IN_FLIGHT_MAX: usize = 2;
+
+/// The most bytes that conditions and list changes may read.
+const READ_BYTES_MAX: u64 = 4 << 20;
+
+/// What an entry and a mutation take beside the rows.
+const ENTRY_OVERHEAD: usize = 128;
+
+/// The writes of one entry, and who waits for them.
+pub(crate) struct Batch {
+    pub(crate) writes: Writes,
+    bytes: usize,
+    pub(crate) waiters: Vec<(Token, Responder, Outcome)>,
+}
+
+/// An entry in the log of a leader, which a later leader may replace.
+pub(crate) struct Proposal {
+    pub(crate) index: u64,
+    pub(crate) term: u64,
+    pub(crate) batch: Batch,
+}
+
+/// Partitions whose tokens collide share one, which only makes them wait for each other.
+#[derive(Default)]
+struct Partition {
+    /// Writes that are evaluated and not applied.
+    unapplied: usize,
+    is_reading: bool,
+    queue: VecDeque<Request>,
+}
+
+/// What a leader needs of its group.
+pub(crate) struct Scope<'s> {
+    pub(crate) group: GroupId,
+    /// The first token that it may write.
+    pub(crate) first: Token,
+    /// Of the applied entries.
+    pub(crate) last_time: WriteTime,
+    pub(crate) barriers: &'s mut Barriers,
+}
+
+pub(crate) struct Leader {
+    pub(crate) term: u64,
+    /// Requests that were not looked at yet.
+    arrived: VecDeque<Request>,
+    partitions: BTreeMap<Token, Partition>,
+    /// Partitions whose queue may go on.
+    released: Vec<Token>,
+    unproposed: VecDeque<Batch>,
+    /// Of the requests in `arrived` and in queues.
+    waiting: usize,
+    waiting_bytes: usize,
+    last_time: WriteTime,
+}
+
+/// Whether the rows end only where the command wants them to.
+fn is_complete(rows: &ReadResult, command: &ReadCommand) -> bool {
+    let has_all =
+        rows.more.is_none() || rows.row_count() >= command.page.rows.min(command.rows_left());
+    has_all && rows.byte_count() as u64 <= command.page.bytes
+}
+
+impl Leader {
+    pub(crate) fn new(term: u64) -> Self {
+        Self {
+            term,
+            arrived: VecDeque::new(),
+            partitions: BTreeMap::new(),
+            released: Vec::new(),
+            unproposed: VecDeque::new(),
+            waiting: 0,
+            waiting_bytes: 0,
+            last_time: WriteTime::MIN,
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.arrived.is_empty() && self.partitions.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, request: Request) {
+        let unproposed: usize = self.unproposed.iter().map(|batch| batch.bytes).sum();
+        if self.waiting >= REQUESTS_MAX || self.waiting_bytes + unproposed >= REQUEST_BYTES_MAX {
+            let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
+            return request.responder.respond(Err(Refusal::Failed(error)));
+        }
+        self.waiting += 1;
+        self.waiting_bytes += request.operation.write_bytes();
+        self.arrived.push_back(request);
+    }
+
+    /// For a term that has ended: nothing of this is in a log.
+    pub(crate) fn retry_all(self, leader: Option<HostId>) {
+        let queued = self.partitions.into_values().flat_map(|one| one.queue);
+        let requests = self.arrived.into_iter().chain(queued);
+        let batched = self.unproposed.into_iter().flat_map(|batch| batch.waiters);
+        let responders = requests.map(|request| request.responder);
+        for responder in responders.chain(batched.map(|(_, responder, _)| responder)) {
+            responder.retry(leader);
+        }
+    }
+
+    /// A write of this term is applied.
+    pub(crate) fn release(&mut self, token: Token) {
+        let Some(partition) = self.partitions.get_mut(&token) else {
+            unreachable!("a write to {token:?} is applied that its leader does not know")
+        };
+        partition.unapplied -= 1;
+        if partition.unapplied == 0 && !partition.queue.is_empty() {
+            self.released.push(token);
+        } else if partition.unapplied == 0 && !partition.is_reading {
+            self.partitions.remove(&token);
+        }
+    }
+
+    /// Evaluates all requests that need not wait. The leader must have applied an entry of its own term.
+    pub(crate) fn advance(&mut self, scope: &mut Scope<'_>, cx: &mut Context) {
+        while let Some(token) = self.released.pop() {
+            self.drain(token, scope, cx);
+        }
+        while let Some(request) = self.arrived.pop_front() {
+            match self.partitions.get_mut(&request.token) {
+                Some(partition)
+                    if !partition.queue.is_empty() || partition.blocks(&request, cx) =>
+                {
+                    partition.queue.push_back(request);
+                }
+                Some(_) | None => self.start(request, scope, cx),
+            }
+        }
+    }
+
+    fn drain(&mut self, token: Token, scope: &mut Scope<'_>, cx: &mut Context) {
+        while let Some(partition) = self.partitions.get_mut(&token) {
+            let may_start = partition
+                .queue
+                .front()
+                .is_some_and(|next| !partition.blocks(next, cx));
+            if may_start && let Some(request) = partition.queue.pop_front() {
+                self.start(request, scope, cx);
+                continue;
+            }
+            if partition.unapplied == 0 && !partition.is_reading {
+                self.partitions.remove(&token);
+            }
+            return;
+        }
+    }
+
+    fn start(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
+        self.waiting -= 1;
+        self.waiting_bytes -= request.operation.write_bytes();
+        if request.responder.is_abandoned() {
+            return;
+        }
+        let now = cx.clock.expiry_seconds();
+        let Some(command) = request.operation.read(&request.table, now) else {
+            return self.evaluate(request, ReadResult::default(), scope, cx);
+        };
+        let found = cx
+            .replica
+            .read_now(&request.table, &command, cx.state.tablets.moves());
+        match found {
+            Ok(Some(output)) if is_complete(&output.result, &command) => {
+                drop(command);
+                self.evaluate(request, output.result, scope, cx);
+            }
+            // An error comes again in the long read, unless it was that of the short limit.
+            Ok(_) | Err(_) => {
+                let command = command.into_owned();
+                self.partitions.entry(request.token).or_default().is_reading = true;
+                self.begin_read(request, command, scope.group, cx);
+            }
+        }
+    }
+
+    fn begin_read(&self, request: Request, mut command: ReadCommand, group: GroupId, cx: &Context) {
+        command.page = PageLimit {
+            bytes: READ_BYTES_MAX,
+            row_bytes: READ_BYTES_MAX,
+            ..command.page
+        };
+        let (replica, permits, term) = (
+            Rc::clone(&cx.replica),
+            Rc::clone(&cx.large_reads),
+            self.term,
+        );
+        let truncation = cx.state.last_truncation([request.table.id]);
+        cx.work.push(Box::pin(async move {
+            let _permit = permits.acquire().await;
+            let moves = replica.state().tablets.moves();
+            let too_large = || WriteError::Rejected(WriteCause::ConditionTooLarge(READ_BYTES_MAX));
+            let rows = match replica.read(&request.table, &command, moves).await {
+                Ok(output) if is_complete(&output.result, &command) => Ok(Some(output.result)),
+                Ok(_) => Err(too_large()),
+                Err(error) if error.is_row_too_large() => Err(too_large()),
+                Err(FetchError::Moved | FetchError::NoTable(_)) => Ok(None),
+                Err(error) => Err(WriteError::Failed(WriteCause::Fetch(Box::new(error)))),
+            };
+            Completed::Read(Box::new(CompletedRead {
+                group,
+                term,
+                request,
+                truncation,
+                rows,
+            }))
+        }));
+    }
+
+    /// Goes on with a request of this term whose rows are read.
+    pub(crate) fn on_read(&mut self, read: CompletedRead, scope: &mut Scope<'_>, cx: &mut Context) {
+        let (token, request) = (read.request.token, read.request);
+        if let Some(partition) = self.partitions.get_mut(&token) {
+            partition.is_reading = false;
+        }
+        match read.rows {
+            Ok(Some(rows)) if read.truncation == cx.state.last_truncation([request.table.id]) => {
+                self.evaluate(request, rows, scope, cx);
+            }
+            Ok(_) => request.responder.retry(Some(cx.state.local.host_id)),
+            Err(error) => request.responder.respond(Err(Refusal::Failed(error))),
+        }
+        self.released.push(token);
+    }
+
+    /// Above all write times of the log, and above those that a dropped column hides.
+    fn next_time(&self, request: &Request, scope: &Scope<'_>, cx: &Context) -> WriteTime {
+        let dropped = request.table.void().iter().map(|(_, until)| *until);
+        let floor = dropped.fold(request.operation.time_floor(), Ord::max);
+        let next = WriteTime(
+            floor
+                .max(self.last_time)
+                .max(scope.last_time)
+                .0
+                .saturating_add(1),
+        );
+        if cx.clock.is_outvoted() {
+            return next;
+        }
+        next.max(cx.clock.newest_time())
+    }
+
+    fn evaluate(
+        &mut self,
+        request: Request,
+        rows: ReadResult,
+        scope: &mut Scope<'_>,
+        cx: &mut Context,
+    ) {
+        let (table, token) = (&request.table, request.token);
+        let truncation = cx.state.last_truncation([table.id]);
+        if token < scope.first {
+            return request.responder.retry(None);
+        }
+        if request.truncation < truncation && matches!(*request.operation, Operation::Replay(_)) {
+            return request.responder.respond(Ok(Outcome::Done));
+        }
+        let time = self.next_time(&request, scope, cx);
+        let (outcome, update) =
+            request
+                .operation
+                .evaluate(table, rows, time, cx.clock.expiry_seconds());
+        let Some((update, key)) = update.zip(request.operation.key()) else {
+            if injected_bug!(cx.bugs, TrustFormerLeader) {
+                return request.responder.respond(Ok(outcome));
+            }
+            return scope.barriers.add(Waiter {
+                token,
+                responder: request.responder,
+                evaluated: Some(Box::new((self.term, outcome))),
+            });
+        };
+        let mutation = Mutation {
+            table: table.id,
+            key: key.clone(),
+            token,
+            partitioner: table.partitioner,
+            update,
+        };
+        let (bytes, max) = (
+            mutation.encoded_len() + ENTRY_OVERHEAD,
+            cx.entry_bytes_max(),
+        );
+        if bytes > max {
+            let error = WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max));
+            return request.responder.respond(Err(Refusal::Failed(error)));
+        }
+        let fits = |last: &Batch| {
+            last.writes.truncation == truncation && last.bytes + bytes <= ENTRY_BYTES.min(max)
+        };
+        let mut batch = self
+            .unproposed
+            .pop_back_if(|last| fits(last))
+            .unwrap_or_else(|| Batch {
+                writes: Writes {
+                    truncation,
+                    time,
+                    replicated: 0,
+                    mutations: Vec::new(),
+                },
+                bytes: 0,
+                waiters: Vec::new(),
+            });
+        (batch.writes.time, batch.bytes, self.last_time) = (time, batch.bytes + bytes, time);
+        batch.writes.mutations.push(mutation);
+        batch.waiters.push((token, request.responder, outcome));
+        self.unproposed.push_back(batch);
+        self.partitions.entry(token).or_default().unapplied += 1;
+    }
+
+    /// Puts batches into the log, and with `all` also those that could still grow; returns whether none is left.
+    pub(crate) fn propose(
+        &mut self,
+        group: GroupId,
+        proposals: &mut VecDeque<Proposal>,
+        all: bool,
+        cx: &mut Context,
+    ) -> bool {
+        while (all || self.unproposed.len() > 1 || proposals.len() < IN_FLIGHT_MAX)
+            && cx.driver.can_propose(group)
+            && let Some(mut batch) = self.unproposed.pop_front()
+        {
+            batch.writes.replicated = cx.driver.replicated(group);
+            let Some(index) = cx
+                .driver
+                .propose(group, self.term, batch.writes.encode(batch.bytes))
+            else {
+                self.unproposed.push_front(batch);
+                break;
+            };
+            proposals.push_back(Proposal {
+                index,
+                term: self.term,
+                batch,
+            });
+        }
+        self.unproposed.is_empty()
+    }
+}
+
+impl Partition {
+    fn blocks(&self, request: &Request, cx: &Context) -> bool {
+        self.is_reading
+            || self.unapplied > 0
+                && request.operation.needs_rows()
+                && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
+    }
+}

@@ -1,0 +1,419 @@
+//! The Raft state of a shard's groups as rows of `system.raft_groups*`.
+//!
+//! No applied index is stored. A start applies the committed entries behind the snapshot again, which changes nothing.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cql_mutation::{Partitions, ReadCommand};
+use cql_types::{Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
+use node_cluster::SystemTableCache;
+use node_raft::{GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot};
+use node_replica::{FetchError, Replica};
+use system_tables::system::{
+    messina_raft_groups as groups, raft_groups as log, raft_groups_snapshot_config as config,
+    raft_groups_snapshots as snapshots,
+};
+use system_tables::types::Disposition;
+use system_tables::{Change, ShardLocal, TableError};
+
+use crate::command::Machine;
+
+/// Why the stored state of a group cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum LoadError {
+    #[error(transparent)]
+    Table(#[from] TableError),
+    #[error(transparent)]
+    Entry(#[from] node_raft::DecodeError),
+    #[error(transparent)]
+    Fetch(#[from] FetchError),
+    #[error("a member has the id 0")]
+    Member,
+}
+
+/// Which replica a group's rows belong to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) table: TableId,
+    /// The last token of its tablet, which no split changes.
+    pub(crate) last: Token,
+    pub(crate) member: MemberId,
+}
+
+/// All that is stored of a group.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Stored {
+    pub(crate) identity: Identity,
+    pub(crate) state: GroupState,
+}
+
+/// The rows of one group on one shard.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct GroupRows {
+    shard: i16,
+    group_id: Uuid,
+}
+
+macro_rules! key {
+    ($table:ident, $rows:expr) => {
+        &$table::Key {
+            shard: $rows.shard,
+            group_id: $rows.group_id,
+        }
+    };
+}
+
+fn uuid_of(member: MemberId) -> Uuid {
+    Uuid::from_u64_pair(0, member.get())
+}
+
+fn member_of(id: Uuid) -> Result<MemberId, LoadError> {
+    MemberId::new(id.as_u64_pair().1).ok_or(LoadError::Member)
+}
+
+fn at_index(index: u64) -> log::Clustering {
+    log::Clustering {
+        index: index.cast_signed(),
+    }
+}
+
+impl GroupRows {
+    pub(crate) fn new(shard: ShardId, group: GroupId) -> Self {
+        let Ok(shard) = i16::try_from(shard.0) else {
+            unreachable!("no token names shard {shard}")
+        };
+        Self {
+            shard,
+            group_id: Uuid::from_u128(group.0),
+        }
+    }
+
+    /// The row that makes the group known at a start.
+    pub(crate) fn identity(
+        self,
+        identity: Identity,
+        machine: Machine,
+        at: WriteTime,
+    ) -> Change<ShardLocal> {
+        let row = groups::Row {
+            table_id: identity.table.0,
+            first_token: machine.first.0,
+            last_token: identity.last.0,
+            member_id: identity.member.get().cast_signed(),
+            last_write_time: machine.last_time.0,
+        };
+        groups::upsert(key!(groups, self), &row, at)
+    }
+
+    pub(crate) fn hard_state(self, state: HardState, at: WriteTime) -> Change<ShardLocal> {
+        let key = key!(log, self);
+        let vote = match state.vote {
+            Some(vote) => log::set_vote(key, uuid_of(vote), at),
+            None => log::clear_vote(key, at),
+        };
+        vote.and(log::set_vote_term(key, state.term.cast_signed(), at))
+            .and(self.commit(state.commit, at))
+    }
+
+    pub(crate) fn commit(self, index: u64, at: WriteTime) -> Change<ShardLocal> {
+        log::set_commit_idx(key!(log, self), index.cast_signed(), at)
+    }
+
+    pub(crate) fn entry(self, entry: &LogEntry, at: WriteTime) -> Change<ShardLocal> {
+        let row = log::Row {
+            index: entry.index.cast_signed(),
+            data: entry.payload.encode(),
+            term: entry.term.cast_signed(),
+        };
+        log::upsert(key!(log, self), &row, at)
+    }
+
+    /// Deletes the entries from an index on.
+    pub(crate) fn truncate(self, from: u64, at: WriteTime) -> Change<ShardLocal> {
+        log::delete_range(key!(log, self), at_index(from).., at)
+    }
+
+    /// Replaces the snapshot, and deletes the entries that it covers. `before` is earlier than `at`.
+    pub(crate) fn snapshot(
+        self,
+        snapshot: &Snapshot,
+        (before, at): (WriteTime, WriteTime),
+    ) -> Change<ShardLocal> {
+        let snapshot_id = Uuid::from_u64_pair(snapshot.term, snapshot.index);
+        let row = snapshots::Row {
+            idx: snapshot.index.cast_signed(),
+            snapshot_id,
+            term: snapshot.term.cast_signed(),
+        };
+        let mut rows = snapshots::upsert(key!(snapshots, self), &row, at);
+        rows.add(log::set_snapshot_id(key!(log, self), snapshot_id, at));
+        rows.add(log::delete_range(
+            key!(log, self),
+            ..=at_index(snapshot.index),
+            at,
+        ));
+        rows.add(config::delete_partition(key!(config, self), before));
+        let members = &snapshot.members;
+        for (set, disposition, can_vote) in [
+            (&members.voters, Disposition::Current, true),
+            (&members.learners, Disposition::Current, false),
+            (&members.outgoing, Disposition::Previous, true),
+            (&members.next_learners, Disposition::Previous, false),
+        ] {
+            for member in set {
+                let row = config::Row {
+                    disposition,
+                    server_id: uuid_of(*member),
+                    can_vote,
+                };
+                rows.add(config::upsert(key!(config, self), &row, at));
+            }
+        }
+        rows
+    }
+
+    pub(crate) fn erase(self, at: WriteTime) -> Change<ShardLocal> {
+        groups::delete_partition(key!(groups, self), at)
+            .and(log::delete_partition(key!(log, self), at))
+            .and(snapshots::delete_partition(key!(snapshots, self), at))
+            .and(config::delete_partition(key!(config, self), at))
+    }
+
+    fn members(self, tables: &SystemTableCache) -> Result<Members, LoadError> {
+        let mut members = Members::default();
+        for row in config::read(tables, key!(config, self))? {
+            let set = match row.disposition {
+                Disposition::Current if row.can_vote => &mut members.voters,
+                Disposition::Current => &mut members.learners,
+                Disposition::Previous if row.can_vote => &mut members.outgoing,
+                Disposition::Previous => &mut members.next_learners,
+            };
+            set.insert(member_of(row.server_id)?);
+        }
+        Ok(members)
+    }
+
+    fn load(self, tables: &SystemTableCache, row: &groups::Row) -> Result<Stored, LoadError> {
+        let mut state = GroupState::joining();
+        if let Some(snapshot) = snapshots::read(tables, key!(snapshots, self))? {
+            let machine = Machine {
+                first: Token(row.first_token),
+                last_time: WriteTime(row.last_write_time),
+            };
+            (state.applied, state.members) = (snapshot.idx.cast_unsigned(), self.members(tables)?);
+            state.snapshot = Snapshot {
+                index: state.applied,
+                term: snapshot.term.cast_unsigned(),
+                members: state.members.clone(),
+                data: machine.encode(),
+            };
+        }
+        if let Some((statics, rows)) = log::read(tables, key!(log, self))? {
+            // A member that has heard from nobody has stored no term.
+            state.hard_state = HardState {
+                term: statics.vote_term.map_or(0, i64::cast_unsigned),
+                vote: statics.vote.map(member_of).transpose()?,
+                commit: statics.commit_idx.map_or(0, i64::cast_unsigned),
+            };
+            for row in rows {
+                state.entries.push(LogEntry {
+                    index: row.index.cast_unsigned(),
+                    term: row.term.cast_unsigned(),
+                    payload: Payload::decode(Bytes::from(row.data))?,
+                });
+            }
+        }
+        let identity = Identity {
+            table: TableId(row.table_id),
+            last: Token(row.last_token),
+            member: MemberId::new(row.member_id.cast_unsigned()).ok_or(LoadError::Member)?,
+        };
+        Ok(Stored { identity, state })
+    }
+}
+
+/// The groups of a shard. One that is damaged keeps no other from starting.
+fn load(
+    tables: &SystemTableCache,
+    shard: ShardId,
+) -> Result<BTreeMap<GroupId, Result<Stored, LoadError>>, TableError> {
+    let own = groups::scan(tables)?
+        .into_iter()
+        .filter(|(key, _)| u32::try_from(key.shard) == Ok(shard.0));
+    let loaded = own.map(|(key, row)| {
+        let group = GroupId(key.group_id.as_u128());
+        (group, GroupRows::new(shard, group).load(tables, &row))
+    });
+    Ok(loaded.collect())
+}
+
+/// The groups that a shard has stored.
+pub(crate) async fn read(
+    replica: &Replica,
+) -> Result<BTreeMap<GroupId, Result<Stored, LoadError>>, LoadError> {
+    const ROWS_PER_PAGE: u64 = 256;
+    let (ShardId(shard), mut tables) = (replica.shard(), SystemTableCache::default());
+    let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
+    let own = Partitions::Range {
+        start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
+            Bound::Excluded(last_token(before))
+        }),
+        end: Bound::Included(last_token(shard)),
+    };
+    for table in [
+        groups::TABLE.schema(),
+        log::TABLE.schema(),
+        snapshots::TABLE.schema(),
+        config::TABLE.schema(),
+    ] {
+        let mut command = ReadCommand::all_of(table, own.clone(), Seconds(0));
+        command.page.rows = ROWS_PER_PAGE;
+        loop {
+            let mut rows = match replica
+                .read(table, &command, replica.state().tablets.moves())
+                .await
+            {
+                Err(FetchError::Moved) => continue,
+                read => read?.result,
+            };
+            tables.load(table.id, &rows);
+            command.resume = rows.more.take();
+            if command.resume.is_none() {
+                break;
+            }
+        }
+        if !tables.has_rows(groups::TABLE.id()) {
+            break;
+        }
+    }
+    Ok(load(&tables, replica.shard())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GROUP: GroupId = GroupId(0x1000_8000_0000_0000_0007);
+
+    fn member(id: u64) -> MemberId {
+        MemberId::new(id).unwrap()
+    }
+
+    fn entry(index: u64, term: u64) -> LogEntry {
+        let payload = Payload::Command(Bytes::from(format!("{index} of {term}")));
+        LogEntry {
+            index,
+            term,
+            payload,
+        }
+    }
+
+    #[derive(Default)]
+    struct Disk {
+        tables: SystemTableCache,
+        time: i64,
+    }
+
+    impl Disk {
+        fn write(&mut self, rows: impl FnOnce(WriteTime) -> Change<ShardLocal>) {
+            self.time += 2;
+            for mutation in rows(WriteTime(self.time)).into_mutations().unwrap() {
+                self.tables.apply(&mutation);
+            }
+        }
+
+        fn start(&mut self, shard: u32, id: u64) -> GroupRows {
+            let rows = GroupRows::new(ShardId(shard), GROUP);
+            let identity = Identity {
+                table: TableId(Uuid::nil()),
+                last: Token(9),
+                member: member(id),
+            };
+            self.write(|at| rows.identity(identity, Machine::new(Token(-9)), at));
+            rows
+        }
+
+        fn load(&self, shard: u32) -> Option<Stored> {
+            load(&self.tables, ShardId(shard))
+                .unwrap()
+                .remove(&GROUP)
+                .map(Result::unwrap)
+        }
+    }
+
+    #[test]
+    fn term_vote_commit_log_and_snapshot_come_back() {
+        let mut disk = Disk::default();
+        let rows = disk.start(1, 2);
+        assert_eq!(disk.load(1).unwrap().state, GroupState::joining());
+
+        let hard_state = HardState {
+            term: 3,
+            vote: Some(member(1 << 40)),
+            commit: 3,
+        };
+        disk.write(|at| rows.hard_state(hard_state, at));
+        for index in 2..=6 {
+            disk.write(|at| rows.entry(&entry(index, 2), at));
+        }
+        disk.write(|at| rows.truncate(5, at));
+        disk.write(|at| rows.entry(&entry(5, 3), at));
+        let mut snapshot = Snapshot {
+            index: 2,
+            term: 2,
+            members: Members::of_voters([1, 2, 9].map(member)),
+            data: Machine::new(Token(-9)).encode(),
+        };
+        disk.write(|at| rows.snapshot(&snapshot, (at.previous(), at)));
+        snapshot.index = 3;
+        snapshot.members = Members {
+            outgoing: [1, 2, 3].map(member).into(),
+            learners: [member(5)].into(),
+            ..Members::of_voters([1, 2, 4].map(member))
+        };
+        disk.write(|at| rows.snapshot(&snapshot, (at.previous(), at)));
+
+        let expected = GroupState {
+            hard_state,
+            entries: vec![entry(4, 2), entry(5, 3)],
+            applied: 3,
+            members: snapshot.members.clone(),
+            snapshot,
+        };
+        assert_eq!(disk.load(1).unwrap().state, expected);
+
+        disk.write(|at| {
+            rows.hard_state(
+                HardState {
+                    term: 4,
+                    vote: None,
+                    commit: 4,
+                },
+                at,
+            )
+        });
+        assert_eq!(disk.load(1).unwrap().state.hard_state.vote, None);
+    }
+
+    #[test]
+    fn one_group_on_two_shards_has_two_states() {
+        let mut disk = Disk::default();
+        let (first, second) = (disk.start(0, 1), disk.start(1, 2));
+        disk.write(|at| first.entry(&entry(1, 1), at));
+        disk.write(|at| second.entry(&entry(1, 7), at));
+        assert_eq!(disk.load(0).unwrap().state.entries, [entry(1, 1)]);
+
+        disk.write(|at| first.erase(at));
+        assert_eq!(disk.load(0), None);
+        let kept = disk.load(1).unwrap();
+        assert_eq!(
+            (kept.identity.member, kept.state.entries),
+            (member(2), vec![entry(1, 7)])
+        );
+
+        disk.start(0, 3);
+        assert_eq!(disk.load(0).unwrap().state, GroupState::joining());
+    }
+}

@@ -1,0 +1,179 @@
+//! What a tablet's group can be asked, and its responses. Pure.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use cql_mutation::{
+    ConditionError, ConditionalResult, ConditionalUpdate, CounterUpdate, CounterWriter, Mutation,
+    PartitionUpdate, ReadCommand, ReadResult,
+};
+use cql_schema::Table;
+use cql_types::{HostId, PartitionKey, Seconds, WriteTime};
+use node_replica::{WriteCause, WriteError};
+
+/// The log orders all increments, so a counter needs one total.
+const COUNTER_WRITER: CounterWriter = CounterWriter {
+    id: [0; 12],
+    is_only_replica: false,
+};
+
+/// A request to the group of a tablet. Write times count from [`ConditionalUpdate::UNASSIGNED`], unless a variant says otherwise.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Operation {
+    /// Writes to a partition.
+    Write(Mutation),
+    /// Writes to a partition if conditions hold; without any, it changes lists.
+    Conditional(Arc<ConditionalUpdate>),
+    /// Adds to counters.
+    Increment(CounterUpdate),
+    /// A part of a batch that was logged with this write time. It gets a later one, so that its replay changes nothing.
+    Logged(Mutation, WriteTime),
+    /// The replay of such a part, which keeps its write time.
+    Replay(Mutation),
+    /// Waits until the replica has applied all that was committed before.
+    Barrier,
+    /// Waits until the replica has applied this index, and flushes the tablet for a member that copies it.
+    Flush(u64),
+    /// Asks where the replica's log ends.
+    LogEnd,
+}
+
+/// The last entry of a log; the later of two has all committed entries of the other.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    /// Its term.
+    pub term: u64,
+    /// Its index.
+    pub index: u64,
+}
+
+/// The result of an [`Operation`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    /// A write is committed, or a flush is done.
+    Done,
+    /// Of a conditional update.
+    Conditional(Result<ConditionalResult, ConditionError>),
+    /// Of a barrier: the last write time in the log.
+    Time(WriteTime),
+    /// Of [`Operation::LogEnd`].
+    LogEnd(LogEnd),
+}
+
+/// Why an operation has no outcome.
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    /// Nothing was done; another replica, this one if it is named, or a later attempt may succeed.
+    Retry(Option<HostId>),
+    /// The error says whether it may have been applied.
+    Failed(WriteError),
+}
+
+impl Refusal {
+    /// It is in a log, and nobody here will learn whether it is committed.
+    pub(crate) fn unknown() -> Self {
+        Self::Failed(WriteError::Unknown(WriteCause::LeaderChanged))
+    }
+}
+
+pub(crate) type Response = Result<Outcome, Refusal>;
+
+impl Operation {
+    /// Whether it may put an entry into the log, which only the leader can.
+    pub(crate) fn is_write(&self) -> bool {
+        self.key().is_some()
+    }
+
+    /// The partition that it writes.
+    pub(crate) fn key(&self) -> Option<&PartitionKey> {
+        match self {
+            Self::Write(mutation)
+            | Self::Increment(CounterUpdate(mutation))
+            | Self::Logged(mutation, _)
+            | Self::Replay(mutation) => Some(&mutation.key),
+            Self::Conditional(conditional) => Some(&conditional.key),
+            Self::Barrier | Self::Flush(_) | Self::LogEnd => None,
+        }
+    }
+
+    /// About how many bytes it writes.
+    #[must_use]
+    pub fn write_bytes(&self) -> usize {
+        match self {
+            Self::Write(mutation)
+            | Self::Increment(CounterUpdate(mutation))
+            | Self::Logged(mutation, _)
+            | Self::Replay(mutation) => mutation.encoded_len(),
+            Self::Conditional(conditional) => {
+                conditional.key.as_bytes().len() + conditional.write_bytes()
+            }
+            Self::Barrier | Self::Flush(_) | Self::LogEnd => 0,
+        }
+    }
+
+    /// Whether what it writes depends on the stored rows.
+    pub(crate) fn needs_rows(&self) -> bool {
+        matches!(self, Self::Conditional(_) | Self::Increment(_))
+    }
+
+    /// The read of those rows.
+    pub(crate) fn read(&self, table: &Table, now: Seconds) -> Option<Cow<'_, ReadCommand>> {
+        match self {
+            Self::Conditional(conditional) => Some(Cow::Borrowed(&conditional.read)),
+            Self::Increment(increments) => Some(Cow::Owned(increments.read(table, now))),
+            Self::Write(_)
+            | Self::Logged(..)
+            | Self::Replay(_)
+            | Self::Barrier
+            | Self::Flush(_)
+            | Self::LogEnd => None,
+        }
+    }
+
+    /// Its write time must be above this.
+    pub(crate) fn time_floor(&self) -> WriteTime {
+        match self {
+            Self::Logged(_, time) => *time,
+            Self::Replay(mutation) => mutation.update.max_timestamp().unwrap_or(WriteTime::MIN),
+            Self::Write(_)
+            | Self::Conditional(_)
+            | Self::Increment(_)
+            | Self::Barrier
+            | Self::Flush(_)
+            | Self::LogEnd => WriteTime::MIN,
+        }
+    }
+
+    /// Its outcome if it comes at `time` in the log and has read `rows`, and what it writes.
+    pub(crate) fn evaluate(
+        &self,
+        table: &Table,
+        rows: ReadResult,
+        time: WriteTime,
+        now: Seconds,
+    ) -> (Outcome, Option<PartitionUpdate>) {
+        let update = match self {
+            Self::Write(mutation) => mutation.update.at_time(table, time),
+            Self::Logged(mutation, logged) => {
+                mutation.update.delayed(time.0.saturating_sub(logged.0))
+            }
+            Self::Replay(mutation) => mutation.update.clone(),
+            Self::Increment(CounterUpdate(increments)) => CounterUpdate(Mutation {
+                update: increments.update.at_time(table, time),
+                key: increments.key.clone(),
+                ..*increments
+            })
+            .totals(&rows, COUNTER_WRITER, now),
+            Self::Conditional(conditional) => {
+                return match conditional.evaluate(table, rows, time) {
+                    Ok((result, update)) => (Outcome::Conditional(Ok(result)), update),
+                    Err(error) => (Outcome::Conditional(Err(error)), None),
+                };
+            }
+            Self::Barrier | Self::Flush(_) | Self::LogEnd => {
+                unreachable!("{self:?} is evaluated as a write")
+            }
+        };
+        (Outcome::Done, Some(update))
+    }
+}

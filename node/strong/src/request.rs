@@ -1,0 +1,223 @@
+//! The requests and responses of the verb `tablet_operation`, and the header that `tablet_read` shares with it.
+
+use std::sync::Arc;
+
+use bytes::{Buf as _, Bytes};
+use cql_mutation::{
+    ConditionError, ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, PARTITION_END,
+    PartitionUpdate, ReadResult,
+};
+use cql_schema::Table;
+use cql_types::{HostId, Partitioner, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use node_replica::messages::response::{decode_write, encode_write};
+use node_replica::{MessageError, WriteCause, WriteError};
+
+use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
+
+/// What the coordinator knew of a table. A replica waits until it knows as much.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) table: TableId,
+    pub(crate) truncation: WriteTime,
+    /// The time of the table's version. An older one would hide the columns that were added since.
+    pub(crate) schema_time: i64,
+}
+
+pub(crate) fn schema_time(table: &Table) -> i64 {
+    timeuuid_micros(&table.version).unwrap_or(i64::MIN)
+}
+
+impl Header {
+    pub(crate) fn new(table: &Table, truncation: WriteTime) -> Self {
+        Self {
+            table: table.id,
+            truncation,
+            schema_time: schema_time(table),
+        }
+    }
+
+    pub(crate) fn encode(self, out: &mut Vec<u8>) {
+        out.extend(self.table.0.as_bytes());
+        out.extend(self.truncation.0.to_le_bytes());
+        out.extend(self.schema_time.to_le_bytes());
+    }
+
+    pub(crate) fn decode(bytes: &mut &[u8]) -> Result<Self, MessageError> {
+        Ok(Self {
+            table: TableId(Uuid::from_u128(bytes.try_get_u128()?)),
+            truncation: WriteTime(bytes.try_get_i64_le()?),
+            schema_time: bytes.try_get_i64_le()?,
+        })
+    }
+}
+
+const WRITE: u8 = 1;
+const CONDITIONAL: u8 = 2;
+const INCREMENT: u8 = 3;
+const LOGGED: u8 = 4;
+const REPLAY: u8 = 5;
+const BARRIER: u8 = 6;
+const FLUSH: u8 = 7;
+const LOG_END: u8 = 8;
+
+pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64 + operation.write_bytes());
+    header.encode(&mut out);
+    out.extend(token.0.to_le_bytes());
+    let mut with_mutation = |front: &[u8], mutation: &Mutation| {
+        out.extend(front);
+        mutation.encode(&mut out);
+    };
+    match operation {
+        Operation::Write(mutation) => with_mutation(&[WRITE], mutation),
+        Operation::Increment(CounterUpdate(mutation)) => with_mutation(&[INCREMENT], mutation),
+        Operation::Replay(mutation) => with_mutation(&[REPLAY], mutation),
+        Operation::Logged(mutation, time) => {
+            with_mutation(&[&[LOGGED][..], &time.0.to_le_bytes()].concat(), mutation);
+        }
+        Operation::Conditional(conditional) => {
+            out.push(CONDITIONAL);
+            conditional.encode(&mut out);
+        }
+        Operation::Barrier => out.push(BARRIER),
+        Operation::Flush(index) => {
+            out.push(FLUSH);
+            out.extend(index.to_le_bytes());
+        }
+        Operation::LogEnd => out.push(LOG_END),
+    }
+    out
+}
+
+pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), MessageError> {
+    let (header, token) = (Header::decode(&mut bytes)?, Token(bytes.try_get_i64_le()?));
+    // A last row with that key would be taken for Paxos state.
+    let check = |table: TableId, update: &PartitionUpdate| {
+        let last = update.rows.last();
+        (table == header.table && last.is_none_or(|(key, _)| key.as_bytes() < PARTITION_END))
+            .then_some(())
+            .ok_or(MessageError::Inconsistent)
+    };
+    let mutation = |bytes: &[u8]| {
+        let mutation = Mutation::decode(bytes)?;
+        check(mutation.table, &mutation.update).map(|()| mutation)
+    };
+    let operation = match bytes.try_get_u8()? {
+        WRITE => Operation::Write(mutation(bytes)?),
+        INCREMENT => Operation::Increment(CounterUpdate(mutation(bytes)?)),
+        REPLAY => Operation::Replay(mutation(bytes)?),
+        LOGGED => {
+            let time = WriteTime(bytes.try_get_i64_le()?);
+            Operation::Logged(mutation(bytes)?, time)
+        }
+        CONDITIONAL => {
+            let conditional = ConditionalUpdate::decode(bytes)?;
+            check(conditional.read.table, &conditional.update)?;
+            Operation::Conditional(Arc::new(conditional))
+        }
+        BARRIER => Operation::Barrier,
+        FLUSH => Operation::Flush(bytes.try_get_u64_le()?),
+        LOG_END => Operation::LogEnd,
+        other => return Err(MessageError::UnknownVersion(other.into())),
+    };
+    let key = operation.key();
+    if key.is_some_and(|key| Partitioner::Murmur3.token(key.as_bytes()) != token) {
+        return Err(MessageError::Inconsistent);
+    }
+    Ok((header, token, operation))
+}
+
+/// The first byte of a response that is no error of a write.
+const OK: u8 = 0;
+
+const DONE: u8 = 0;
+const RETRY: u8 = 1;
+const APPLIED: u8 = 2;
+const NOT_APPLIED: u8 = 3;
+const DROPPED_COLUMN: u8 = 4;
+const SET_IN_NULL_LIST: u8 = 5;
+const DELETE_FROM_NULL_LIST: u8 = 6;
+const LIST_INDEX: u8 = 7;
+const TIME: u8 = 8;
+const END: u8 = 9;
+
+pub(crate) fn encode_response(response: Response) -> Bytes {
+    let with = |kind: u8, parts: &[&[u8]]| [&[OK, kind][..], &parts.concat()].concat().into();
+    match response {
+        Err(Refusal::Failed(error)) => encode_write(Err(error)),
+        Err(Refusal::Retry(None)) => with(RETRY, &[]),
+        Err(Refusal::Retry(Some(leader))) => with(RETRY, &[leader.0.as_bytes()]),
+        Ok(Outcome::Done) => Bytes::from_static(&[OK, DONE]),
+        Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
+        Ok(Outcome::LogEnd(end)) => with(END, &[&end.term.to_le_bytes(), &end.index.to_le_bytes()]),
+        Ok(Outcome::Conditional(result)) => match result {
+            Ok(ConditionalResult::Applied { has_newer_cells }) => {
+                with(APPLIED, &[&[has_newer_cells.into()]])
+            }
+            Ok(ConditionalResult::NotApplied(rows)) => {
+                let mut out = vec![OK, NOT_APPLIED];
+                rows.encode(&mut out);
+                out.into()
+            }
+            Err(ConditionError::DroppedColumn) => with(DROPPED_COLUMN, &[]),
+            Err(ConditionError::SetInNullList) => with(SET_IN_NULL_LIST, &[]),
+            Err(ConditionError::DeleteFromNullList) => with(DELETE_FROM_NULL_LIST, &[]),
+            Err(ConditionError::ListIndex(index, size)) => {
+                with(LIST_INDEX, &[&index.to_le_bytes(), &size.to_le_bytes()])
+            }
+        },
+    }
+}
+
+/// A response that is malformed, or not one to this operation, leaves the outcome unknown.
+pub(crate) fn decode_response(response: &Bytes, operation: &Operation) -> Response {
+    decode_write(response).map_err(Refusal::Failed)?;
+    decode_content(response.slice(1..), operation).unwrap_or_else(|error| {
+        Err(Refusal::Failed(WriteError::Unknown(WriteCause::Malformed(
+            error,
+        ))))
+    })
+}
+
+fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, MessageError> {
+    let failed = |error| Outcome::Conditional(Err(error));
+    Ok(Ok(match (body.try_get_u8()?, operation) {
+        (RETRY, _) => {
+            let leader = body.try_get_u128().ok();
+            return Ok(Err(Refusal::Retry(
+                leader.map(|id| HostId(Uuid::from_u128(id))),
+            )));
+        }
+        (
+            DONE,
+            Operation::Write(_)
+            | Operation::Increment(_)
+            | Operation::Logged(..)
+            | Operation::Replay(_)
+            | Operation::Flush(_),
+        ) => Outcome::Done,
+        (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
+        (END, Operation::LogEnd) => Outcome::LogEnd(LogEnd {
+            term: body.try_get_u64_le()?,
+            index: body.try_get_u64_le()?,
+        }),
+        (APPLIED, Operation::Conditional(_)) => {
+            Outcome::Conditional(Ok(ConditionalResult::Applied {
+                has_newer_cells: body.try_get_u8()? != 0,
+            }))
+        }
+        (NOT_APPLIED, Operation::Conditional(conditional)) => Outcome::Conditional(Ok(
+            ConditionalResult::NotApplied(ReadResult::decode_response(&body, &conditional.read)?),
+        )),
+        (DROPPED_COLUMN, Operation::Conditional(_)) => failed(ConditionError::DroppedColumn),
+        (SET_IN_NULL_LIST, Operation::Conditional(_)) => failed(ConditionError::SetInNullList),
+        (DELETE_FROM_NULL_LIST, Operation::Conditional(_)) => {
+            failed(ConditionError::DeleteFromNullList)
+        }
+        (LIST_INDEX, Operation::Conditional(_)) => failed(ConditionError::ListIndex(
+            body.try_get_i32_le()?,
+            body.try_get_u32_le()?,
+        )),
+        _ => return Err(MessageError::Inconsistent),
+    }))
+}

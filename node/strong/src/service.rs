@@ -1,0 +1,238 @@
+//! This node as a replica of strongly consistent tablets, for its own coordinators and for those of other nodes.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::{Partitions, ReadCommand, ReadResult};
+use cql_schema::Table;
+use cql_types::{Token, WriteTime};
+use futures_util::future::try_join_all;
+use node_env::Deadline;
+use node_replica::messages::read;
+use node_replica::messages::response::encode_read;
+use node_replica::{
+    LocalShards, MessageError, ReadCause, ReadError, ReadMode, ReplicaBehind, Route,
+    SCHEMA_TIMEOUT, ShardView,
+};
+use node_rpc::{Handlers, Reply, Request, verb};
+
+use crate::envelope::take_shard;
+use crate::handle::StrongHandle;
+use crate::operation::{Operation, Refusal, Response};
+use crate::request::{self, Header, schema_time};
+
+/// Serves requests on one shard, and passes them on to the shard of their group.
+pub(crate) struct StrongService {
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) handle: StrongHandle,
+    pub(crate) barrier: Arc<Operation>,
+}
+
+/// The table, if this node knows of it and its truncations at least what the coordinator does.
+fn current_table(state: &ShardView, header: Header) -> Option<Arc<Table>> {
+    let (table, route) = (
+        state.schema.table_by_id(header.table)?,
+        state.route(header.table)?,
+    );
+    let is_current = schema_time(table) >= header.schema_time
+        && route.truncation() >= header.truncation
+        && !route.is_newer_than(header.truncation)
+        && table.is_strongly_consistent;
+    is_current.then(|| Arc::clone(table))
+}
+
+/// The lowest token that a read needs of each of its tablets.
+pub(crate) fn lowest_tokens(route: &Route, table: &Table, command: &ReadCommand) -> Vec<Token> {
+    match &command.partitions {
+        Partitions::Keys(keys) if keys.len() == 1 => {
+            Vec::from_iter(keys.iter().map(|key| table.token(key)))
+        }
+        Partitions::Keys(keys) => {
+            let mut lowest = BTreeMap::new();
+            for token in keys.iter().map(|key| table.token(key)) {
+                let known = lowest
+                    .entry(route.tablet(token).last_token)
+                    .or_insert(token);
+                *known = token.min(*known);
+            }
+            lowest.into_values().collect()
+        }
+        Partitions::Range { start, end } => {
+            let first = match *start {
+                Bound::Unbounded => Token::MIN,
+                Bound::Included(token) => token,
+                Bound::Excluded(token) => token.next().unwrap_or(token),
+            };
+            let last = match *end {
+                Bound::Unbounded => Token::MAX,
+                Bound::Included(token) | Bound::Excluded(token) => token,
+            };
+            let next = |token: &Token| {
+                route
+                    .tablet(*token)
+                    .last_token
+                    .next()
+                    .filter(|next| *next <= last)
+            };
+            std::iter::successors(Some(first), next).collect()
+        }
+    }
+}
+
+impl StrongService {
+    /// For the shard of `local`.
+    pub(crate) fn new(local: Rc<LocalShards>, handle: StrongHandle) -> Self {
+        Self {
+            local,
+            handle,
+            barrier: Arc::new(Operation::Barrier),
+        }
+    }
+
+    /// Runs an operation on this node's replica of a token.
+    pub(crate) async fn run(
+        &self,
+        table: (&Arc<Table>, WriteTime),
+        token: Token,
+        operation: &Arc<Operation>,
+        deadline: Deadline,
+    ) -> Response {
+        let shard = self
+            .local
+            .state()
+            .owner(table.0.id, token)
+            .ok_or(Refusal::Retry(None))?;
+        self.handle
+            .call(shard, table, token, operation, deadline)
+            .await
+    }
+
+    /// Reads this node's replicas behind a barrier in each of their groups. It fails as stale if another replica may succeed.
+    pub(crate) async fn read(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        mode: ReadMode,
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        let state = self.local.state();
+        let route = state
+            .route(table.id)
+            .ok_or_else(|| ReadError::no_table(table))?;
+        let (tokens, moves, truncation) = (
+            lowest_tokens(&route, table, command),
+            state.tablets.moves(),
+            route.truncation(),
+        );
+        drop((route, state));
+        let pass = |token| self.run((table, truncation), token, &self.barrier, deadline);
+        let passed = match tokens[..] {
+            [token] => pass(token).await.map(drop),
+            _ => Box::pin(try_join_all(tokens.into_iter().map(pass)))
+                .await
+                .map(drop),
+        };
+        match passed {
+            Ok(()) => self
+                .local
+                .note(|| "Passed the Raft read barrier".to_owned()),
+            Err(Refusal::Retry(_)) => return Err(ReadError::stale()),
+            Err(Refusal::Failed(error)) => {
+                return Err(ReadError::Overloaded(ReadCause::Raft(Box::new(error))));
+            }
+        }
+        let rows = self.local.read_local(table, command, mode, deadline).await;
+        // The tablet may have left and come back without its rows.
+        if self.local.state().tablets.moves() != moves {
+            return Err(ReadError::stale());
+        }
+        rows
+    }
+
+    async fn await_table(&self, header: Header, deadline: Deadline) -> Option<Arc<Table>> {
+        let find = || current_table(&self.local.state(), header);
+        if let found @ Some(_) = find() {
+            return found;
+        }
+        let known = self.local.await_state(|_| find().is_some());
+        let _timed_out = Box::pin(
+            Deadline::after(SCHEMA_TIMEOUT / 8)
+                .or_earlier(deadline)
+                .run(known),
+        )
+        .await;
+        find()
+    }
+
+    async fn serve_operation(&self, request: Request) -> Response {
+        let (header, token, operation) =
+            request::decode(&request.body).map_err(|error| Refusal::Failed(error.into()))?;
+        drop(request.body);
+        let table = self
+            .await_table(header, request.deadline)
+            .await
+            .ok_or(Refusal::Retry(None))?;
+        if operation.is_write()
+            && table.is_counter() != matches!(operation, Operation::Increment(_))
+        {
+            return Err(Refusal::Failed(MessageError::Inconsistent.into()));
+        }
+        self.run(
+            (&table, header.truncation),
+            token,
+            &Arc::new(operation),
+            request.deadline,
+        )
+        .await
+    }
+
+    async fn serve_read(&self, request: Request) -> Result<ReadResult, ReadError> {
+        let malformed = |error| ReadError::Failed(ReadCause::Malformed(error));
+        let mut body = &request.body[..];
+        let header = Header::decode(&mut body).map_err(malformed)?;
+        let read::ReadRequest { command, mode, .. } = read::decode(body)?;
+        if command.table != header.table {
+            return Err(malformed(MessageError::Inconsistent));
+        }
+        let table = self.await_table(header, request.deadline).await;
+        let table = table.ok_or(ReadError::Timeout(ReadCause::Behind(ReplicaBehind::State)))?;
+        self.read(&table, &command, mode, request.deadline).await
+    }
+
+    /// Adds its verbs to the handlers of this shard.
+    pub(crate) fn register_handlers(self: &Rc<Self>, handlers: Handlers) -> Handlers {
+        let (operations, reads, handle) = (Rc::clone(self), Rc::clone(self), self.handle.clone());
+        handlers
+            .with(
+                &verb::TABLET_RAFT,
+                move |Request { from, mut body, .. }| {
+                    let delivered = take_shard(&mut body)
+                        .map(|shard| handle.deliver(shard, from.host_id, body));
+                    Reply::Now(
+                        delivered
+                            .map(|()| bytes::Bytes::new())
+                            .map_err(|error| error.to_string()),
+                    )
+                },
+            )
+            .with(&verb::TABLET_OPERATION, move |request| {
+                let service = Rc::clone(&operations);
+                Reply::later(async move {
+                    Ok(request::encode_response(
+                        service.serve_operation(request).await,
+                    ))
+                })
+            })
+            .with(&verb::TABLET_READ, move |request| {
+                let service = Rc::clone(&reads);
+                Reply::later(async move {
+                    Ok(encode_read(
+                        service.serve_read(request).await,
+                        ReadResult::encode,
+                    ))
+                })
+            })
+    }
+}
