@@ -21,6 +21,7 @@ mod rest;
 mod ring;
 mod roles;
 mod storage;
+mod strong;
 mod updates;
 mod upgrade;
 mod virtual_tables;

@@ -21,6 +21,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
         "stream" => node_streaming::fuzz::stream(bytes),
+        "tablet_raft" => node_strong::fuzz::tablet_raft(bytes),
         "repair" => node_repair::fuzz::repair(bytes),
         "backup" => node_snapshot::fuzz::backup(bytes),
         "requests" => clients::requests(bytes),

@@ -4,6 +4,7 @@ mod injected_bugs;
 mod moves;
 mod nodes;
 mod repair;
+mod strong;
 mod view_check;
 mod views;
 

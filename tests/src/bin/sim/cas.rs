@@ -4,7 +4,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use cql_types::Consistency::Serial;
+use cql_types::Consistency::{Quorum, Serial};
 use node_env::{Rng as _, SeededRng};
 use todc_utils::Specification;
 
@@ -133,7 +133,12 @@ impl CasRegisters {
         let (register, began) = (&self.registers[key], self.ticks.next());
         let row = if key == ROW { " AND c = 0" } else { "" };
         let select = format!("SELECT s, v FROM k.t WHERE p = {key}{row}");
-        let Ok(cells) = world.request(node, Serial, &select).await else {
+        let level = if world.variant.is_strong && began % 2 == 0 {
+            Quorum
+        } else {
+            Serial
+        };
+        let Ok(cells) = world.request(node, level, &select).await else {
             return false;
         };
         let (value, count) = value_of(cells);
@@ -158,11 +163,16 @@ impl CasRegisters {
             (!rng.one_in(4)).then(|| register.last_seen.get()),
             FIRST_VALUE + began,
         );
-        let outcome = Outcome::of(
-            world
-                .request(node, commit_level(rng), &statement(key, expected, new))
-                .await,
-        );
+        let (mut statement, level) = (statement(key, expected, new), commit_level(rng));
+        // Only in a strongly consistent table may plain writes be mixed in.
+        let outcome = if world.variant.is_strong && expected.is_none() {
+            statement = statement
+                .replace(" IF v != 0", "")
+                .replace(" IF s != 0", "");
+            Outcome::of_plain_write(world.request(node, level, &statement).await)
+        } else {
+            Outcome::of(world.request(node, level, &statement).await)
+        };
         let (write, ended) = (Operation::Write { expected, new }, self.ticks.next());
         match &outcome {
             Outcome::Applied => {

@@ -24,7 +24,7 @@ use system_tables::types::{NodeRequest, NodeState, TabletStage};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
-use crate::{faults, update};
+use crate::{faults, strong, update};
 
 const ROUNDS: usize = 4;
 const FAULTS_PER_ROUND: usize = 3;
@@ -234,7 +234,8 @@ impl<'a> Operator<'a> {
         let is_one_leaving = self.world.hosts().iter().any(|host| host.is_leaving.get());
         self.world.variant.loses_nodes
             && !self.is_fragile.get()
-            && factor > 1
+            // A Raft group needs its majority.
+            && factor > 1 + usize::from(self.world.variant.is_strong)
             && voters.len() >= 3
             && staying >= if is_one_leaving { factor.max(3) + 1 } else { 3 }
             && tablets(&state)
@@ -471,6 +472,9 @@ impl<'a> Operator<'a> {
 
 /// Delays or fails streams or requests, or strikes the leader or a replica when a tablet reaches some stage.
 async fn disturb_transition(world: &World, rng: &mut SeededRng) {
+    if world.variant.is_strong && rng.one_in(4) {
+        return strong::die_before_applying_members(world, rng).await;
+    }
     match rng.below(8) {
         0 | 1 => {
             let point = ["stream_before_fetch", "stream_before_import"][rng.index(2)];

@@ -31,6 +31,7 @@ mod register;
 mod repair;
 mod roles;
 mod scenario;
+mod strong;
 mod survivors;
 mod truncate;
 mod update;
@@ -95,6 +96,22 @@ const RECOVERY_WORKLOADS: [&str; 15] = [
 
 const RECOVERY: &str = "recovery";
 
+/// Workloads on a strongly consistent table. [`STRONG`] stands for all of them.
+const STRONG_WORKLOADS: [&str; 10] = [
+    "strong-cas",
+    "strong-cas-list",
+    "strong-counter",
+    "strong-batch",
+    "strong-truncate",
+    "churn-strong-cas",
+    "churn-strong-cas-list",
+    "churn-strong-counter",
+    "churn-strong-batch",
+    "churn-strong-truncate",
+];
+
+const STRONG: &str = "strong";
+
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
 const RULES: [(InjectedBug, &str); 23] = [
     (InjectedBug::ForgetMembers, "ddl"),
@@ -134,12 +151,24 @@ const CHURN_RULES: [(InjectedBug, &str); 8] = [
     (InjectedBug::SkipReadFence, "churn-purge"),
 ];
 
+/// Rules of the Raft groups of tablets.
+const STRONG_RULES: [(InjectedBug, &str); 7] = [
+    (InjectedBug::ForgetTabletVote, "strong-cas"),
+    (InjectedBug::AcknowledgeEntryBeforeSync, "strong-cas-list"),
+    (InjectedBug::ReuseMemberId, "churn-strong-cas"),
+    (InjectedBug::LeadBeforeApplying, "strong-counter"),
+    (InjectedBug::EvaluateBesideUnapplied, "strong-counter"),
+    (InjectedBug::TrustFormerLeader, "strong-cas"),
+    (InjectedBug::SkipTabletReadBarrier, "strong-cas"),
+];
+
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
 const RULE_SEEDS: u64 = 1_000;
 
 /// The scenario of a seed. One with churn begins with two to five nodes.
 fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     let mut config = ScenarioConfig::new(seed);
+    config.is_strong = workload.contains(STRONG);
     if workload.starts_with(CHURN) {
         (config.has_churn, config.nodes) =
             (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
@@ -158,6 +187,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let scenario_result = match workload
         .trim_start_matches("churn-")
         .trim_start_matches("recovery-")
+        .trim_start_matches("strong-")
     {
         "survivors" => run_scenario::<survivors::Survivors>(config),
         "purge" => run_scenario::<purge::Purges>(config),
@@ -215,7 +245,7 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &[CHURN, RECOVERY, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG]].concat()),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
@@ -233,6 +263,8 @@ fn main() -> ExitCode {
             CHURN_WORKLOADS.to_vec()
         } else if name == RECOVERY {
             RECOVERY_WORKLOADS.to_vec()
+        } else if name == STRONG {
+            STRONG_WORKLOADS.to_vec()
         } else {
             vec![name]
         }
@@ -243,6 +275,7 @@ fn main() -> ExitCode {
         for (rule, workload) in RULES
             .into_iter()
             .chain(CHURN_RULES)
+            .chain(STRONG_RULES)
             .filter(|(_, name)| workloads.contains(name))
         {
             let found = first_failing_seed(rule, workload, seeds.unwrap_or(RULE_SEEDS));
@@ -330,6 +363,24 @@ mod tests {
             "factor changes",
             "replicas moved",
             "splits",
+            STATEMENTS,
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
+    fn strongly_consistent_tables_keep_their_guarantees() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..).zip(STRONG_WORKLOADS) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [
+            "replicas moved",
+            "splits",
+            "tablets copied",
+            "crashes before applying members",
             STATEMENTS,
         ] {
             assert!(counts.contains_key(what), "no {what} in {counts:?}");

@@ -13,9 +13,9 @@ use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
 use crate::churn::{self, Operator};
-use crate::faults;
 use crate::recovery::Loss;
 use crate::world::{Counts, Variant, World, random_duration, until};
+use crate::{faults, strong};
 
 const CLIENTS: usize = 4;
 
@@ -31,6 +31,8 @@ pub(crate) struct ScenarioConfig {
     pub(crate) bugs: InjectedBugs,
     /// Whether nodes come and go, and tablets move.
     pub(crate) has_churn: bool,
+    /// Whether the keyspace is strongly consistent.
+    pub(crate) is_strong: bool,
     /// Whether most voters die.
     pub(crate) loss: Option<Loss>,
 }
@@ -43,6 +45,7 @@ impl ScenarioConfig {
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
             has_churn: false,
+            is_strong: false,
             loss: None,
         }
     }
@@ -133,6 +136,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 if config.has_churn {
                     churn::set_up(&mut machine, config.seed);
                 }
+                if config.is_strong {
+                    strong::set_up(&mut machine, config.seed);
+                }
                 if let Some(loss) = config.loss {
                     loss.set_up(&mut machine);
                 }
@@ -145,7 +151,10 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                     machine
                 }
             };
-            let mut variant = W::variant(config.seed);
+            let mut variant = Variant {
+                is_strong: config.is_strong,
+                ..W::variant(config.seed)
+            };
             if config.has_churn {
                 variant = churn::variant(variant, config.nodes, config.seed);
             }
@@ -171,7 +180,9 @@ async fn create_schema<W: Workload>(world: &World, has_moves: bool, seed: u64) {
     let keyspace = format!(
         "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
         world.variant.replication_factor,
-        if has_moves {
+        if world.variant.is_strong {
+            strong::KEYSPACE_OPTIONS
+        } else if has_moves {
             churn::keyspace_options(seed)
         } else {
             ""
@@ -193,6 +204,13 @@ async fn drive<W: Workload>(
 ) {
     let (rng, began) = (SeededRng::new(config.seed), Instant::now());
     let (workload, is_over) = (W::default(), Cell::new(false));
+    let inject_fault = async |kind: &str, rng: &mut SeededRng| {
+        if config.is_strong && kind == "all" && rng.one_in(2) {
+            strong::inject_fault(world, rng).await;
+        } else {
+            workload.inject_fault(kind, world, rng).await;
+        }
+    };
     let inject_faults = async |name, count, pause_ms, is_early| {
         let mut rng = rng.fork(name);
         for _ in 0..count {
@@ -201,7 +219,7 @@ async fn drive<W: Workload>(
             if is_early {
                 faults::inject(wanted, world, false, &mut rng).await;
             } else {
-                workload.inject_fault(wanted, world, &mut rng).await;
+                inject_fault(wanted, &mut rng).await;
             }
         }
         world.network.heal();
@@ -242,15 +260,17 @@ async fn drive<W: Workload>(
         }
     });
     let name = W::COLUMNS.unwrap_or_default();
-    let inject_fault =
-        async |kind: &str, rng: &mut SeededRng| workload.inject_fault(kind, world, rng).await;
     let transient_fault = async {
         match operator {
             Some(operator) if let Some(loss) = config.loss => {
                 loss.run(world, operator, &config.faults, rng.fork(name))
                     .await
             }
-            Some(operator) => operator.run(name, inject_fault, &config.faults, &rng).await,
+            Some(operator) => {
+                operator
+                    .run(name, &inject_fault, &config.faults, &rng)
+                    .await
+            }
             None => inject_faults("faults", W::FAULTS, 1_500, false).await,
         }
         is_over.set(true);
@@ -261,6 +281,9 @@ async fn drive<W: Workload>(
     }
     world.settle().await;
     workload.check(world).await;
+    if config.is_strong {
+        strong::check(world).await;
+    }
 }
 
 /// Some order must explain these operations, each with the times at which it began and ended.

@@ -44,9 +44,9 @@ pub(crate) fn variant(seed: u64) -> Variant {
 }
 
 /// Whether a SERIAL read decides every earlier write with an unknown outcome. Nothing stops a request that is still on its way
-/// to the only replica.
+/// to the only replica, or to a Raft leader.
 pub(crate) fn reads_settle_writes(world: &World) -> bool {
-    world.least_factor.get() > 1
+    world.least_factor.get() > 1 && !world.variant.is_strong
 }
 
 pub(crate) fn commit_level(rng: &mut SeededRng) -> Consistency {
@@ -75,6 +75,20 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
+    /// The errors of a strongly consistent table are taken at their word.
+    pub(crate) fn of_plain_write(response: Result<Cells, ClientError>) -> Self {
+        match response {
+            Ok(_) => Self::Applied,
+            Err(error)
+                if error.code().is_none()
+                    || error.to_string().contains("may have been applied") =>
+            {
+                Self::Unknown
+            }
+            Err(_) => Self::Failed,
+        }
+    }
+
     pub(crate) fn of(response: Result<Cells, ClientError>) -> Self {
         let error = match response {
             Ok(cells) if cells[0] == [1] => return Self::Applied,

@@ -64,6 +64,8 @@ pub(crate) struct Variant {
     pub(crate) sync: SyncMode,
     /// Whether machines may die for good, with the writes that only they have.
     pub(crate) loses_nodes: bool,
+    /// Whether the keyspace is strongly consistent.
+    pub(crate) is_strong: bool,
 }
 
 impl Variant {
@@ -71,6 +73,7 @@ impl Variant {
         replication_factor: 3,
         sync: SyncMode::Batch,
         loses_nodes: false,
+        is_strong: false,
     };
 }
 
@@ -158,6 +161,12 @@ impl Host {
             let purged = timeout(Duration::from_secs(1), purging).await;
             tracing::info!(node = %self.address, ?purged, "purged");
         }
+    }
+
+    /// No fault may stop the Raft group of a tablet.
+    pub(crate) fn assert_no_failed_groups(&self) {
+        let failed = self.shared().map_or(0, |node| node.strong.failed_groups());
+        assert_eq!(failed, 0, "Raft groups have failed on {}", self.address);
     }
 
     /// Also while it starts.
@@ -298,7 +307,7 @@ impl World {
 
     /// The lowest level at which an acknowledged write survives the scenario.
     pub(crate) fn durable_level(&self) -> Consistency {
-        if self.variant.loses_nodes {
+        if self.variant.loses_nodes && !self.variant.is_strong {
             Consistency::Quorum
         } else {
             Consistency::One
@@ -314,7 +323,7 @@ impl World {
         if !rng.one_in(8) {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
-        let mut is_cut_short = false;
+        let (mut is_cut_short, mut shards_min) = (false, 1);
         while self.has(host) {
             // Faults of the disk were meant for the run before.
             host.files.crash(Crash::Process);
@@ -322,7 +331,10 @@ impl World {
                 host.files.go_down_after(rng.below(50));
             }
             host.expects_crash.set(is_cut_short);
-            let shards = 1 + u32::from(rng.one_in(3));
+            let shards = shards_min.max(1 + u32::from(rng.one_in(3)));
+            if self.variant.is_strong {
+                shards_min = shards;
+            }
             tokio::select! {
                 biased;
                 () = host.killed.notified() => {}
@@ -339,6 +351,7 @@ impl World {
                     }
                 }
             }
+            host.assert_no_failed_groups();
             tracing::info!(%address, "node crashed");
             let seed = rng.next_u64();
             machine

@@ -1,0 +1,166 @@
+//! Strongly consistent tables on real processes, with a real driver.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cql_protocol::Consistency::{One, Quorum};
+use futures_util::future::join_all;
+use messina_tests::node::Node;
+use scylla::client::session::Session;
+use scylla::client::session_builder::SessionBuilder;
+
+use crate::{cluster, keys, request, until_all_are_up};
+
+const WRITERS: i32 = 8;
+
+async fn strong_cluster(shards: &[u32]) -> Vec<Node> {
+    let nodes = cluster(shards, &[]).await;
+    for statement in [
+        "DROP KEYSPACE k",
+        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} \
+         AND tablets = {'initial': 4} AND consistency = 'global'",
+        "CREATE TABLE k.t (p int PRIMARY KEY)",
+    ] {
+        request(&nodes[0], One, statement).await.unwrap();
+    }
+    nodes
+}
+
+async fn session(nodes: &[Node]) -> Session {
+    SessionBuilder::new()
+        .known_nodes_addr(nodes.iter().map(Node::address))
+        .build()
+        .await
+        .unwrap()
+}
+
+/// Writers of new keys.
+#[derive(Default)]
+struct Load {
+    next: Cell<i32>,
+    acknowledged: RefCell<BTreeSet<i32>>,
+    errors: RefCell<Vec<String>>,
+}
+
+impl Load {
+    /// Runs until `work` has ended.
+    async fn during(
+        &self,
+        write: impl AsyncFn(i32) -> Result<(), String>,
+        work: impl Future<Output = ()>,
+    ) {
+        let is_over = Cell::new(false);
+        let writer = async |_| {
+            while !is_over.get() {
+                let key = self.next.replace(self.next.get() + 1);
+                match write(key).await {
+                    Ok(()) => drop(self.acknowledged.borrow_mut().insert(key)),
+                    Err(error) => self.errors.borrow_mut().push(error),
+                }
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::join!(join_all((0..WRITERS).map(writer)), async {
+            work.await;
+            is_over.set(true);
+        });
+    }
+
+    async fn some_writes(&self) {
+        let goal = self.acknowledged.borrow().len() + 100;
+        while self.acknowledged.borrow().len() < goal {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn killing_one_node_and_all_loses_nothing_acknowledged() {
+    let (mut nodes, load) = (strong_cluster(&[2, 1, 1]).await, Load::default());
+    let session = session(&nodes).await;
+    let insert = session
+        .prepare("INSERT INTO k.t (p) VALUES (?)")
+        .await
+        .unwrap();
+    let write = async |key| {
+        session
+            .execute_unpaged(&insert, (key,))
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    load.during(write, async {
+        load.some_writes().await;
+        nodes[1].kill();
+        load.some_writes().await;
+        nodes[1].start_again(1).await;
+        load.some_writes().await;
+        nodes.iter_mut().for_each(Node::kill);
+    })
+    .await;
+    assert!(!nodes[0].start_until_exit(1).await.success());
+    assert!(nodes[0].log().contains("--smp 2 or more"));
+    join_all(nodes.iter_mut().map(|node| node.start_again(2))).await;
+    until_all_are_up(&nodes).await;
+    let stored = keys(&nodes[2], Quorum).await;
+    assert_eq!(&load.acknowledged.take() - &stored, BTreeSet::new());
+
+    // The state of each group is on the shard of its replica.
+    let on_shard = async |shard| {
+        let select = format!(
+            "SELECT idx FROM system.raft_groups_snapshots WHERE shard = {shard} ALLOW FILTERING"
+        );
+        request(&nodes[0], One, &select).await.unwrap()
+    };
+    let tablets = request(
+        &nodes[0],
+        One,
+        "SELECT raft_group_id FROM system.tablets WHERE keyspace_name = 'k' ALLOW FILTERING",
+    );
+    let (first, second) = (on_shard(0).await, on_shard(1).await);
+    assert!(first > 0 && second > 0 && first + second == tablets.await.unwrap());
+}
+
+#[tokio::test]
+async fn a_planned_stop_fails_no_write_and_a_backup_has_them_all() {
+    let (mut nodes, load) = (strong_cluster(&[1, 1, 1]).await, Load::default());
+    let (stopping, others) = nodes.split_last_mut().unwrap();
+    let write = async |key: i32| {
+        let node = &others[usize::from(key % 2 == 0)];
+        request(
+            node,
+            One,
+            &format!("INSERT INTO k.t (p) VALUES ({key}) IF NOT EXISTS"),
+        )
+        .await
+        .map(drop)
+    };
+    load.during(write, async {
+        load.some_writes().await;
+        assert!(stopping.terminate().await.success());
+        load.some_writes().await;
+        stopping.start_again(1).await;
+    })
+    .await;
+    assert_eq!(load.errors.take(), [""; 0]);
+
+    until_all_are_up(&nodes).await;
+    let (node, location) = (&nodes[0], nodes[0].workdir().with_file_name("backups"));
+    node.tool("backup", &[location.to_str().unwrap()], &[])
+        .await
+        .unwrap();
+    request(node, One, "DROP KEYSPACE k").await.unwrap();
+    node.tool("restore", &[location.to_str().unwrap()], &[])
+        .await
+        .unwrap();
+    assert_eq!(keys(node, Quorum).await, load.acknowledged.take());
+    let refused = request(node, One, "DELETE FROM k.t USING TIMESTAMP 1 WHERE p = 0").await;
+    assert!(refused.unwrap_err().contains("strongly consistent"));
+    assert!(
+        node.nodetool(&["recovertablets"])
+            .await
+            .unwrap()
+            .starts_with("No tablet has lost its majority")
+    );
+}
