@@ -8,7 +8,7 @@ from pathlib import Path
 from harness import cargo, machine
 from harness.process import BenchmarkError, exit_with, progress, require, run
 
-from versus import backup, cluster, install, procfs, warmup
+from versus import backup, cluster, install, procfs, raft_groups, warmup
 from versus.indexes import command as indexes
 from versus.latte import Latte
 from versus.options import Options, parse
@@ -25,7 +25,7 @@ def measure(server: Server, latte_binary: Path, options: Options) -> dict[str, M
     progress(f"{server.name}: starting")
     measurements = {}
     with cluster.start(server, options) as nodes:
-        latte = Latte(latte_binary, nodes, options)
+        latte = Latte(latte_binary, nodes, options, has_strong_tables=isinstance(server, Messina))
         loaded: list[Script] = []
         for name in options.workloads:
             script = WORKLOADS[name].script
@@ -64,6 +64,8 @@ def main() -> int:
         return scale_out.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["indexes"]:
         return indexes.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["raft-groups"]:
+        return raft_groups.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
     cluster.check_ports(options)

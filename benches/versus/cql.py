@@ -6,6 +6,7 @@ import struct
 from harness.process import BenchmarkError
 
 ERROR, STARTUP, QUERY = 0x00, 0x01, 0x07
+ONE, QUORUM = 0x01, 0x04
 HEADER = struct.Struct(">BBhBI")
 TIMEOUT_S = 120
 
@@ -14,12 +15,12 @@ class CqlError(BenchmarkError):
     """An error response."""
 
 
-def query(address: str, port: int, statement: str) -> bytes:
+def query(address: str, port: int, statement: str, consistency: int = ONE) -> bytes:
     """The body of the result."""
     text = statement.encode()
     requests = [
         (STARTUP, b"\0\x01\0\x0bCQL_VERSION\0\x053.0.0"),
-        (QUERY, struct.pack(">I", len(text)) + text + b"\0\x01\0"),  # ONE, no flags
+        (QUERY, struct.pack(">I", len(text)) + text + struct.pack(">HB", consistency, 0)),
     ]
     try:
         peer = socket.create_connection((address, port), TIMEOUT_S)

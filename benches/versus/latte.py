@@ -92,6 +92,7 @@ class Latte:
     options: Options
     # Each run continues where the last one ended; else all would draw the same keys.
     next_cycle: int = 0
+    has_strong_tables: bool = True
 
     def create_schema(self, script: Script) -> None:
         self._execute("schema", script, [], GRACE_S)
@@ -140,6 +141,7 @@ class Latte:
         options = self.options
         parameters = {"replication_factor": options.nodes, **script.parameters}
         parameters.update(script.quick_parameters if options.quick else {})
+        parameters.update({"strong": 1} if script.strong and self.has_strong_tables else {})
         command = ["taskset", "--cpu-list", str(options.client_cpu), str(self.binary), verb]
         command += [*flags, "--retries=0", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
         command += [f"-P{name}={value}" for name, value in parameters.items()]

@@ -20,7 +20,8 @@ the figures of both and their ratios. Each workload is repeated until it is stea
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
 $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
 For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
-`benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`."""
+`benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
+for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
 
 # Seconds: default, and with `--quick`.
 DURATIONS = {"window": (4, 1), "max_warmup": (80, 2), "duration": (10, 2)}

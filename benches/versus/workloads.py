@@ -6,7 +6,7 @@ run once per server, before the first workload that uses it.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.cargo import ROOT
@@ -18,6 +18,8 @@ class Script:
     # Parameters that shrink the data set for `--quick`.
     quick_parameters: Mapping[str, int] = field(default_factory=dict)
     parameters: Mapping[str, int] = field(default_factory=dict)
+    # Whether its keyspace is strongly consistent on Messina. Cassandra has no such keyspace.
+    strong: bool = False
 
     @property
     def path(self) -> Path:
@@ -38,6 +40,7 @@ ROWS = Script("rows.rn", {"rows": 5_000})
 SERIES = Script("series.rn", {"series": 10})
 LWT = Script("lwt.rn", {"rows": 2_000})
 COUNTERS = Script("counters.rn", {"rows": 2_000})
+STRONG_ROWS, STRONG_LWT = replace(ROWS, strong=True), replace(LWT, strong=True)
 
 WORKLOADS = {
     "rows-write": Workload(ROWS, "write"),
@@ -50,4 +53,9 @@ WORKLOADS = {
     "lwt-update": Workload(LWT, "update"),
     "lwt-hot": Workload(LWT, "hot", in_flight=64, contended=True),
     "counter-update": Workload(COUNTERS, "update"),
+    "strong-write": Workload(STRONG_ROWS, "write"),
+    "strong-read": Workload(STRONG_ROWS, "read"),
+    "strong-lwt-insert": Workload(STRONG_LWT, "insert"),
+    "strong-lwt-update": Workload(STRONG_LWT, "update"),
+    "strong-lwt-hot": Workload(STRONG_LWT, "hot", in_flight=64, contended=True),
 }
