@@ -57,6 +57,9 @@ pub(crate) fn clock(error: ClockOutvoted) -> ErrorBody {
 pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteType) -> ErrorBody {
     let kind = if error.is_waiting_for_views() {
         WriteType::View
+    } else if kind == WriteType::Batch && error.is_of_raft_group() {
+        // `BATCH` promises that the batch is logged.
+        WriteType::UnloggedBatch
     } else {
         kind
     };

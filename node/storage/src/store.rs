@@ -192,6 +192,12 @@ impl ShardStore {
         self.shard.admission() == Admission::Now && self.shard.log.check_space(bytes).is_ok()
     }
 
+    /// Whether [`ShardStore::admit`] would wait for space, and not merely slow the writer down.
+    #[must_use]
+    pub fn is_full(&self, bytes: usize) -> bool {
+        self.shard.admission() == Admission::Wait || !self.has_log_space(bytes)
+    }
+
     async fn wait_for_capacity(&self, bytes: usize) -> Result<(), WriteError> {
         match self.shard.admission() {
             Admission::Now => {}

@@ -85,6 +85,8 @@ impl Frames {
     ) -> Result<(), ApplyError> {
         let store = replica.store();
         let bytes_max = FRAME_BYTES.min(store.batch_max());
+        // One delay for all frames of a turn: no group sends heartbeats meanwhile.
+        let mut is_first = true;
         while !self.parts.is_empty() {
             let (mut count, mut bytes, mut length) = (0, 0, 0);
             for part in &self.parts {
@@ -94,7 +96,8 @@ impl Frames {
                 (count, bytes, length) =
                     (count + 1, bytes + part.bytes, length + part.mutations.len());
             }
-            if !store.can_admit(bytes)
+            let is_throttled = std::mem::take(&mut is_first) && !store.can_admit(bytes);
+            if (is_throttled || store.is_full(bytes))
                 && let Err(error) = Box::pin(store.admit(bytes)).await
             {
                 tracing::debug!(%error, "the Raft groups of a shard wait for storage");

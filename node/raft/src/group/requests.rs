@@ -223,7 +223,7 @@ impl Group {
     pub(super) fn leave_joint(&mut self) {
         if self.is_leader() && self.members.is_joint() && !self.raw.raft.has_pending_conf() {
             let message = self.proposal(&Payload::Members(MembersChange::leave()));
-            // Refused: tried again after the next entry or tick.
+            // Refused: tried again after the next applied entry.
             self.call_and_observe(|raw| drop(raw.raft.step(message)));
         }
     }

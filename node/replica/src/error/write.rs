@@ -177,7 +177,7 @@ pub enum WriteCause {
     NoReplicas,
     /// No replica of a strongly consistent tablet has taken the write as its leader.
     #[error(
-        "the Raft group of the tablet has no reachable leader; nothing was written, try again later"
+        "the Raft group of the tablet has no reachable leader to take the write; try again later"
     )]
     NoLeader,
     /// A leader had it when the time was up.
@@ -317,6 +317,17 @@ impl WriteError {
             | Self::Stale
             | Self::NotLogged(_) => false,
         }
+    }
+
+    /// Whether a Raft group has left the write undecided or undone, and no batchlog will complete it.
+    pub fn is_of_raft_group(&self) -> bool {
+        matches!(
+            self,
+            Self::Unreachable(WriteCause::NoLeader)
+                | Self::Unknown(
+                    WriteCause::NotCommitted | WriteCause::LeaderChanged | WriteCause::Call(..)
+                )
+        )
     }
 
     /// Whether it tells how long a stored list is.
