@@ -296,7 +296,14 @@ fn an_error_says_whether_the_write_may_have_been_applied() {
         let unknown = fail("UPDATE k.t SET v = 1 WHERE p = 0").await;
         assert!(unknown.contains("may have been applied"), "{unknown}");
         let refused = fail("UPDATE k.t SET v = 2 WHERE p = 0").await;
-        assert!(refused.contains("nothing was written"), "{refused}");
+        assert!(
+            refused.contains("no reachable leader") && !refused.contains("may have been"),
+            "{refused}"
+        );
+        let batch =
+            "BEGIN BATCH DELETE FROM k.t WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH";
+        let unlogged = format!("{:?}", leader.request(One, batch).await.unwrap_err());
+        assert!(unlogged.contains("UnloggedBatch"), "{unlogged}");
         followers
             .iter()
             .for_each(|follower| follower.end_injections());
@@ -416,7 +423,7 @@ fn a_tablet_that_has_lost_its_majority_is_recovered_on_request() {
             node.operate(node_group0::NodeOperation::Remove {
                 host,
                 ignore,
-                force: false,
+                force: true,
                 down,
             })
             .await
@@ -473,22 +480,21 @@ fn a_former_leader_does_not_report_a_failed_condition() {
 fn a_new_leader_evaluates_no_condition_before_it_has_applied_its_log() {
     assert_needed(InjectedBug::LeadBeforeApplying, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
-        let (leader, followers) = leader_and_followers(&cluster);
-        // The followers get the entry, and never learn that it is committed.
-        followers
-            .iter()
-            .for_each(|one| one.inject("rpc_send_tablet_raft", Action::Delay(SECOND / 20)));
-        let deafen = async {
-            sleep(SECOND / 40).await;
-            leader.inject("rpc_send_tablet_raft", Action::Fail);
-        };
-        tokio::join!(leader.run(One, "UPDATE k.t SET v = 1 WHERE p = 0"), deafen);
+        let (leader, _) = leader_and_followers(&cluster);
+        // All logs get the entry, and only the next leader commits it.
+        leader.inject("rpc_receive_tablet_raft", Action::Fail);
+        let write = leader.request(One, "UPDATE k.t SET v = 1 WHERE p = 0");
+        tokio::time::timeout(SECOND / 10, write).await.unwrap_err();
         cluster.kill(leader.number).await;
-        let insert = async |member| loop {
-            if let Ok(rows) = answer(member, "UPDATE k.t SET v = 2 WHERE p = 0 IF v = null").await {
-                break rows[0][0] == Some(vec![0]);
-            }
+        let members = &cluster.members;
+        // So many that one comes between the election and the first commit.
+        let is_refused = async |number: u32| {
+            sleep(number * SECOND / 2_000).await;
+            let update = "UPDATE k.t SET v = 2 WHERE p = 0 IF v = null";
+            let rows = answer(&members[number as usize % 2], update).await;
+            !rows.is_ok_and(|rows| rows[0][0] == Some(vec![1]))
         };
-        tokio::join!(insert(&cluster.members[0]), insert(&cluster.members[1])) == (true, true)
+        let all = futures_util::future::join_all((0..100).map(is_refused)).await;
+        !all.contains(&false)
     });
 }
