@@ -164,3 +164,36 @@ async fn a_planned_stop_fails_no_write_and_a_backup_has_them_all() {
             .starts_with("No tablet has lost its majority")
     );
 }
+
+#[tokio::test]
+async fn a_restore_refuses_write_times_that_would_hide_later_writes() {
+    const FUTURE: &str = "USING TIMESTAMP 4000000000000000";
+    let nodes = cluster(&[1], &[]).await;
+    let (node, location) = (&nodes[0], nodes[0].workdir().with_file_name("backups"));
+    let location = location.to_str().unwrap();
+    for statement in [
+        "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND consistency = 'global'",
+        "CREATE TABLE k.cell (p int PRIMARY KEY)",
+        "CREATE TABLE k.tombstone (p int PRIMARY KEY)",
+        &format!("INSERT INTO k.cell (p) VALUES (1) {FUTURE}"),
+        &format!("DELETE FROM k.tombstone {FUTURE} WHERE p = 1"),
+    ] {
+        request(node, One, statement).await.unwrap();
+    }
+    node.tool("backup", &[location], &[]).await.unwrap();
+    for table in ["cell", "tombstone"] {
+        let (from, to) = (format!("k.{table}"), format!("s.{table}"));
+        let restored = node
+            .tool("restore", &[location, "--only", &from, "--as", &to], &[])
+            .await;
+        let error = restored.unwrap_err();
+        assert!(error.contains("in the future"), "{error}");
+        request(node, One, &format!("INSERT INTO {to} (p) VALUES (1)"))
+            .await
+            .unwrap();
+        assert_eq!(
+            request(node, Quorum, &format!("SELECT p FROM {to}")).await,
+            Ok(1)
+        );
+    }
+}

@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{HostId, TableId, Token};
+use cql_types::{HostId, TableId, Token, WriteTime};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, Published, offload};
-use node_storage::ImportBatch;
+use node_storage::{ExportChunk, ImportBatch};
 
 use crate::chunk::Chunk;
 use crate::columns::ColumnMap;
@@ -30,6 +30,19 @@ pub(crate) struct Target {
     pub(crate) table: TableId,
     pub(crate) truncation: i64,
     pub(crate) restore: Id,
+}
+
+/// Imported rows bypass the Raft log, so only the clock puts later writes above them. Any replica may lead, so each checks its own.
+fn check_write_times(rows: &ExportChunk, now: WriteTime) -> Result<(), StepError> {
+    let times = rows.mutations.iter().map(|one| one.update.max_timestamp());
+    match times.fold(rows.rows.max_timestamp(), Ord::max) {
+        Some(newest) if newest > now => Err(StepError::Permanent(format!(
+            "a row has a write time {} s in the future, which would hide later writes to a strongly consistent table; \
+             repeat the restore after that time, or restore into an eventually consistent table and copy the rows with INSERT",
+            newest.0.abs_diff(now.0).div_ceil(1_000_000)
+        ))),
+        Some(_) | None => Ok(()),
+    }
 }
 
 impl Target {
@@ -113,7 +126,8 @@ impl Target {
                 chunk.clone(),
             );
             let add = move || {
-                self.add(&mut batch, &state, &columns, &chunk)?;
+                let now = node.env.clock.newest_time();
+                self.add(&mut batch, &state, &columns, &chunk, now)?;
                 check_disk(&node, batch.bytes() as u64).map(|()| batch)
             };
             batch = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
@@ -136,6 +150,7 @@ impl Target {
         state: &ClusterState,
         columns: &ColumnMap,
         chunk: &Chunk,
+        now: WriteTime,
     ) -> Result<(), StepError> {
         // The space of a token, if it is stored here, and the last token for which that holds.
         let place = |token: Token| {
@@ -153,6 +168,10 @@ impl Target {
         };
         let mut rows = chunk.decode()?;
         columns.apply(&mut rows);
+        let table = state.schema.table_by_id(self.table);
+        if table.is_some_and(|table| table.is_strongly_consistent) {
+            check_write_times(&rows, now)?;
+        }
         for mutation in rows.mutations {
             if let (Some(space), _) = place(mutation.token)? {
                 batch.add(space, mutation);

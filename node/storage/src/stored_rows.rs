@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
-use cql_types::{PartitionKey, Partitioner, Space, Token};
+use cql_types::{PartitionKey, Partitioner, Space, Token, WriteTime};
 
 use crate::layout::key::{Kind, SUB_ROW, parse_front};
 use crate::layout::value::{put_bytes, take_bytes};
@@ -117,6 +117,15 @@ impl StoredRows {
         StoredRow::take(&self.bytes, at)
     }
 
+    /// The largest write time in them.
+    #[must_use]
+    pub fn max_timestamp(&self) -> Option<WriteTime> {
+        let mut at = 0;
+        let rows = std::iter::from_fn(|| self.row_at(&mut at));
+        rows.filter_map(|row| RowRef::trusted(row.value).max_timestamp())
+            .max()
+    }
+
     /// The same keys with other rows, and without those for which there is none.
     #[must_use]
     pub fn filter_map(&self, change: &dyn Fn(RowRef<'_>) -> Option<RowBuf>) -> Self {
@@ -202,7 +211,6 @@ impl<'r> StoredRow<'r> {
 mod tests {
     use cql_mutation::RowBuilder;
     use cql_schema::ColumnNumber;
-    use cql_types::WriteTime;
     use node_env::{Rng as _, SeededRng};
 
     use super::*;
