@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use cql_mutation::{CounterUpdate, Mutation, MutationsByPartition};
 use cql_types::{Consistency, HostId, WriteTime};
-use futures_util::{StreamExt as _, stream};
 use node_env::{Deadline, Setting};
 use node_replica::truncation::{check_same_tables, fence_of};
 use node_replica::{
@@ -19,10 +18,7 @@ use smallvec::SmallVec;
 use crate::options::{CoordinatorOptions, RequestOptions};
 use crate::quorum::{Quorum, check_single_replica};
 use crate::remote_replicas::{RemoteReplicas, UpdateCall};
-use crate::write::{Derived, PendingWrite, ReplicatedWriter, WriteOutcome};
-
-/// So many partitions of a batch are in flight at a time.
-const CONCURRENCY: usize = 64;
+use crate::write::{Derived, PendingWrite, ReplicatedWriter, WriteOutcome, write_each};
 
 /// Coordinates the counter updates of one shard.
 pub struct CounterCoordinator {
@@ -78,19 +74,7 @@ impl CounterCoordinator {
             let writes = mutations
                 .into_iter()
                 .map(|mutation| counters.write_partition(mutation, level, planned, deadline));
-            let mut results = stream::iter(writes).buffer_unordered(CONCURRENCY);
-            let (mut failure, mut is_partial) = (None, false);
-            while let Some(result) = results.next().await {
-                is_partial |= result.as_ref().err().is_none_or(WriteError::may_be_applied);
-                failure = failure.or(result.err());
-            }
-            failure.map_or(Ok(()), |error| {
-                Err(if is_partial {
-                    error.into_partial()
-                } else {
-                    error
-                })
-            })
+            write_each(writes).await
         })))
     }
 

@@ -14,8 +14,7 @@ use node_env::Deadline;
 use node_replica::{ShardView, WriteCause, WriteError};
 use node_strong::{Operation, Outcome, StrongClient};
 
-/// So many partitions of a request are in flight at a time.
-const CONCURRENCY: usize = 64;
+use crate::write::{CONCURRENCY, write_each};
 
 /// An operation on one partition or tablet, with what its coordinator knew of the table.
 pub(crate) struct StrongWrite {
@@ -139,31 +138,13 @@ impl StrongWriter {
     ) -> Result<(), WriteError> {
         match <[StrongWrite; 1]>::try_from(writes) {
             Ok([one]) => self.submit(one, level, deadline).await.map(drop),
-            Err(several) => Box::pin(self.write_several(several, level, deadline)).await,
+            Err(several) => {
+                let writes = several
+                    .into_iter()
+                    .map(|write| self.submit(write, level, deadline));
+                Box::pin(write_each(writes)).await
+            }
         }
-    }
-
-    async fn write_several(
-        &self,
-        writes: Vec<StrongWrite>,
-        level: Consistency,
-        deadline: Deadline,
-    ) -> Result<(), WriteError> {
-        let mut results = stream::iter(writes)
-            .map(|write| self.submit(write, level, deadline))
-            .buffer_unordered(CONCURRENCY);
-        let (mut failure, mut is_partial) = (None, false);
-        while let Some(result) = results.next().await {
-            is_partial |= result.as_ref().err().is_none_or(WriteError::may_be_applied);
-            failure = failure.or(result.err());
-        }
-        failure.map_or(Ok(()), |error| {
-            Err(if is_partial {
-                error.into_partial()
-            } else {
-                error
-            })
-        })
     }
 
     /// A write time that is not before any write that the tablets of some mutations have acknowledged, whatever the clocks say.

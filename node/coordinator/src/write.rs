@@ -14,6 +14,7 @@
 
 mod in_flight;
 mod outcome;
+mod partitions;
 mod replicated;
 mod response_handler;
 mod strong;
@@ -36,6 +37,7 @@ use crate::views::check_view_keys;
 
 pub(crate) use in_flight::InFlightWrites;
 pub use outcome::WriteOutcome;
+pub(crate) use partitions::{CONCURRENCY, write_each};
 pub use replicated::PendingWrite;
 pub(crate) use replicated::{ReplicatedWriter, WriteTargets};
 pub(crate) use response_handler::{Derived, HintPolicy, ReplicaGroup};
