@@ -4,10 +4,6 @@ use std::collections::BTreeMap;
 
 use cql_types::{HostId, Token, Uuid, length_u32};
 
-use crate::tablet::{Tablet, TabletReplica};
-use crate::topology::Topology;
-use system_tables::types::TabletStage;
-
 /// The cluster feature with which keyspaces may be strongly consistent.
 pub const STRONG_CONSISTENCY_FEATURE: &str = "strongly_consistent_tables";
 
@@ -38,18 +34,15 @@ pub struct Founding {
 impl RaftGroup {
     /// That of a new, empty tablet.
     #[must_use]
-    pub fn founded(id: Uuid, first: Token, replicas: &[TabletReplica]) -> Self {
+    pub fn founded(id: Uuid, first: Token, hosts: impl Iterator<Item = HostId>) -> Self {
+        let members = BTreeMap::from_iter(hosts.zip(1..));
         Self {
             id,
-            members: replicas
-                .iter()
-                .map(|replica| replica.host)
-                .zip(1..)
-                .collect(),
             founding: Some(Founding {
-                members: length_u32(replicas.len()),
+                members: length_u32(members.len()),
                 first,
             }),
+            members,
         }
     }
 
@@ -71,26 +64,5 @@ impl RaftGroup {
         self.members
             .iter()
             .find_map(|(host, id)| (*id == member).then_some(*host))
-    }
-}
-
-impl Tablet {
-    /// Whether it has a group that can elect no leader any more, because half of its voters were removed from the cluster.
-    #[must_use]
-    pub fn has_lost_majority(&self, topology: &Topology) -> bool {
-        let is_lost = |voters: &[TabletReplica]| {
-            2 * voters
-                .iter()
-                .filter(|one| topology.is_excluded(one.host))
-                .count()
-                >= voters.len()
-        };
-        // The voters change at some time in `use_new`.
-        let is_changing = self
-            .transition
-            .as_ref()
-            .is_some_and(|one| one.stage == TabletStage::UseNew);
-        self.raft_group.is_some()
-            && (is_lost(self.replica_sets().write) || is_changing && is_lost(&self.replicas))
     }
 }

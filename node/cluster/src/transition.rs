@@ -108,6 +108,25 @@ fn first_not_in(these: &[TabletReplica], others: &[TabletReplica]) -> Option<Tab
 }
 
 impl Tablet {
+    /// Whether it has a group that can elect no leader any more, because half of its voters were removed from the cluster.
+    #[must_use]
+    pub fn has_lost_majority(&self, topology: &Topology) -> bool {
+        let is_lost = |voters: &[TabletReplica]| {
+            2 * voters
+                .iter()
+                .filter(|one| topology.is_excluded(one.host))
+                .count()
+                >= voters.len()
+        };
+        // The voters change at some time in `use_new`.
+        let is_changing = self
+            .transition
+            .as_ref()
+            .is_some_and(|one| one.stage == TabletStage::UseNew);
+        self.raft_group.is_some()
+            && (is_lost(self.replica_sets().write) || is_changing && is_lost(&self.replicas))
+    }
+
     /// The replica that its transition adds.
     #[must_use]
     pub fn pending_replica(&self) -> Option<TabletReplica> {

@@ -111,14 +111,13 @@ pub(crate) async fn boot_with(
 ) -> Result<(Control, Vec<ShardInit>), BootError> {
     let started = env.clock.monotonic();
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
-    let shards = options.storage.shards;
     let superuser = superuser::configured(&options.config.options)?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
     let local = identity::identify(&env, &options, &opened.system_cache)?;
     shard_count::check(&opened.system_cache, &local)?;
-    let versions = group0::versions(&env);
+    let (shards, versions) = (options.storage.shards, group0::versions(&env));
     let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
     let (storage, clock_file) = (opened.storage.clone(), opened.clock_file.clone());

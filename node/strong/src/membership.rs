@@ -114,7 +114,7 @@ mod tests {
             raft_group: Some(Arc::new(RaftGroup::founded(
                 Uuid::nil(),
                 Token::MIN,
-                &replicas(&[1, 2, 3, 4]),
+                replicas(&[1, 2, 3, 4]).iter().map(|one| one.host),
             ))),
         }
     }

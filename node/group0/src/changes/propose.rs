@@ -15,8 +15,8 @@ use node_cluster::{
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
-    JoinStatus, PlacementLimits, TabletChange, check_join, check_replication_change,
-    tablets_for_new_table,
+    JoinStatus, PlacementLimits, TabletChange, TabletRecovery, check_join,
+    check_replication_change, tablets_for_new_table,
 };
 use system_tables::{Change, Group0, system};
 
@@ -185,9 +185,7 @@ pub(super) fn propose(
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }
-        ChangeKind::RecoverTablets(all) => tablet_draft(state, state_id, frame_max, |rows| {
-            all.iter().for_each(|one| rows.add_recovery(one))
-        }),
+        ChangeKind::RecoverTablets(all) => recovery_draft(all, state, state_id, frame_max),
         ChangeKind::Operation(operation) => return operation_proposal(operation, state, state_id),
         // The requester has seen by now what is committed.
         ChangeKind::Barrier
@@ -217,6 +215,17 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+fn recovery_draft(
+    all: &[TabletRecovery],
+    state: &ClusterState,
+    state_id: Uuid,
+    frame_max: usize,
+) -> Draft {
+    tablet_draft(state, state_id, frame_max, |rows| {
+        all.iter().for_each(|one| rows.add_recovery(one));
+    })
 }
 
 fn migration_draft(

@@ -77,7 +77,8 @@ pub(super) fn founding_rows(
     let first = before
         .and_then(|tablet| tablet.last_token.next())
         .unwrap_or(Token::MIN);
-    let group = RaftGroup::founded(transition_id(state_id, table, last), first, replicas);
+    let hosts = replicas.iter().map(|replica| replica.host);
+    let group = RaftGroup::founded(transition_id(state_id, table, last), first, hosts);
     group_rows(table, last, &group, write_time(state_id))
 }
 
