@@ -12,7 +12,7 @@ const PATH: &str = "/raft/tablet_recovery";
 
 pub(super) fn command() -> Command {
     Command::new("recovertablets")
-        .about("Recover the strongly consistent tablets that have lost their Raft majority to removed nodes; without --force, only list them")
+        .about("Recover the strongly consistent tablets that have lost their Raft majority to excluded nodes; without --force, only list them")
         .arg(flag("force", "Go on from the best replica of each; acknowledged writes that only the removed nodes had are lost"))
 }
 

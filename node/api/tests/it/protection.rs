@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 9] = [
+const PROTECTED_READS: [&str; 10] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -45,6 +45,7 @@ const PROTECTED_READS: [&str; 9] = [
     "/messina/cluster/warnings",
     "/messina/schema/{keyspace}/{table}",
     "/messina/top_partitions",
+    "/raft/tablet_recovery",
     "/v2/error_injection/injection/{name}",
 ];
 
