@@ -348,6 +348,7 @@ impl Group {
             .prs()
             .iter()
             .map(|(_, progress)| progress.matched);
+        // Only a leader knows what the others have; 0 lets nothing be compacted.
         matched.min().filter(|_| self.is_leader()).unwrap_or(0)
     }
 
@@ -376,7 +377,7 @@ impl Group {
             is_leader: self.is_leader(),
             first_index: self.raw.store().first(),
             last_index: raft.raft_log.last_index(),
-            last_term: raft.raft_log.term(raft.raft_log.last_index()).unwrap_or(0),
+            last_term: raft.raft_log.last_term(),
             log_bytes: self.log_bytes(),
         }
     }

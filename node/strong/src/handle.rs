@@ -239,6 +239,7 @@ impl StrongHandle {
 
     /// Queues envelopes for a shard, or drops them: Raft sends again what matters.
     pub(crate) fn deliver(&self, shard: ShardId, from: HostId, envelopes: Bytes) {
+        // A body beyond a u32 exceeds the semaphore too, and is dropped.
         let kib = u32::try_from(envelopes.len().div_ceil(1 << 10)).unwrap_or(u32::MAX);
         let sent = self.shards.get(shard.index()).and_then(|shard| {
             let memory = Arc::clone(&shard.message_memory).try_acquire_many_owned(kib);
