@@ -45,7 +45,7 @@ pub(super) fn check(tables: &SystemTableCache, local: &LocalNode) -> Result<(), 
     match highest_shard(tables, local) {
         Ok(Some((shard, table))) if shard >= local.shards => Err(format!(
             "table {table} keeps Raft state on shard {shard}, and this node now has {} shards; start it with --smp {} or more. \
-             To run with fewer, decommission the node and add it again",
+             To run with fewer, add a node that has fewer, and decommission this one",
             local.shards,
             shard + 1
         ))
