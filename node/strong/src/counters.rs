@@ -23,6 +23,8 @@ node_env::counters! {
         elections_won: node_env::Counter = "messina_strong_elections_won_total",
         /// Tablets that this node has copied, because it was new or behind the Raft log.
         snapshots_installed: node_env::Counter = "messina_strong_snapshots_installed_total",
+        /// Tablets that have gone on from this node's replica alone, after `nodetool recovertablets --force`.
+        recoveries: node_env::Counter = "messina_strong_recoveries_total",
         /// Raft messages that were dropped: their group or sender is unknown or outdated, or the shard is behind.
         messages_dropped: node_env::Counter = "messina_strong_messages_dropped_total",
     }

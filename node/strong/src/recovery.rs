@@ -18,15 +18,16 @@ pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
             TabletStage::UseNew | TabletStage::Cleanup | TabletStage::EndMigration
         )
     });
-    let members = cx.driver.members(group.id);
-    is_last
-        && !changes_voters
-        && members.is_some_and(|members| !members.is_sole_voter(group.identity.member))
+    // Being in a joint configuration says nothing: adding or removing a learner passes through one too.
+    let has_other_voters =
+        |members: &Members| members.all_voters() != [group.identity.member].into();
+    is_last && !changes_voters && cx.driver.members(group.id).is_some_and(has_other_voters)
 }
 
 /// Starts the group again. It commits its whole log, since the lost majority may have acknowledged any of it.
 pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), InvalidState> {
     tracing::warn!(group = %group.id, table = %group.identity.table, "recovering a tablet that has lost its majority; this replica goes on alone");
+    cx.handle.counters().recoveries.add(1);
     let machine = group.machine.unwrap_or(Machine::new(group.first));
     let mut state = GroupState::initial(Members::of_voters([group.identity.member]));
     (state.snapshot.index, state.snapshot.term) = (group.applied.max(1), group.applied_term.max(1));

@@ -163,10 +163,18 @@ impl Host {
         }
     }
 
-    /// No fault may stop the Raft group of a tablet.
+    /// No fault may stop the Raft group of a tablet, or start a recovery, which no workload requests.
     pub(crate) fn assert_no_failed_groups(&self) {
         let failed = self.shared().map_or(0, |node| node.strong.failed_groups());
         assert_eq!(failed, 0, "Raft groups have failed on {}", self.address);
+        let recoveries = self
+            .shared()
+            .map_or(0, |node| node.strong.counters().recoveries.get());
+        assert_eq!(
+            recoveries, 0,
+            "{} has recovered tablets unasked",
+            self.address
+        );
     }
 
     /// Also while it starts.
