@@ -7,7 +7,8 @@
 //! A write merges with the row that is there, so a row that is overwritten often is one row, in memory and at flush.
 //! A large row is kept in parts, so that a write costs the parts that it touches, and not the row. A long value moves in
 //! without a copy.
-//! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush.
+//! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush, or by
+//! [`Memtable::drop_shadowed_rows`].
 //!
 //! Cost: one search in a map with 16-byte keys, then one in the rows of the partition; no lock anywhere.
 
@@ -191,6 +192,14 @@ impl Memtable {
         }
         self.heavy
             .charge_growth(SpaceToken::new(space, token), self.bytes);
+    }
+
+    /// Frees the first rows of a partition, as far as its range tombstones hide them.
+    pub(crate) fn drop_shadowed_rows(&mut self, space: Space, token: Token) {
+        if let Some(Slot::One(partition)) = self.partitions.get_mut(&SpaceToken::new(space, token))
+        {
+            resize(&mut self.bytes, partition.drop_shadowed_rows(), 0);
+        }
     }
 
     pub(crate) const fn has_heavy_partition(&self) -> bool {

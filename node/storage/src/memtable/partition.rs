@@ -111,6 +111,30 @@ impl Partition {
         (before, row.heap_bytes())
     }
 
+    /// Removes its first rows, as far as range tombstones hide them and none is large; gives the bytes that they took.
+    pub(super) fn drop_shadowed_rows(&mut self) -> usize {
+        /// So that a deletion keeps the shard for a millisecond at most.
+        const ROWS_MAX: usize = 4_096;
+        let Some(extras) = &self.extras else { return 0 };
+        let is_shadowed = |(key, row): &(&ClusteringKey, &Row)| {
+            let newest = row
+                .as_ref()
+                .max_timestamp()
+                .filter(|_| row.parts().is_none());
+            let deletion = extras.tombstones.covering(key.as_bytes());
+            deletion
+                .zip(newest)
+                .is_some_and(|(deletion, newest)| deletion.shadows(newest))
+        };
+        let count = self
+            .rows
+            .after(None)
+            .take(ROWS_MAX)
+            .take_while(is_shadowed)
+            .count();
+        self.rows.remove_first(count)
+    }
+
     pub(crate) fn key(&self) -> &PartitionKey {
         &self.key
     }
@@ -147,5 +171,47 @@ impl Partition {
         after: Option<&ClusteringKey>,
     ) -> impl Iterator<Item = (&ClusteringKey, &Row)> {
         self.rows.after(after)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{Liveness, PartitionUpdateBuilder, RangeTombstone, RowBuilder};
+    use cql_types::{Seconds, WriteTime};
+
+    use super::*;
+
+    #[test]
+    fn only_the_first_shadowed_rows_are_dropped_and_their_bytes_counted() {
+        // Rows, the end of the deleted range, and a row that is newer than the deletion.
+        for (count, end, newer) in [(1, 1, 9), (1, 1, 0), (9, 4, 9), (60, 50, 70), (60, 50, 20)] {
+            let mut update = PartitionUpdateBuilder::new();
+            for key in 0..count {
+                let time = WriteTime(if key == newer { 3 } else { 1 });
+                let row = RowBuilder::new()
+                    .liveness(Liveness::non_expiring(time))
+                    .take();
+                update.row(ClusteringKey::new(&[key]), row);
+            }
+            let mut deletion = PartitionUpdateBuilder::new();
+            deletion.delete_range(RangeTombstone {
+                start: ClusteringKey::new(&[]),
+                end: ClusteringKey::new(&[end]),
+                deletion: Deletion {
+                    timestamp: WriteTime(2),
+                    deleted_at: Seconds(0),
+                },
+            });
+            let mut partition = Partition::new(PartitionKey::from_bytes(vec![1].into()).unwrap());
+            let (_, bytes) = partition.apply(update.finish(), LogPosition(1), 1_000);
+            partition.apply(deletion.finish(), LogPosition(2), 1_000);
+            let freed = partition.drop_shadowed_rows();
+            let keys = partition.rows_after(None).map(|(key, _)| key.as_bytes()[0]);
+            assert!(keys.eq(end.min(newer)..count));
+            assert_eq!(
+                freed + partition.rows.remove_first(partition.row_count()),
+                bytes
+            );
+        }
     }
 }

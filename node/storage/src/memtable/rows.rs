@@ -117,6 +117,22 @@ impl Rows {
         }
     }
 
+    /// Removes so many rows from the front; gives the bytes that they took.
+    pub(super) fn remove_first(&mut self, count: usize) -> usize {
+        let freed = self
+            .after(None)
+            .take(count)
+            .map(|(key, row)| bytes(key, row))
+            .sum();
+        match self {
+            Self::One(..) if count == 0 => {}
+            Self::One(..) => *self = Self::new(),
+            Self::Few(rows) => drop(rows.drain(..count)),
+            Self::Many(rows) => (0..count).for_each(|_| drop(rows.pop_first())),
+        }
+        freed
+    }
+
     pub(super) fn between<'a>(
         &'a self,
         start: &[u8],

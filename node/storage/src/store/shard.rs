@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use cql_mutation::{Mutation, ReadCommand, Reconciler, ReplicaRows};
 use cql_schema::Table;
+use cql_types::Partitioner;
 use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
@@ -102,13 +103,19 @@ impl Shard {
                     key,
                     token,
                     update,
-                    ..
+                    partitioner,
                 },
             ) in batch.mutations
             {
                 let long = long.next().unwrap_or_default();
                 let _timer = self.activity.begin(table, Operation::Write);
+                // The tables of a shard are logs and queues, whose rows are soon deleted and would only fill the memtable.
+                let is_trimmed =
+                    partitioner == Partitioner::FixedShard && !update.tombstones.is_empty();
                 active.merge(space, token, key, update, long, position);
+                if is_trimmed {
+                    active.drop_shadowed_rows(space, token);
+                }
             }
             self.budget.is_full(active.bytes() as u64) || active.has_heavy_partition()
         };
