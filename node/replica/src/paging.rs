@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
+use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::Table;
 use cql_types::ShardId;
 use futures_util::future::join_all;
@@ -182,6 +182,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             limit.bytes = limit.bytes.min(permit.response_bytes());
         }
         let limited = command.row_limit.is_some();
+        let is_scan = matches!(command.partitions, Partitions::Range { .. });
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
@@ -265,6 +266,10 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             if rows_left == 0 {
                 break;
             }
+        }
+        // As in Cassandra, and wherever the tablets are: applications take a scan's full page to have a next one.
+        if is_scan && self.scope != Scope::Node && rows_left > 0 && page.row_count() >= limit.rows {
+            page.more = page.behind_last_partition(limited.then_some(rows_left));
         }
         page.permit = Some(permit);
         Ok(page)
