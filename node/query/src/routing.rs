@@ -95,8 +95,9 @@ impl Routing {
     ) -> Option<Self> {
         Self::unless_at(coordinator.shard(), state, table, || token).or_else(|| {
             state.route(table).filter(|route| {
+                // By its high bits: the low ones repeat with a short period.
                 route.is_strongly_consistent()
-                    && coordinator.unique().is_multiple_of(STEERING_INTERVAL)
+                    && coordinator.unique() < u64::MAX / STEERING_INTERVAL
             })?;
             state
                 .tablets
