@@ -145,6 +145,8 @@ pub enum InjectedBug {
     EvaluateBesideUnapplied,
     /// It reports a failed condition without confirming that it still leads.
     TrustFormerLeader,
+    /// It reports one before the writes that it has seen are committed.
+    ReportUncommittedRows,
     /// A linearizable read passes no read barrier.
     SkipTabletReadBarrier,
 }

@@ -163,6 +163,13 @@ impl Driver {
         self.group(group).ok()?.propose_in(term, command)
     }
 
+    /// While more entries are on their way, followers can learn of commits from these, or else from the next heartbeat.
+    pub fn defer_commit_messages(&mut self, group: GroupId, is_deferred: bool) {
+        if let Some(group) = self.groups.get_mut(&group) {
+            group.defer_commit_messages(is_deferred);
+        }
+    }
+
     /// Waits here for an entry that the leader put into its log elsewhere.
     ///
     /// # Errors

@@ -341,6 +341,10 @@ impl Group {
         self.failed.is_none() && self.is_leader() && self.raw.raft.lead_transferee.is_none()
     }
 
+    pub(crate) fn defer_commit_messages(&mut self, is_deferred: bool) {
+        self.raw.skip_bcast_commit(is_deferred);
+    }
+
     pub(crate) fn replicated(&self) -> u64 {
         let matched = self
             .raw

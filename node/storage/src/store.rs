@@ -357,7 +357,27 @@ impl ShardStore {
         rows: impl Iterator<Item = &'k [u8]>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
         self.shard.with_memtables(|memtables, reader| {
-            read::read_raw_rows(partition, rows, memtables, &reader)
+            read::read_raw_rows(partition, rows, false, memtables, &reader)
+        })
+    }
+
+    /// As [`ShardStore::read_raw_rows`], for the rows of a command and the static row. `None` unless it asks for a few single
+    /// rows of one partition.
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn read_raw_now(
+        &self,
+        (space, token): (Space, Token),
+        command: &ReadCommand,
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        let Some([key]) = read::keys_of_single_rows(command) else {
+            return Ok(None);
+        };
+        let slices = command.slices_of(key).as_slice();
+        self.shard.with_memtables(|memtables, reader| {
+            let rows = slices.iter().filter_map(|slice| slice.single_row());
+            read::read_raw_rows((space, token, key), rows, true, memtables, &reader)
         })
     }
 

@@ -126,7 +126,7 @@ fn respond(group: &mut Group, entry: &LogEntry, cx: &mut Context) {
             .as_mut()
             .filter(|leader| leader.term == proposal.term);
         for (token, responder, outcome) in proposal.batch.waiters {
-            if let Some(leader) = &mut leader {
+            if let Some((leader, token)) = leader.as_mut().zip(token) {
                 leader.release(token);
             }
             let response = is_committed.then_some(outcome).ok_or(Refusal::Retry(None));

@@ -303,15 +303,9 @@ impl StrongClient {
                 }
                 Some(peer) => {
                     counters.forwarded.add(1);
-                    call(
-                        &self.peers,
-                        peer,
-                        host,
-                        (Header::new(table, truncation), token),
-                        operation,
-                        deadline,
-                    )
-                    .await
+                    let target = (Header::new(table, truncation), token);
+                    // On the heap, so that a request that has reached its leader does not carry it.
+                    Box::pin(call(&self.peers, peer, host, target, operation, deadline)).await
                 }
             };
             match response {

@@ -235,6 +235,7 @@ impl Group {
             first: self.first.max(machine.first),
             last_time: machine.last_time,
             barriers: &mut self.barriers,
+            proposals: &self.proposals,
         };
         Some((self.leader.as_deref_mut()?, scope))
     }

@@ -189,8 +189,12 @@ impl GroupHost {
             Rc::clone(&self.cx.replica),
             self.cx.unsynced.front().map(|(position, _)| *position),
         );
-        let needs_ticks =
-            !self.groups.running.is_empty() || self.has_changed || !self.receiver.is_empty();
+        let needs_ticks = self.cx.driver.awake().len() > 0
+            || !self.groups.moving.is_empty()
+            || !self.groups.behind.is_empty()
+            || self.on_transferred.is_some()
+            || self.has_changed
+            || !self.receiver.is_empty();
         let (mut event, mut completed) = (None, None);
         tokio::select! {
             biased;

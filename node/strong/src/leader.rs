@@ -1,7 +1,7 @@
 //! The writes of one term of a leader: their order, their write times and their entries.
 //!
-//! What reads a partition waits until the earlier writes to it are applied, and later writes wait for it. What it derives is
-//! proposed in the same term or never, so followers evaluate nothing.
+//! What reads a partition sees all earlier writes to it: through an [`Overlay`], or by waiting until they are applied. What it
+//! derives is proposed in the same term or never, so it commits only after them, and followers evaluate nothing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
@@ -17,6 +17,7 @@ use crate::command::Writes;
 use crate::context::{Completed, CompletedRead, Context};
 use crate::handle::{Request, Responder};
 use crate::operation::{Operation, Outcome, Refusal};
+use crate::overlay::Overlay;
 
 /// Requests that may wait for one group.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
@@ -26,9 +27,6 @@ const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 /// An entry takes no further write beyond so many bytes.
 const ENTRY_BYTES: usize = 128 << 10;
-
-/// While so many entries are uncommitted, writes gather in the next one.
-const IN_FLIGHT_MAX: usize = 2;
 
 /// The most bytes that conditions and list changes may read.
 const READ_BYTES_MAX: u64 = 4 << 20;
@@ -40,7 +38,8 @@ const ENTRY_OVERHEAD: usize = 128;
 pub(crate) struct Batch {
     pub(crate) writes: Writes,
     bytes: usize,
-    pub(crate) waiters: Vec<(Token, Responder, Outcome)>,
+    /// With the token that each has written to; a failed condition has none.
+    pub(crate) waiters: Vec<(Option<Token>, Responder, Outcome)>,
 }
 
 /// An entry in the log of a leader, which a later leader may replace.
@@ -55,6 +54,8 @@ pub(crate) struct Proposal {
 struct Partition {
     /// Writes that are evaluated and not applied.
     unapplied: usize,
+    /// Of these writes, from when a request first needs it.
+    overlay: Option<Box<Overlay>>,
     is_reading: bool,
     queue: VecDeque<Request>,
 }
@@ -67,6 +68,7 @@ pub(crate) struct Scope<'s> {
     /// Of the applied entries.
     pub(crate) last_time: WriteTime,
     pub(crate) barriers: &'s mut Barriers,
+    pub(crate) proposals: &'s VecDeque<Proposal>,
 }
 
 pub(crate) struct Leader {
@@ -105,7 +107,7 @@ impl Leader {
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.arrived.is_empty() && self.partitions.is_empty()
+        self.arrived.is_empty() && self.partitions.is_empty() && self.unproposed.is_empty()
     }
 
     pub(crate) fn add(&mut self, request: Request) {
@@ -136,6 +138,7 @@ impl Leader {
             unreachable!("a write to {token:?} is applied that its leader does not know")
         };
         partition.unapplied -= 1;
+        partition.overlay.take_if(|_| partition.unapplied == 0);
         if partition.unapplied == 0 && !partition.queue.is_empty() {
             self.released.push(token);
         } else if partition.unapplied == 0 && !partition.is_reading {
@@ -149,40 +152,112 @@ impl Leader {
             self.drain(token, scope, cx);
         }
         while let Some(request) = self.arrived.pop_front() {
-            match self.partitions.get_mut(&request.token) {
-                Some(partition)
-                    if !partition.queue.is_empty() || partition.blocks(&request, cx) =>
-                {
-                    partition.queue.push_back(request);
-                }
-                Some(_) | None => self.start(request, scope, cx),
+            let token = request.token;
+            let has_queue = self
+                .partitions
+                .get(&token)
+                .is_some_and(|one| !one.queue.is_empty());
+            let blocked = if has_queue {
+                Some(request)
+            } else {
+                self.start(request, scope, cx)
+            };
+            if let Some(request) = blocked {
+                self.partitions
+                    .entry(token)
+                    .or_default()
+                    .queue
+                    .push_back(request);
             }
         }
     }
 
     fn drain(&mut self, token: Token, scope: &mut Scope<'_>, cx: &mut Context) {
         while let Some(partition) = self.partitions.get_mut(&token) {
-            let may_start = partition
-                .queue
-                .front()
-                .is_some_and(|next| !partition.blocks(next, cx));
-            if may_start && let Some(request) = partition.queue.pop_front() {
-                self.start(request, scope, cx);
-                continue;
+            let Some(request) = partition.queue.pop_front() else {
+                if partition.unapplied == 0 && !partition.is_reading {
+                    self.partitions.remove(&token);
+                }
+                return;
+            };
+            if let Some(request) = self.start(request, scope, cx) {
+                return self
+                    .partitions
+                    .entry(token)
+                    .or_default()
+                    .queue
+                    .push_front(request);
             }
-            if partition.unapplied == 0 && !partition.is_reading {
-                self.partitions.remove(&token);
-            }
-            return;
         }
     }
 
-    fn start(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
+    /// Evaluates a request, or begins its read; returns it if it must wait for its partition.
+    fn start(
+        &mut self,
+        request: Request,
+        scope: &mut Scope<'_>,
+        cx: &mut Context,
+    ) -> Option<Request> {
+        let mut rows = None;
+        if let Some(partition) = self.partitions.get(&request.token) {
+            if partition.is_reading {
+                return Some(request);
+            }
+            if partition.unapplied > 0
+                && request.operation.needs_rows()
+                && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
+            {
+                rows = self.read_unapplied(&request, scope, cx);
+                if rows.is_none() {
+                    return Some(request);
+                }
+            }
+        }
         self.waiting -= 1;
         self.waiting_bytes -= request.operation.write_bytes();
-        if request.responder.is_abandoned() {
-            return;
+        match rows {
+            _ if request.responder.is_abandoned() => {}
+            Some(rows) => self.evaluate(request, rows, scope, cx),
+            None => self.read_applied(request, scope, cx),
         }
+        None
+    }
+
+    /// The rows for a request whose partition has unapplied writes, if they can be had now.
+    fn read_unapplied(
+        &mut self,
+        request: &Request,
+        scope: &Scope<'_>,
+        cx: &Context,
+    ) -> Option<ReadResult> {
+        let (key, truncation) = (
+            request.operation.key()?,
+            cx.state.last_truncation([request.table.id]),
+        );
+        let command = request
+            .operation
+            .read(&request.table, cx.clock.expiry_seconds())?;
+        let overlay = &mut self.partitions.get_mut(&request.token)?.overlay;
+        if !overlay
+            .as_ref()
+            .is_some_and(|one| one.is_for(key, truncation))
+        {
+            let batches = scope
+                .proposals
+                .iter()
+                .map(|one| &one.batch)
+                .chain(&self.unproposed);
+            let current = batches.filter(|batch| batch.writes.truncation == truncation);
+            let writes = current.flat_map(|batch| &batch.writes.mutations);
+            *overlay = Overlay::of((request.token, key), truncation, writes);
+        }
+        let rows = overlay
+            .as_ref()?
+            .read(&cx.replica, &request.table, &command)?;
+        is_complete(&rows, &command).then_some(rows)
+    }
+
+    fn read_applied(&mut self, request: Request, scope: &mut Scope<'_>, cx: &mut Context) {
         let now = cx.clock.expiry_seconds();
         let Some(command) = request.operation.read(&request.table, now) else {
             return self.evaluate(request, ReadResult::default(), scope, cx);
@@ -285,20 +360,13 @@ impl Leader {
         if request.truncation < truncation && matches!(*request.operation, Operation::Replay(_)) {
             return request.responder.respond(Ok(Outcome::Done));
         }
-        let time = self.next_time(&request, scope, cx);
+        let (time, read_bytes) = (self.next_time(&request, scope, cx), rows.byte_count());
         let (outcome, update) =
             request
                 .operation
                 .evaluate(table, rows, time, cx.clock.expiry_seconds());
         let Some((update, key)) = update.zip(request.operation.key()) else {
-            if injected_bug!(cx.bugs, TrustFormerLeader) {
-                return request.responder.respond(Ok(outcome));
-            }
-            return scope.barriers.add(Waiter {
-                token,
-                responder: request.responder,
-                evaluated: Some(Box::new((self.term, outcome))),
-            });
+            return self.confirm(request, outcome, read_bytes, scope, cx);
         };
         let mutation = Mutation {
             table: table.id,
@@ -315,27 +383,67 @@ impl Leader {
             let error = WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max));
             return request.responder.respond(Err(Refusal::Failed(error)));
         }
-        let fits = |last: &Batch| {
-            last.writes.truncation == truncation && last.bytes + bytes <= ENTRY_BYTES.min(max)
-        };
-        let mut batch = self
-            .unproposed
-            .pop_back_if(|last| fits(last))
-            .unwrap_or_else(|| Batch {
-                writes: Writes {
-                    truncation,
-                    time,
-                    replicated: 0,
-                    mutations: Vec::new(),
-                },
-                bytes: 0,
-                waiters: Vec::new(),
-            });
-        (batch.writes.time, batch.bytes, self.last_time) = (time, batch.bytes + bytes, time);
+        let partition = self.partitions.entry(token).or_default();
+        partition.unapplied += 1;
+        partition.overlay = partition
+            .overlay
+            .take()
+            .and_then(|one| one.with(&mutation, truncation));
+        self.last_time = time;
+        let batch = self.batch_for(bytes, truncation, cx);
         batch.writes.mutations.push(mutation);
-        batch.waiters.push((token, request.responder, outcome));
-        self.unproposed.push_back(batch);
-        self.partitions.entry(token).or_default().unapplied += 1;
+        batch
+            .waiters
+            .push((Some(token), request.responder, outcome));
+    }
+
+    /// Responds to a failed condition once it is known that no other leader had taken over when it was evaluated.
+    fn confirm(
+        &mut self,
+        request: Request,
+        outcome: Outcome,
+        bytes: usize,
+        scope: &mut Scope<'_>,
+        cx: &Context,
+    ) {
+        let (token, responder) = (request.token, request.responder);
+        if injected_bug!(cx.bugs, TrustFormerLeader) {
+            return responder.respond(Ok(outcome));
+        }
+        let has_unapplied = self
+            .partitions
+            .get(&token)
+            .is_some_and(|one| one.unapplied > 0);
+        // It has seen writes that may never commit, which a barrier would not wait for. The next entry proves both.
+        if has_unapplied && !injected_bug!(cx.bugs, ReportUncommittedRows) {
+            let truncation = cx.state.last_truncation([request.table.id]);
+            let batch = self.batch_for(bytes + ENTRY_OVERHEAD, truncation, cx);
+            return batch.waiters.push((None, responder, outcome));
+        }
+        scope.barriers.add(Waiter {
+            token,
+            responder,
+            evaluated: Some(Box::new((self.term, outcome))),
+        });
+    }
+
+    /// The last batch or a new one, charged with so many bytes.
+    fn batch_for(&mut self, bytes: usize, truncation: WriteTime, cx: &Context) -> &mut Batch {
+        let (max, time) = (ENTRY_BYTES.min(cx.entry_bytes_max()), self.last_time);
+        let fits =
+            |last: &mut Batch| last.writes.truncation == truncation && last.bytes + bytes <= max;
+        let mut batch = self.unproposed.pop_back_if(fits).unwrap_or_else(|| Batch {
+            writes: Writes {
+                truncation,
+                time,
+                replicated: 0,
+                mutations: Vec::new(),
+            },
+            bytes: 0,
+            waiters: Vec::new(),
+        });
+        (batch.writes.time, batch.bytes) = (time, batch.bytes + bytes);
+        self.unproposed.push_back_mut(batch)
     }
 
     /// Puts batches into the log, and with `all` also those that could still grow; returns whether none is left.
@@ -346,7 +454,7 @@ impl Leader {
         all: bool,
         cx: &mut Context,
     ) -> bool {
-        while (all || self.unproposed.len() > 1 || proposals.len() < IN_FLIGHT_MAX)
+        while (all || self.is_batch_due(proposals))
             && cx.driver.can_propose(group)
             && let Some(mut batch) = self.unproposed.pop_front()
         {
@@ -364,15 +472,22 @@ impl Leader {
                 batch,
             });
         }
+        let has_more = proposals.len() > 1 || !self.unproposed.is_empty();
+        cx.driver.defer_commit_messages(group, has_more);
         self.unproposed.is_empty()
     }
-}
 
-impl Partition {
-    fn blocks(&self, request: &Request, cx: &Context) -> bool {
-        self.is_reading
-            || self.unapplied > 0
-                && request.operation.needs_rows()
-                && !injected_bug!(cx.bugs, EvaluateBesideUnapplied)
+    /// Writes gather while entries are uncommitted. A second entry does not wait unless it is smaller than the first, so a
+    /// light load keeps its latency and a heavy one gets few entries.
+    fn is_batch_due(&self, proposals: &VecDeque<Proposal>) -> bool {
+        let is_as_large =
+            |(first, next): (&Proposal, &Batch)| next.waiters.len() >= first.batch.waiters.len();
+        self.unproposed.len() > 1
+            || proposals.is_empty()
+            || proposals.len() == 1
+                && proposals
+                    .front()
+                    .zip(self.unproposed.front())
+                    .is_some_and(is_as_large)
     }
 }

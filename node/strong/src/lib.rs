@@ -31,6 +31,7 @@ mod log_store;
 mod maintenance;
 mod membership;
 mod operation;
+mod overlay;
 mod receive;
 mod recovery;
 mod request;

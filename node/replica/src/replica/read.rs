@@ -3,8 +3,9 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
+use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
+use cql_types::Token;
 use node_storage::{ReadOutput, SpaceRange};
 
 use super::Replica;
@@ -34,6 +35,24 @@ impl Replica {
             .filter(|route| !route.has_replaced(table));
         let route = route.ok_or(FetchError::NoTable(table.id))?;
         Ok(self.store.read_now(table, command, route.ranges())?)
+    }
+
+    /// As [`Replica::read_now`], for one partition as it is stored, with its deletions.
+    ///
+    /// # Errors
+    /// [`FetchError`] if storage cannot read it.
+    pub fn read_raw_now(
+        &self,
+        token: Token,
+        command: &ReadCommand,
+    ) -> Result<Option<PartitionUpdate>, FetchError> {
+        let route = self.state().route(command.table);
+        match route.and_then(|route| route.space(token)) {
+            Some(space) if !self.pending_tablets.borrow().any_pending() => {
+                Ok(self.store.read_raw_now((space, token), command)?)
+            }
+            Some(_) | None => Ok(None),
+        }
     }
 
     /// Serves a read, a page at most.

@@ -1,4 +1,4 @@
-//! Reads a few rows of a partition as they are stored, dead or alive, for a write that derives view updates from them.
+//! Reads a few rows of a partition as they are stored, dead or alive, for a write that derives something from them.
 
 use cql_mutation::{
     ClusteringKey, PartitionHead, PartitionUpdate, RangeChunks, RangeTombstone, RowBuf, RowRef,
@@ -11,12 +11,13 @@ use super::range_tombstones::{add_header, stored_deletion};
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
-use crate::memtable::{Memtable, Partition};
+use crate::memtable::{Memtable, Partition, Row};
 
 /// `None` if a row is large.
 pub(crate) fn read_raw_rows<'k>(
     (space, token, key): (Space, Token, &PartitionKey),
     rows: impl Iterator<Item = &'k [u8]>,
+    has_statics: bool,
     memtables: &[&Memtable],
     reader: &Reader,
 ) -> Result<Option<PartitionUpdate>, StorageError> {
@@ -29,14 +30,19 @@ pub(crate) fn read_raw_rows<'k>(
         PartitionHead::default(),
     );
     for extras in unflushed.iter().filter_map(|partition| partition.extras()) {
-        head.add(extras.deletion, None);
+        let static_row = extras.static_row.as_ref().filter(|_| has_statics);
+        head.add(extras.deletion, static_row.map(Row::as_ref));
         head.tombstones.share(&extras.tombstones);
     }
     if let Some(header) = reader.get(&prefix.header())? {
         add_header(&header, &mut head)?;
     }
+    if has_statics && head.has_large_static_row() {
+        return Ok(None);
+    }
     let mut found = PartitionUpdate {
         deletion: head.deletion,
+        static_row: head.static_row.take().filter(|_| has_statics),
         ..PartitionUpdate::default()
     };
     for clustering in rows {
