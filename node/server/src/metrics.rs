@@ -135,7 +135,7 @@ pub(crate) async fn node_status(
         state_metrics(&state),
         topology_metrics(&state, stalled_moves),
         node.streams.metrics(),
-        node.strong.metrics(),
+        crate::strong::metrics(node, &state),
         node.repairs.counters.counts(),
         node.view_checks.metrics(),
         local.metrics.clone(),

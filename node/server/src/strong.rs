@@ -7,14 +7,14 @@ use cql_schema::Table;
 use cql_types::Token;
 use node_api::{AdminError, LostTablet};
 use node_cluster::{ClusterState, Tablet};
-use node_env::Deadline;
+use node_env::{Deadline, Metric, metrics};
 use node_topology::{TabletRecovery, survivors};
 
 use crate::boot::NodeShared;
 use crate::tablets::from_group0_error;
 
-/// How long a replica has to say where its log ends.
-const LOG_END_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long group 0 has for a read barrier, and a replica to say where its log ends.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The tablets that need a recovery, each with its first token.
 fn lost_tablets(state: &ClusterState) -> impl Iterator<Item = (&Arc<Table>, Token, &Tablet)> {
@@ -31,6 +31,28 @@ fn lost_tablets(state: &ClusterState) -> impl Iterator<Item = (&Arc<Table>, Toke
     tablets.filter(|(_, _, tablet)| !survivors(state, tablet).is_empty())
 }
 
+/// The tablets of the cluster of which half the voters or more are down. An idle group does not notice that by itself.
+fn unavailable_tablets(node: &NodeShared, state: &ClusterState) -> usize {
+    let down = node.down.load();
+    let is_down = |host| down.contains(&host) || state.topology.is_excluded(host);
+    let tables = state.tablets.strongly_consistent();
+    let tablets = tables
+        .filter_map(|id| state.tablets.get(id))
+        .flat_map(|map| map.tablets());
+    let voters = tablets.map(|tablet| tablet.replica_sets().write);
+    voters
+        .filter(|voters| 2 * voters.iter().filter(|one| is_down(one.host)).count() >= voters.len())
+        .count()
+}
+
+pub(crate) fn metrics(node: &NodeShared, state: &ClusterState) -> Vec<Metric> {
+    let cluster = metrics! {
+        /// Strongly consistent tablets of the cluster that lack a majority, because this node sees their replicas as down.
+        Gauge "messina_strong_tablets_unavailable" = unavailable_tablets(node, state) as u64,
+    };
+    [cluster, node.strong.metrics()].concat()
+}
+
 /// For the status of the node.
 pub(crate) fn problems(
     node: &NodeShared,
@@ -45,9 +67,13 @@ pub(crate) fn problems(
         Some(format!(
             "{lost} strongly consistent tablets have lost their Raft majority; see `messina nodetool recovertablets`"
         ))
+    } else if let unavailable @ 1.. = unavailable_tablets(node, state) {
+        Some(format!(
+            "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down"
+        ))
     } else {
         (leaderless > 0).then(|| {
-            format!("{leaderless} strongly consistent tablets have no Raft leader; start the nodes that are down, or check the network")
+            format!("{leaderless} strongly consistent tablets have no Raft leader; check the network between their replicas")
         })
     };
     let failed = (failed > 0).then(|| {
@@ -73,7 +99,7 @@ async fn best_survivor(
             table,
             last_token,
             host,
-            Deadline::after(LOG_END_TIMEOUT),
+            Deadline::after(RESPONSE_TIMEOUT),
         );
         let end = asking.await.ok_or_else(|| AdminError::Failed {
             why: format!(
@@ -101,10 +127,10 @@ async fn best_survivor(
 /// # Cancel safety
 /// Some tablets may be recovered; the next call does the rest.
 pub async fn recover_tablets(node: NodeShared, force: bool) -> Result<Vec<LostTablet>, AdminError> {
-    node.group0
-        .read_barrier(node.group0.timeouts().load().change)
-        .await
-        .map_err(from_group0_error)?;
+    let barrier = node.group0.read_barrier(RESPONSE_TIMEOUT).await;
+    barrier.map_err(|error| AdminError::Failed {
+        why: format!("{error}. Nothing was changed; if most nodes are gone for good, run `messina nodetool recover` first"),
+    })?;
     let (state, mut left, mut report) = (node.published.load(), Vec::new(), Vec::new());
     let lost = Vec::from_iter(lost_tablets(&state));
     for (table, first, tablet) in lost {

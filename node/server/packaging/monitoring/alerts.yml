@@ -34,6 +34,21 @@ groups:
           summary: "{{ $labels.instance }} sees no Raft leader"
           description: "Schema and roles cannot change. Check the network between the voters."
 
+      - alert: MessinaStrongTabletsUnavailable
+        expr: messina_strong_tablets_unavailable > 0 or messina_strong_groups_leaderless > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} sees {{ $value }} strongly consistent tablets without a majority or a leader"
+          description: "They take no writes. Bring their nodes back, or see `messina nodetool recovertablets`."
+
+      - alert: MessinaStrongGroupFailed
+        expr: messina_strong_groups_failed > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} replicas of strongly consistent tablets have stopped on {{ $labels.instance }}"
+          description: "The log names the error. Restart or replace the node."
+
       - alert: MessinaNotReady
         expr: messina_ready == 0
         for: 5m
