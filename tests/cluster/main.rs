@@ -7,6 +7,7 @@
 )]
 
 mod backup;
+mod disk;
 mod elastic;
 mod fragments;
 mod group0_upgrade;

@@ -2,22 +2,31 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 
 use cql_protocol::Consistency::{One, Quorum};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
+use rustix::process::Signal;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
 
-use crate::{cluster, keys, request, until_all_are_up};
+use crate::disk::Disk;
+use crate::storage::metric;
+use crate::{OPTIONS, cluster, keys, request, until_all_are_up};
 
 const WRITERS: i32 = 8;
 
 async fn strong_cluster(shards: &[u32]) -> Vec<Node> {
-    let nodes = cluster(shards, &[]).await;
+    strong_cluster_on(|_, _| {}, shards).await
+}
+
+async fn strong_cluster_on(prepare: impl Fn(u8, &Path), shards: &[u32]) -> Vec<Node> {
+    let program = env!("CARGO_BIN_EXE_messina-node");
+    let nodes = Node::start_cluster_on(prepare, program, shards, &OPTIONS).await;
+    until_all_are_up(&nodes).await;
     for statement in [
-        "DROP KEYSPACE k",
         "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} \
          AND tablets = {'initial': 4} AND consistency = 'global'",
         "CREATE TABLE k.t (p int PRIMARY KEY)",
@@ -120,6 +129,81 @@ async fn killing_one_node_and_all_loses_nothing_acknowledged() {
     );
     let (first, second) = (on_shard(0).await, on_shard(1).await);
     assert!(first > 0 && second > 0 && first + second == tablets.await.unwrap());
+}
+
+#[tokio::test]
+async fn a_power_loss_of_all_nodes_loses_nothing_acknowledged() {
+    let disks = match Result::<Vec<_>, _>::from_iter((0..3).map(|_| Disk::mount())) {
+        Ok(disks) => disks,
+        Err(why) => return println!("skipped, cannot mount a loop device: {why}"),
+    };
+    let link = |number: u8, workdir: &Path| disks[usize::from(number - 1)].link(workdir);
+    let (mut nodes, load) = (strong_cluster_on(link, &[2; 3]).await, Load::default());
+    for _ in 0..3 {
+        let session = session(&nodes).await;
+        let write = async |key| {
+            let insert = format!("INSERT INTO k.t (p) VALUES ({key})");
+            let result = session.query_unpaged(insert, ()).await;
+            result.map(drop).map_err(|error| error.to_string())
+        };
+        load.during(write, async {
+            load.some_writes().await;
+            nodes.iter().for_each(|node| node.signal(Signal::STOP));
+            nodes.iter_mut().for_each(Node::kill);
+        })
+        .await;
+        disks.iter().for_each(Disk::lose_power);
+        join_all(nodes.iter_mut().map(|node| node.start_again(2))).await;
+        until_all_are_up(&nodes).await;
+        let stored = keys(&nodes[2], Quorum).await;
+        assert_eq!(&*load.acknowledged.borrow() - &stored, BTreeSet::new());
+    }
+}
+
+#[tokio::test]
+async fn a_driver_finds_the_leaders_and_health_names_a_lost_majority() {
+    let mut nodes = strong_cluster(&[1, 1, 1]).await;
+    let session = session(&nodes).await;
+    let insert = session
+        .prepare("INSERT INTO k.t (p) VALUES (?)")
+        .await
+        .unwrap();
+    let forwarded = async || {
+        let counts = nodes
+            .iter()
+            .map(|node| metric(node, "messina_strong_forwarded_total"));
+        join_all(counts).await
+    };
+    for round in 0.. {
+        let before = forwarded().await;
+        for result in join_all((0..500).map(|key| session.execute_unpaged(&insert, (key,)))).await {
+            result.unwrap();
+        }
+        if forwarded().await == before {
+            break;
+        }
+        assert!(round < 200, "writes still reach followers");
+    }
+
+    until_metric(&nodes[0], "messina_strong_groups_awake", |awake| awake == 0).await;
+    nodes[1..].iter_mut().for_each(Node::kill);
+    let groups = metric(&nodes[0], "messina_strong_groups").await;
+    until_metric(&nodes[0], "messina_strong_tablets_unavailable", |count| {
+        count == groups
+    })
+    .await;
+    let (_, health) = nodes[0].api("GET", "/health").await.unwrap();
+    assert!(health.contains("have no Raft majority"), "{health}");
+}
+
+async fn until_metric(node: &Node, name: &str, holds: impl Fn(u64) -> bool) {
+    let waiting = async {
+        while !holds(metric(node, name).await) {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let timeout = tokio::time::timeout(Duration::from_secs(60), waiting);
+    timeout.await.unwrap_or_else(|_| panic!("{name}"));
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{Any, One, Quorum, Serial};
+use futures_util::future::join_all;
 use messina_tests::tablets::{self, migration};
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
@@ -138,6 +139,115 @@ fn statements_get_the_answers_of_an_eventually_consistent_table() {
 }
 
 #[test]
+fn conditions_see_the_uncommitted_writes_before_them() {
+    const TABLES: [&str; 2] = [
+        "CREATE TABLE $.r (p int, c int, s int STATIC, v int, w int, l list<int>, PRIMARY KEY (p, c))",
+        "CREATE TABLE $.n (p int PRIMARY KEY, n counter)",
+    ];
+    const STORED: &str = "
+        INSERT INTO $.r (p, c, s, v, l) VALUES (0, 1, 1, 1, [1, 2])
+        UPDATE $.r SET w = 2 WHERE p = 0 AND c = 2
+        INSERT INTO $.r (p, c, v) VALUES (0, 5, 5)
+        UPDATE $.n SET n = n + 1 WHERE p = 0";
+    const QUEUED: &str = "
+        UPDATE $.r SET v = 2 WHERE p = 0 AND c = 1 IF v = 1
+        UPDATE $.r SET v = 3 WHERE p = 0 AND c = 1 IF v = 1
+        UPDATE $.r SET v = 3, s = 2 WHERE p = 0 AND c = 1 IF v = 2 AND s = 1
+        UPDATE $.r SET v = 4 WHERE p = 0 AND c = 1 IF v = 3 AND s = 1
+        UPDATE $.r SET l = l + [3] WHERE p = 0 AND c = 1
+        UPDATE $.r SET l[2] = 4 WHERE p = 0 AND c = 1 IF v = 3
+        UPDATE $.r SET l[3] = 5 WHERE p = 0 AND c = 1 IF v = 3
+        UPDATE $.r SET v = 9 WHERE p = 0 AND c = 2 IF v = 0
+        DELETE w FROM $.r WHERE p = 0 AND c = 2
+        UPDATE $.r SET v = 9 WHERE p = 0 AND c = 2 IF EXISTS
+        INSERT INTO $.r (p, c, v) VALUES (0, 1, 0) IF NOT EXISTS
+        DELETE FROM $.r WHERE p = 0 AND c > 3
+        INSERT INTO $.r (p, c, w) VALUES (0, 5, 6) IF NOT EXISTS
+        INSERT INTO $.r (p, c, w) VALUES (0, 5, 7) IF NOT EXISTS
+        DELETE FROM $.r WHERE p = 0
+        UPDATE $.r SET v = 1 WHERE p = 0 AND c = 1 IF s = null AND v = null
+        UPDATE $.r SET s = 3 WHERE p = 0 IF s = 2
+        UPDATE $.n SET n = n + 2 WHERE p = 0
+        UPDATE $.n SET n = n + 4 WHERE p = 0
+        UPDATE $.n SET n = n + 8 WHERE p = 0";
+    const READS: &str = "SELECT * FROM $.r\nSELECT * FROM $.n";
+    fn lines(script: &str, keyspace: &str) -> Vec<String> {
+        let lines = script.trim().lines();
+        Vec::from_iter(lines.map(|line| line.replace('$', keyspace)))
+    }
+    run(1, async {
+        let cluster = strong(3, 3).await;
+        let node = cluster.node(1);
+        node.run(One, &format!("CREATE KEYSPACE e WITH {}", replication(3)))
+            .await;
+        let in_turn = async |script: &str, keyspace| {
+            let mut answers = Vec::new();
+            for line in lines(script, keyspace) {
+                sleep(SECOND / 2).await;
+                answers.push(answer(node, &line).await);
+            }
+            answers
+        };
+        for keyspace in ["e", "k"] {
+            in_turn(&TABLES.join("\n"), keyspace).await;
+            in_turn(STORED, keyspace).await;
+        }
+        let expected = in_turn(QUEUED, "e").await;
+
+        let entries = || node.node.shared.strong.counters().entries_applied.get();
+        let (before, queued) = (entries(), lines(QUEUED, "k"));
+        // Nothing commits until all have arrived.
+        for member in &cluster.members {
+            member.machine.stall.hold(SECOND / 2);
+        }
+        let answers = (0..).zip(&queued).map(async |(number, line)| {
+            sleep(number * SECOND / 50).await;
+            answer(node, line).await
+        });
+        assert_eq!(join_all(answers).await, expected);
+        assert_eq!(in_turn(READS, "k").await, in_turn(READS, "e").await);
+        let entries = entries() - before;
+        assert!(
+            2 * entries < queued.len() as u64,
+            "{entries} entries: they have waited for each other"
+        );
+    });
+}
+
+/// As in Cassandra, whichever tablet has the last row.
+#[test]
+fn the_full_last_page_of_a_scan_has_a_paging_state() {
+    run(1, async {
+        let cluster = strong(1, 1).await;
+        cluster.fill(One).await;
+        let mut client = cluster.node(1).node.connect(0).await.unwrap();
+        let limited = format!("{SCAN} LIMIT {KEYS}");
+        let rows = all_keys().len();
+        for (select, size, expected) in [
+            (SCAN, KEYS, &[rows, 0][..]),
+            (SCAN, KEYS + 1, &[rows]),
+            (&limited, KEYS, &[rows]),
+        ] {
+            let (mut pages, mut state) = (Vec::new(), None::<Vec<u8>>);
+            while pages.is_empty() || state.is_some() {
+                let mut parameters = OutgoingParameters::new(Quorum);
+                (parameters.page_size, parameters.paging_state) = (Some(size), state.as_deref());
+                let page = client.query_with(select, &parameters).await.unwrap();
+                pages.push(page.cells().len());
+                state = page
+                    .rows()
+                    .unwrap()
+                    .metadata
+                    .paging_state
+                    .as_deref()
+                    .map(<[u8]>::to_vec);
+            }
+            assert_eq!(pages, expected, "{select}");
+        }
+    });
+}
+
+#[test]
 fn what_is_unsupported_is_refused_with_its_reason() {
     run(1, async {
         let cluster = strong(1, 1).await;
@@ -252,6 +362,47 @@ fn leaders_are_spread_and_idle_groups_fall_silent() {
 }
 
 #[test]
+fn every_shard_of_another_node_reaches_the_groups_of_all_shards() {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 2, 1, 32).await;
+        let state = cluster.node(1).state();
+        let tablets = tablets::tablets(&state);
+        let replicas = BTreeSet::from_iter(tablets.iter().map(|tablet| tablet.replicas[0]));
+        assert_eq!(replicas.len(), 4, "both shards of both nodes have a group");
+        for (member, shard) in cluster.members.iter().flat_map(|one| [(one, 0), (one, 1)]) {
+            let mut client = member.node.connect(shard).await.unwrap();
+            cluster.node(1).run(One, "TRUNCATE k.t").await;
+            for key in all_keys() {
+                let insert = format!("INSERT INTO k.t (p) VALUES ({key})");
+                client.query(&insert).await.unwrap();
+            }
+            assert_eq!(member.run(Quorum, SCAN).await, all_keys());
+        }
+    });
+}
+
+#[test]
+fn only_the_raft_tables_have_their_shard_in_their_tokens() {
+    run(1, async {
+        let cluster = strong(1, 1).await;
+        let node = cluster.node(1);
+        let select = "SELECT shard, token(shard, group_id) FROM system.raft_groups_snapshots";
+        let mut shards = BTreeSet::new();
+        for row in answer(node, select).await.unwrap() {
+            let (shard, token) = (row[0].clone().unwrap(), row[1].clone().unwrap());
+            assert_eq!(shard, token[..2]);
+            shards.insert(shard);
+        }
+        assert_eq!(shards.len(), 2);
+        // Murmur3, as Cassandra gives it.
+        let token = (-3_485_513_579_396_041_028_i64).to_be_bytes().to_vec();
+        node.insert(One, "k.t", 0).await.unwrap();
+        let tokens = answer(node, "SELECT token(p) FROM k.t").await;
+        assert_eq!(tokens.unwrap(), [[Some(token)]]);
+    });
+}
+
+#[test]
 fn a_node_starts_with_more_shards_and_not_with_fewer() {
     run(1, async {
         let mut cluster = strong(1, 1).await;
@@ -312,6 +463,11 @@ fn an_error_says_whether_the_write_may_have_been_applied() {
 
         cluster.lose(2).await;
         cluster.lose(3).await;
+        let shared = &cluster.node(1).node.shared;
+        let error = messina::recover_tablets(shared.clone(), true)
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains("nodetool recover`"), "{error}");
         let error = cluster.node(1).insert(Any, "k.t", 0).await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::Unavailable));
         assert_eq!(
@@ -463,16 +619,32 @@ fn a_former_leader_does_not_report_a_failed_condition() {
             let writes = followers
                 .iter()
                 .map(|one| one.request(One, "UPDATE k.t SET v = 2 WHERE p = 0"));
-            if futures_util::future::join_all(writes)
-                .await
-                .iter()
-                .any(Result::is_ok)
-            {
+            if join_all(writes).await.iter().any(Result::is_ok) {
                 break;
             }
         }
         let response = answer(leader, "UPDATE k.t SET v = 3 WHERE p = 0 IF v = 2").await;
         !response.is_ok_and(|rows| rows[0][0] == Some(vec![0]))
+    });
+}
+
+#[test]
+fn a_failed_condition_shows_no_write_that_is_then_lost() {
+    assert_needed(InjectedBug::ReportUncommittedRows, async |bugs| {
+        let mut cluster = strong_with(bugs, 3, 3, 2).await;
+        let (leader, _) = leader_and_followers(&cluster);
+        leader.run(One, "UPDATE k.t SET v = 0 WHERE p = 0").await;
+        // Only the leader's log gets the entry; a heartbeat is answered sooner than it is sent again.
+        leader.inject("rpc_send_tablet_raft", Action::Fail);
+        let write = leader.request(One, "UPDATE k.t SET v = 1 WHERE p = 0");
+        tokio::time::timeout(SECOND / 10, write).await.unwrap_err();
+        leader.end_injections();
+        let shown = answer(leader, "UPDATE k.t SET v = 3 WHERE p = 0 IF v = 2").await;
+        assert_eq!(shown.unwrap()[0][1], Some(1_i32.to_be_bytes().to_vec()));
+        leader.inject("rpc_send_tablet_raft", Action::Fail);
+        cluster.kill(leader.number).await;
+        sleep(5 * SECOND).await;
+        cluster.members[0].run(Quorum, SELECT).await == [1]
     });
 }
 
@@ -494,7 +666,7 @@ fn a_new_leader_evaluates_no_condition_before_it_has_applied_its_log() {
             let rows = answer(&members[number as usize % 2], update).await;
             !rows.is_ok_and(|rows| rows[0][0] == Some(vec![1]))
         };
-        let all = futures_util::future::join_all((0..100).map(is_refused)).await;
+        let all = join_all((0..100).map(is_refused)).await;
         !all.contains(&false)
     });
 }

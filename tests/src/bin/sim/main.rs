@@ -151,14 +151,12 @@ const CHURN_RULES: [(InjectedBug, &str); 8] = [
     (InjectedBug::SkipReadFence, "churn-purge"),
 ];
 
-/// Rules of the Raft groups of tablets.
-const STRONG_RULES: [(InjectedBug, &str); 7] = [
+/// Rules of the Raft groups of tablets. Those that need rare timing have scenarios in `tests/sim/cluster/elastic/strong.rs`.
+const STRONG_RULES: [(InjectedBug, &str); 5] = [
     (InjectedBug::ForgetTabletVote, "strong-cas"),
     (InjectedBug::AcknowledgeEntryBeforeSync, "strong-cas-list"),
     (InjectedBug::ReuseMemberId, "churn-strong-cas"),
-    (InjectedBug::LeadBeforeApplying, "strong-counter"),
     (InjectedBug::EvaluateBesideUnapplied, "strong-counter"),
-    (InjectedBug::TrustFormerLeader, "strong-cas"),
     (InjectedBug::SkipTabletReadBarrier, "strong-cas"),
 ];
 
@@ -454,7 +452,7 @@ mod tests {
 
     #[test]
     fn every_injected_bug_is_detected() {
-        for (rule, workload) in RULES {
+        for (rule, workload) in RULES.into_iter().chain(STRONG_RULES) {
             assert!(
                 first_failing_seed(rule, workload, RULE_SEEDS).is_some(),
                 "{rule:?}"
