@@ -198,7 +198,7 @@ impl<W> ClientState<W> {
                 if call.is_overdue {
                     return Err(ConnectionError::Timeout);
                 }
-                expired.extend(call.waiter.take());
+                expired.push(call_id);
                 call.is_overdue = true;
                 call.due = Tick::after(now + OVERDUE_MAX);
                 self.due.add(call.due, call_id);
@@ -212,7 +212,9 @@ impl<W> ClientState<W> {
             }
             Some(_) | None => {}
         }
-        Ok(expired)
+        // Taken last: after an error they must be among those that `end` gives.
+        let take = |call_id: u32| self.calls.get_mut(call_id as usize)?.waiter.take();
+        Ok(expired.into_iter().filter_map(take).collect())
     }
 
     /// When `expire` is due next.
@@ -253,4 +255,22 @@ fn call_id(key: usize) -> u32 {
 
 fn millis(timeout: Duration) -> u32 {
     u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verb;
+
+    #[test]
+    fn a_call_that_expires_with_its_connection_is_not_forgotten() {
+        let mut client = ClientState::new(1 << 20, 1 << 20, Duration::ZERO);
+        let timeout = PING_INTERVAL + PING_TIMEOUT / 2;
+        client
+            .send_request(&verb::TABLET_READ, &[], Duration::ZERO, timeout, "waiter")
+            .unwrap();
+        assert!(client.expire(PING_INTERVAL).unwrap().is_empty());
+        client.expire(PING_INTERVAL + PING_TIMEOUT).unwrap_err();
+        assert!(client.end().eq(["waiter"]));
+    }
 }
