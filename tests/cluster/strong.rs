@@ -174,16 +174,21 @@ async fn a_driver_finds_the_leaders_and_health_names_a_lost_majority() {
             .map(|node| metric(node, "messina_strong_forwarded_total"));
         join_all(counts).await
     };
-    for round in 0.. {
-        let before = forwarded().await;
-        for result in join_all((0..500).map(|key| session.execute_unpaged(&insert, (key,)))).await {
-            result.unwrap();
+    let steering = async {
+        loop {
+            let before = forwarded().await;
+            for result in
+                join_all((0..500).map(|key| session.execute_unpaged(&insert, (key,)))).await
+            {
+                result.unwrap();
+            }
+            if forwarded().await == before {
+                break;
+            }
         }
-        if forwarded().await == before {
-            break;
-        }
-        assert!(round < 200, "writes still reach followers");
-    }
+    };
+    let steered = tokio::time::timeout(Duration::from_secs(60), steering).await;
+    assert!(steered.is_ok(), "writes still reach followers");
 
     until_metric(&nodes[0], "messina_strong_groups_awake", |awake| awake == 0).await;
     nodes[1..].iter_mut().for_each(Node::kill);

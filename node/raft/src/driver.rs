@@ -163,9 +163,9 @@ impl Driver {
         self.group(group).ok()?.propose_in(term, command)
     }
 
-    /// While more entries are on their way, followers can learn of commits from these, or else from the next heartbeat.
+    /// While more entries are on their way, followers learn of commits from these. It ends with the term.
     pub fn defer_commit_messages(&mut self, group: GroupId, is_deferred: bool) {
-        if let Some(group) = self.groups.get_mut(&group) {
+        if let Ok(group) = self.group(group) {
             group.defer_commit_messages(is_deferred);
         }
     }

@@ -251,6 +251,7 @@ impl Group {
             }
             self.election_state = now;
             self.in_snapshot.clear();
+            self.raw.skip_bcast_commit(false);
             self.reads.again = true;
             self.draw_election_timeout();
         }
@@ -342,7 +343,13 @@ impl Group {
     }
 
     pub(crate) fn defer_commit_messages(&mut self, is_deferred: bool) {
+        let was_deferred = !self.raw.raft.should_bcast_commit();
         self.raw.skip_bcast_commit(is_deferred);
+        // No later commit would tell them of the last ones.
+        let log = &self.raw.raft.raft_log;
+        if was_deferred && !is_deferred && self.is_leader() && log.committed == log.last_index() {
+            self.call(|raw| raw.raft.bcast_append());
+        }
     }
 
     pub(crate) fn replicated(&self) -> u64 {

@@ -138,8 +138,9 @@ impl Group {
     /// This member will not see the entries up to an index.
     pub(crate) fn abandon_proposals(&mut self, up_to: u64) {
         while let Some(proposal) = self.proposals.pop_front_if(|one| one.index <= up_to) {
-            for (_, responder, _) in proposal.batch.waiters {
-                responder.respond(Err(Refusal::unknown()));
+            for (written, responder, _) in proposal.batch.waiters {
+                let refusal = written.map_or(Refusal::Retry(None), |_| Refusal::unknown());
+                responder.respond(Err(refusal));
             }
         }
     }
@@ -173,7 +174,9 @@ impl Group {
         match leader {
             Some(position) => {
                 let new = || Box::new(Leader::new(position.term));
-                self.leader.get_or_insert_with(new).add(request);
+                self.leader
+                    .get_or_insert_with(new)
+                    .add(request, &self.proposals);
                 cx.touched.insert(self.id);
             }
             None => request

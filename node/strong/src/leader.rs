@@ -22,7 +22,7 @@ use crate::overlay::Overlay;
 /// Requests that may wait for one group.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
 
-/// Their bytes.
+/// Their bytes, with those of the writes that are not applied yet.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 /// An entry takes no further write beyond so many bytes.
@@ -37,7 +37,9 @@ const ENTRY_OVERHEAD: usize = 128;
 /// The writes of one entry, and who waits for them.
 pub(crate) struct Batch {
     pub(crate) writes: Writes,
+    /// Of its writes, and of the rows in its outcomes.
     bytes: usize,
+    write_bytes: usize,
     /// With the token that each has written to; a failed condition has none.
     pub(crate) waiters: Vec<(Option<Token>, Responder, Outcome)>,
 }
@@ -110,9 +112,13 @@ impl Leader {
         self.arrived.is_empty() && self.partitions.is_empty() && self.unproposed.is_empty()
     }
 
-    pub(crate) fn add(&mut self, request: Request) {
-        let unproposed: usize = self.unproposed.iter().map(|batch| batch.bytes).sum();
-        if self.waiting >= REQUESTS_MAX || self.waiting_bytes + unproposed >= REQUEST_BYTES_MAX {
+    pub(crate) fn add(&mut self, request: Request, proposals: &VecDeque<Proposal>) {
+        let batches = proposals
+            .iter()
+            .map(|one| &one.batch)
+            .chain(&self.unproposed);
+        let batched: usize = batches.map(|batch| batch.bytes).sum();
+        if self.waiting >= REQUESTS_MAX || self.waiting_bytes + batched >= REQUEST_BYTES_MAX {
             let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
             return request.responder.respond(Err(Refusal::Failed(error)));
         }
@@ -237,6 +243,8 @@ impl Leader {
         let command = request
             .operation
             .read(&request.table, cx.clock.expiry_seconds())?;
+        // An error comes again in the read that follows the wait.
+        let stored = cx.replica.read_raw_now(request.token, &command).ok()??;
         let overlay = &mut self.partitions.get_mut(&request.token)?.overlay;
         if !overlay
             .as_ref()
@@ -251,9 +259,7 @@ impl Leader {
             let writes = current.flat_map(|batch| &batch.writes.mutations);
             *overlay = Overlay::of((request.token, key), truncation, writes);
         }
-        let rows = overlay
-            .as_ref()?
-            .read(&cx.replica, &request.table, &command)?;
+        let rows = overlay.as_ref()?.read(stored, &request.table, &command);
         is_complete(&rows, &command).then_some(rows)
     }
 
@@ -391,6 +397,7 @@ impl Leader {
             .and_then(|one| one.with(&mutation, truncation));
         self.last_time = time;
         let batch = self.batch_for(bytes, truncation, cx);
+        batch.write_bytes += bytes;
         batch.writes.mutations.push(mutation);
         batch
             .waiters
@@ -440,6 +447,7 @@ impl Leader {
                 mutations: Vec::new(),
             },
             bytes: 0,
+            write_bytes: 0,
             waiters: Vec::new(),
         });
         (batch.writes.time, batch.bytes) = (time, batch.bytes + bytes);
@@ -459,9 +467,9 @@ impl Leader {
             && let Some(mut batch) = self.unproposed.pop_front()
         {
             batch.writes.replicated = cx.driver.replicated(group);
-            let Some(index) = cx
-                .driver
-                .propose(group, self.term, batch.writes.encode(batch.bytes))
+            let Some(index) =
+                cx.driver
+                    .propose(group, self.term, batch.writes.encode(batch.write_bytes))
             else {
                 self.unproposed.push_front(batch);
                 break;

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use cql_mutation::{
-    Mutation, PartitionRows, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, reconcile,
+    Mutation, PartitionRows, PartitionUpdate, PartitionUpdateBuilder, ReadCommand, ReadResult,
+    ReplicaRows, reconcile,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, WriteTime};
-use node_replica::Replica;
 
-/// Each read copies it. Beyond so many bytes, reads wait until the writes are applied.
+/// Each write is merged into all of it. Beyond so many bytes, reads wait until the writes are applied.
 const BYTES_MAX: usize = 32 << 10;
 
 /// It may also have writes that were applied since, which changes nothing: merging is idempotent.
@@ -28,14 +28,21 @@ impl Overlay {
         truncation: WriteTime,
         writes: impl Iterator<Item = &'m Mutation>,
     ) -> Option<Box<Self>> {
-        let empty = Box::new(Self {
+        let (mut builder, mut bytes) = (PartitionUpdateBuilder::new(), 0);
+        for write in writes.filter(|write| write.token == token && write.key == *key) {
+            bytes += write.update.encoded_len();
+            if bytes > BYTES_MAX {
+                return None;
+            }
+            builder.add(write.update.clone());
+        }
+        let update = builder.finish();
+        Some(Box::new(Self {
             token,
             key: key.clone(),
             truncation,
-            update: PartitionUpdate::default(),
-        });
-        let mut own = writes.filter(|write| write.token == token && write.key == *key);
-        own.try_fold(empty, |overlay, write| overlay.with(write, truncation))
+            update,
+        }))
     }
 
     pub(crate) fn is_for(&self, key: &PartitionKey, truncation: WriteTime) -> bool {
@@ -56,16 +63,30 @@ impl Overlay {
         Some(self)
     }
 
-    /// The rows as they will be once the writes are applied; `None` if the stored ones cannot be read in this turn.
+    /// The result of a read of single rows once the writes are applied to what is stored of these.
     pub(crate) fn read(
         &self,
-        replica: &Replica,
+        stored: PartitionUpdate,
         table: &Table,
         command: &ReadCommand,
-    ) -> Option<ReadResult> {
-        // An error comes again in the read that follows the wait.
-        let stored = replica.read_raw_now(self.token, command).ok()??;
-        let sources = [stored, self.update.clone()].map(|update| ReplicaRows {
+    ) -> ReadResult {
+        let (rows, slices) = (&self.update.rows, command.slices_of(&self.key).as_slice());
+        let find = |key: &[u8]| {
+            rows.get(
+                rows.binary_search_by(|(one, _)| one.as_bytes().cmp(key))
+                    .ok()?,
+            )
+        };
+        let unapplied = PartitionUpdate {
+            deletion: self.update.deletion,
+            static_row: self.update.static_row.clone(),
+            tombstones: self.update.tombstones.clone(),
+            rows: slices
+                .iter()
+                .filter_map(|slice| find(slice.single_row()?).cloned())
+                .collect(),
+        };
+        let sources = [stored, unapplied].map(|update| ReplicaRows {
             partitions: vec![PartitionRows {
                 token: self.token,
                 key: self.key.clone(),
@@ -75,6 +96,6 @@ impl Overlay {
             }],
             complete_to: None,
         });
-        Some(reconcile(command, table, &sources).result)
+        reconcile(command, table, &sources).result
     }
 }

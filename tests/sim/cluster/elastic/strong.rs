@@ -244,6 +244,22 @@ fn the_full_last_page_of_a_scan_has_a_paging_state() {
             }
             assert_eq!(pages, expected, "{select}");
         }
+
+        let insert = |c| format!("INSERT INTO k.wide (p, c) VALUES (0, {c})");
+        let node = cluster.node(1);
+        node.run(
+            One,
+            "CREATE TABLE k.wide (p int, c int, PRIMARY KEY (p, c))",
+        )
+        .await;
+        node.run(One, &insert(1)).await;
+        let (select, mut parameters) = ("SELECT c FROM k.wide", OutgoingParameters::new(Quorum));
+        parameters.page_size = Some(1);
+        let first = client.query_with(select, &parameters).await.unwrap();
+        node.run(One, &insert(2)).await;
+        parameters.paging_state = first.rows().unwrap().metadata.paging_state.as_deref();
+        let next = client.query_with(select, &parameters).await.unwrap();
+        assert_eq!(next.cells(), [[Some(2_i32.to_be_bytes().to_vec())]]);
     });
 }
 
@@ -328,6 +344,33 @@ fn what_is_unsupported_is_refused_with_its_reason() {
 }
 
 #[test]
+fn followers_apply_the_end_of_a_burst_without_a_heartbeat() {
+    run(1, async {
+        let cluster = strong(3, 3).await;
+        let (leader, followers) = leader_and_followers(&cluster);
+        for round in 0..10 {
+            // One sync covers both entries, so they commit together.
+            cluster
+                .members
+                .iter()
+                .for_each(|member| member.machine.stall.hold(SECOND / 10));
+            for value in [2 * round, 2 * round + 1] {
+                let update = format!("UPDATE k.t SET v = {value} WHERE p = 0");
+                let _is_done =
+                    tokio::time::timeout(SECOND / 50, leader.request(One, &update)).await;
+            }
+            while leader.run(One, SELECT).await != [2 * round + 1] {
+                sleep(SECOND / 1_000).await;
+            }
+            sleep(SECOND / 50).await;
+            for follower in &followers {
+                assert_eq!(follower.run(One, SELECT).await, [2 * round + 1]);
+            }
+        }
+    });
+}
+
+#[test]
 fn leaders_are_spread_and_idle_groups_fall_silent() {
     run(1, async {
         let cluster = strong_with(InjectedBugs::NONE, 3, 3, 16).await;
@@ -364,11 +407,11 @@ fn leaders_are_spread_and_idle_groups_fall_silent() {
 #[test]
 fn every_shard_of_another_node_reaches_the_groups_of_all_shards() {
     run(1, async {
-        let cluster = strong_with(InjectedBugs::NONE, 2, 1, 32).await;
+        let cluster = strong_with(InjectedBugs::NONE, 3, 1, 16).await;
         let state = cluster.node(1).state();
         let tablets = tablets::tablets(&state);
         let replicas = BTreeSet::from_iter(tablets.iter().map(|tablet| tablet.replicas[0]));
-        assert_eq!(replicas.len(), 4, "both shards of both nodes have a group");
+        assert_eq!(replicas.len(), 2 + 1 + 2, "each shard has a group");
         for (member, shard) in cluster.members.iter().flat_map(|one| [(one, 0), (one, 1)]) {
             let mut client = member.node.connect(shard).await.unwrap();
             cluster.node(1).run(One, "TRUNCATE k.t").await;
