@@ -243,7 +243,7 @@ impl TopologyCoordinator {
                 Obstacle::Voters(host) => (host, "apply the new members of its Raft group"),
                 Obstacle::Recovery(host) => (
                     host,
-                    "get a Raft majority, which is lost; see `nodetool help recovertablets`",
+                    "go on without their lost Raft majority; run `messina nodetool recovertablets` in another terminal",
                 ),
             };
             let (node, seconds) = (

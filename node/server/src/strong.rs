@@ -69,7 +69,7 @@ pub(crate) fn problems(
         ))
     } else if let unavailable @ 1.. = unavailable_tablets(node, state) {
         Some(format!(
-            "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down"
+            "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down, or if they are gone for good, see `messina nodetool recovertablets`"
         ))
     } else {
         (leaderless > 0).then(|| {
@@ -129,7 +129,7 @@ async fn best_survivor(
 pub async fn recover_tablets(node: NodeShared, force: bool) -> Result<Vec<LostTablet>, AdminError> {
     let barrier = node.group0.read_barrier(RESPONSE_TIMEOUT).await;
     barrier.map_err(|error| AdminError::Failed {
-        why: format!("{error}. Nothing was changed; if most nodes are gone for good, run `messina nodetool recover` first"),
+        why: format!("nothing was changed; if most nodes are gone for good, run `messina nodetool recover` first: {error}"),
     })?;
     let (state, mut left, mut report) = (node.published.load(), Vec::new(), Vec::new());
     let lost = Vec::from_iter(lost_tablets(&state));

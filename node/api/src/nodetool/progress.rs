@@ -69,11 +69,12 @@ impl<'a> Meter<'a> {
 
     /// Shows a sample that was taken at `now`, on any clock that never goes back.
     pub(super) fn show(&mut self, sample: Sample, now: Duration) {
-        for line in sample
-            .waiting
-            .iter()
-            .filter(|line| !self.waiting.contains(line))
-        {
+        let is_new = |line: &&String| {
+            self.waiting
+                .iter()
+                .all(|old| obstacle(old) != obstacle(line))
+        };
+        for line in sample.waiting.iter().filter(is_new) {
             self.note(&format!("waiting: {line}"));
         }
         if self
@@ -154,6 +155,11 @@ pub fn size(bytes: u64) -> String {
     })
 }
 
+/// A line of what an operation waits for, without the count and the duration at its start, which change all the time.
+fn obstacle(line: &str) -> &str {
+    line.split_once(" s for ").map_or(line, |(_, rest)| rest)
+}
+
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
@@ -179,6 +185,15 @@ mod tests {
             meter.show(sample, Duration::from_secs(seconds));
         }
         written.take()
+    }
+
+    #[test]
+    fn an_obstacle_is_not_repeated_for_its_duration() {
+        let first = Some("2 tablets have waited 1 s for node n2 to apply the stage");
+        let later = Some("1 tablet has waited 2 s for node n2 to apply the stage");
+        let other = Some("1 tablet has waited 2 s for node n3 to apply the stage");
+        let text = shown(false, &[(0, 2, first), (1, 1, later), (2, 1, other)]);
+        assert_eq!(text.matches("waiting: ").count(), 2, "{text}");
     }
 
     #[test]

@@ -13,7 +13,7 @@ const PATH: &str = "/raft/tablet_recovery";
 pub(super) fn command() -> Command {
     Command::new("recovertablets")
         .about("Recover the strongly consistent tablets that have lost their Raft majority to excluded nodes; without --force, only list them")
-        .arg(flag("force", "Go on from the best replica of each; acknowledged writes that only the removed nodes had are lost"))
+        .arg(flag("force", "Go on from the best replica of each; acknowledged writes that only the excluded nodes had are lost"))
 }
 
 pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output, String> {
@@ -24,7 +24,8 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
             .await?,
     )?;
     if lost.is_empty() {
-        let line = "No tablet has lost its majority. A node that is down counts as lost once `removenode` or a replacement has excluded it.";
+        let line = "No tablet has lost its majority to excluded nodes; those that are merely down may come back. \
+                    If they are gone for good, exclude them with `removenode --force ID --ignore-dead-nodes OTHER_IDS`, and repeat this command.";
         return Ok(Output::new(vec![line.to_owned()], lost));
     }
     let rows = lost.iter().map(|one| {
@@ -41,10 +42,10 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         rows,
     );
     lines.push(String::new());
-    lines.push("Acknowledged writes to these tokens that only the removed nodes had are lost, and writes whose outcome was unknown may appear.".to_owned());
+    lines.push("Acknowledged writes to these tokens that only the excluded nodes had are lost, and writes whose outcome was unknown may appear.".to_owned());
     lines.push(if force {
         format!(
-            "{} tablets go on from these replicas, and get their other replicas again.",
+            "{} tablets go on from these replicas, and get their other replicas again once there are enough nodes.",
             lost.len()
         )
     } else {

@@ -181,10 +181,10 @@ pub enum WriteCause {
     )]
     NoLeader,
     /// A leader had it when the time was up.
-    #[error("its Raft group has not committed it in time; read at QUORUM to learn the outcome")]
+    #[error("its Raft group has not committed it in time")]
     NotCommitted,
     /// It is in the log of a replica that will not learn the outcome.
-    #[error("its Raft leader has changed; read at QUORUM to learn the outcome")]
+    #[error("its Raft leader has changed")]
     LeaderChanged,
     /// Too many requests wait for one Raft group.
     #[error(

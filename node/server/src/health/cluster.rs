@@ -162,7 +162,7 @@ impl ClusterHealth {
                 .filter(|voter| self.presence(**voter) == Presence::Down);
             let down = Vec::from_iter(down.map(|voter| self.name(*voter)));
             let text = format!(
-                "The Raft log has no quorum, so schema and roles cannot change: {} of {} voters are down ({})",
+                "The Raft log has no quorum, so schema and roles cannot change: {} of {} voters are down ({}); start them, or if they are gone for good, run `messina nodetool recover`",
                 down.len(),
                 voters.len(),
                 down.join(", ")
