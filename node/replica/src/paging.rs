@@ -199,7 +199,6 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             limit.bytes = limit.bytes.min(permit.response_bytes());
         }
         let limited = command.row_limit.is_some();
-        let is_scan = matches!(command.partitions, Partitions::Range { .. });
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
@@ -284,12 +283,23 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                 break;
             }
         }
-        // As in Cassandra, and wherever the tablets are: applications take a scan's full page to have a next one.
-        if is_scan && self.scope != Scope::Node && rows_left > 0 && page.row_count() >= limit.rows {
-            page.more = page.behind_last_row(&command, limited.then_some(rows_left));
-        }
+        self.keep_full_scan_open(&mut page, &command, limit.rows, rows_left);
         page.permit = Some(permit);
         Ok(page)
+    }
+
+    /// As in Cassandra, and wherever the tablets are: applications take a scan's full page to have a next one.
+    fn keep_full_scan_open(
+        &self,
+        page: &mut ReadPage,
+        command: &ReadCommand,
+        page_rows: u64,
+        rows_left: u64,
+    ) {
+        let is_scan = matches!(command.partitions, Partitions::Range { .. });
+        if is_scan && self.scope != Scope::Node && rows_left > 0 && page.row_count() >= page_rows {
+            page.more = page.behind_last_row(command, command.row_limit.map(|_| rows_left));
+        }
     }
 
     /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.

@@ -365,6 +365,7 @@ SELECT p, q, count(*) FROM t WHERE a = 10 GROUP BY p, q;
 -- (more)
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
+-- (more)
 UPDATE t SET n = 1 WHERE a = 10;
 -- error INVALID: Non PRIMARY KEY columns found in where clause: a (line 1:25 'a = 10') [errors#write]
 DELETE FROM t WHERE p = 1 AND q = 1 AND d = 1;

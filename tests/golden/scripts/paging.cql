@@ -87,6 +87,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 3      | 2      | 'three'     | 32
 -- (more)
 -- 3      | 3      | 'three'     | 33
+-- (more)
 @page 3 SELECT pk, ck FROM t;
 -- pk int | ck int
 -- 1      | 1
@@ -100,6 +101,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 3      | 1
 -- 3      | 2
 -- 3      | 3
+-- (more)
 @page 2 SELECT ck FROM t WHERE pk = 1 ORDER BY ck DESC;
 -- ck int
 -- 5
@@ -179,6 +181,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 3      | 1
 -- (more)
 -- 3      | 2
+-- (more)
 @page 2 SELECT pk, ck FROM t PER PARTITION LIMIT 2 LIMIT 3;
 -- pk int | ck int
 -- 1      | 1
@@ -192,6 +195,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 2      | 'two alone'
 -- (more)
 -- 3      | 'three'
+-- (more)
 @page 2 SELECT DISTINCT pk FROM t;
 -- pk int
 -- 1
@@ -215,11 +219,13 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- (more)
 -- 3      | 2
 -- 3      | 3
+-- (more)
 @page 1 SELECT pk, ck FROM t WHERE v > 31 ALLOW FILTERING;
 -- pk int | ck int
 -- 3      | 2
 -- (more)
 -- 3      | 3
+-- (more)
 @page 2 SELECT ck FROM t WHERE pk = 9;
 -- ck int
 -- (no rows)
@@ -270,3 +276,4 @@ DELETE FROM t WHERE pk = 1 AND ck > 1 AND ck < 5;
 -- (more)
 -- 3      | 2
 -- 3      | 3
+-- (more)
