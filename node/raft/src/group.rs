@@ -82,7 +82,7 @@ pub(crate) struct Group {
     /// meanwhile, or the entries did.
     covered: Snapshot,
     /// A snapshot that the owner was offered and works on.
-    pending_snapshot: Option<Message>,
+    pending_snapshot: Option<Box<Message>>,
     announce_snapshot_offer: bool,
     snapshot_requested: bool,
     reads: Reads,
@@ -376,6 +376,9 @@ impl Group {
         self.raw.raft.maybe_free_inflight_buffers();
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();
         self.raw.raft.msgs.shrink_to_fit();
+        self.raw.raft.read_only.pending_read_index.shrink_to_fit();
+        self.raw.raft.read_only.read_index_queue.shrink_to_fit();
+        self.waiters.shrink_to_fit();
         self.unsynced.shrink_to_fit();
         self.awaiting_sync.shrink_to_fit();
     }

@@ -62,6 +62,11 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.list.shrink_to_fit();
+        self.responses.shrink_to_fit();
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.list.len()
     }

@@ -14,7 +14,7 @@ impl Group {
             && self.restoring.is_none()
             && message.term >= self.raw.raft.term
         {
-            self.pending_snapshot = Some(message);
+            self.pending_snapshot = Some(Box::new(message));
             self.announce_snapshot_offer = true;
         }
     }
@@ -38,7 +38,7 @@ impl Group {
             self.call_and_observe(|raw| raw.raft.become_follower(snapshot.term, 0));
         }
         message.set_snapshot(snapshot.to_proto());
-        self.call_and_observe(|raw| drop(raw.step(message)));
+        self.call_and_observe(|raw| drop(raw.step(*message)));
         self.skip_covered();
     }
 
