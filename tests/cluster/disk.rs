@@ -38,6 +38,7 @@ impl Disk {
     }
 
     /// Loses all that is only in the page cache. No process may have a file open.
+    #[expect(clippy::disallowed_methods, reason = "a file that must not survive")]
     pub(crate) fn lose_power(&self) {
         let unsynced = self.path().join("unsynced");
         fs::write(&unsynced, "lost").unwrap();
