@@ -368,6 +368,9 @@ impl StrongClient {
             let host = host.ok_or(ReadError::Timeout(ReadCause::NoLeader))?;
             let hosts = |token| BTreeSet::from_iter(route.read_hosts(token));
             if others.iter().any(|other| hosts(*other) != hosts(token)) {
+                // Two moving tablets may be routed together again until a stage ends; without a pause that would never come.
+                drop((route, state));
+                Box::pin(tokio::time::sleep(PAUSE_MIN)).await;
                 return Err(ReadError::stale());
             }
             let remote = (host != state.local.host_id)
