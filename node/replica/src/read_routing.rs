@@ -85,9 +85,10 @@ impl Scope {
                 route.replica_sets(token),
                 false,
             ))),
+            // One replica serves a linearizable read, so its parts must agree in the replicas that are read.
             Self::Several => Some(ReadTarget::Nodes(ReadHosts::new(
                 route.replica_sets(token),
-                true,
+                !route.is_strongly_consistent(),
             ))),
         }
     }

@@ -368,9 +368,11 @@ impl StrongClient {
             let host = host.ok_or(ReadError::Timeout(ReadCause::NoLeader))?;
             let hosts = |token| BTreeSet::from_iter(route.read_hosts(token));
             if others.iter().any(|other| hosts(*other) != hosts(token)) {
-                // Two moving tablets may be routed together again until a stage ends; without a pause that would never come.
-                drop((route, state));
-                Box::pin(tokio::time::sleep(PAUSE_MIN)).await;
+                // Or its caller would route it the same way again, for ever.
+                debug_assert!(
+                    attempts.count > 0,
+                    "tablets with different replicas were routed together"
+                );
                 return Err(ReadError::stale());
             }
             let remote = (host != state.local.host_id)
