@@ -111,12 +111,14 @@ impl Tablet {
     /// Whether it has a group that can elect no leader any more, because half of its voters were removed from the cluster.
     #[must_use]
     pub fn has_lost_majority(&self, topology: &Topology) -> bool {
+        self.lacks_majority(|host| topology.is_excluded(host))
+    }
+
+    /// Whether it has a group of which half the voters or more are absent.
+    #[must_use]
+    pub fn lacks_majority(&self, is_absent: impl Fn(HostId) -> bool) -> bool {
         let is_lost = |voters: &[TabletReplica]| {
-            2 * voters
-                .iter()
-                .filter(|one| topology.is_excluded(one.host))
-                .count()
-                >= voters.len()
+            2 * voters.iter().filter(|one| is_absent(one.host)).count() >= voters.len()
         };
         // The voters change at some time in `use_new`.
         let is_changing = self

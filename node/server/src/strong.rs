@@ -39,9 +39,8 @@ fn unavailable_tablets(node: &NodeShared, state: &ClusterState) -> usize {
     let tablets = tables
         .filter_map(|id| state.tablets.get(id))
         .flat_map(|map| map.tablets());
-    let voters = tablets.map(|tablet| tablet.replica_sets().write);
-    voters
-        .filter(|voters| 2 * voters.iter().filter(|one| is_down(one.host)).count() >= voters.len())
+    tablets
+        .filter(|tablet| tablet.lacks_majority(is_down))
         .count()
 }
 

@@ -87,6 +87,13 @@ pub(crate) struct Leader {
     last_time: WriteTime,
 }
 
+fn unapplied_batches<'b>(
+    proposals: &'b VecDeque<Proposal>,
+    unproposed: &'b VecDeque<Batch>,
+) -> impl Iterator<Item = &'b Batch> {
+    proposals.iter().map(|one| &one.batch).chain(unproposed)
+}
+
 /// Whether the rows end only where the command wants them to.
 fn is_complete(rows: &ReadResult, command: &ReadCommand) -> bool {
     let has_all =
@@ -113,10 +120,7 @@ impl Leader {
     }
 
     pub(crate) fn add(&mut self, request: Request, proposals: &VecDeque<Proposal>) {
-        let batches = proposals
-            .iter()
-            .map(|one| &one.batch)
-            .chain(&self.unproposed);
+        let batches = unapplied_batches(proposals, &self.unproposed);
         let batched: usize = batches.map(|batch| batch.bytes).sum();
         if self.waiting >= REQUESTS_MAX || self.waiting_bytes + batched >= REQUEST_BYTES_MAX {
             let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
@@ -250,11 +254,7 @@ impl Leader {
             .as_ref()
             .is_some_and(|one| one.is_for(key, truncation))
         {
-            let batches = scope
-                .proposals
-                .iter()
-                .map(|one| &one.batch)
-                .chain(&self.unproposed);
+            let batches = unapplied_batches(scope.proposals, &self.unproposed);
             let current = batches.filter(|batch| batch.writes.truncation == truncation);
             let writes = current.flat_map(|batch| &batch.writes.mutations);
             *overlay = Overlay::of((request.token, key), truncation, writes);
