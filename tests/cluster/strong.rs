@@ -13,7 +13,7 @@ use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
 
 use crate::disk::Disk;
-use crate::storage::metric;
+use crate::storage::{metric, until};
 use crate::{OPTIONS, cluster, keys, request, until_all_are_up};
 
 const WRITERS: i32 = 8;
@@ -201,14 +201,31 @@ async fn a_driver_finds_the_leaders_and_health_names_a_lost_majority() {
     assert!(health.contains("have no Raft majority"), "{health}");
 }
 
+#[tokio::test]
+async fn compacted_entries_leave_the_memtable() {
+    const WRITES: u64 = 40;
+    const BYTES: u64 = 20_000;
+    let nodes = strong_cluster(&[1]).await;
+    let node = &nodes[0];
+    request(node, One, "ALTER TABLE k.t ADD v text")
+        .await
+        .unwrap();
+    let flushes = async || metric(node, "messina_memtable_seals_total").await;
+    let before = flushes().await;
+    let value = "v".repeat(usize::try_from(BYTES).unwrap());
+    let update = format!("UPDATE k.t SET v = '{value}' WHERE p = 0");
+    for _ in 0..WRITES {
+        request(node, One, &update).await.unwrap();
+    }
+    until_metric(node, "messina_memtable_bytes", |bytes| {
+        bytes < WRITES * BYTES / 4
+    })
+    .await;
+    assert_eq!(flushes().await, before);
+}
+
 async fn until_metric(node: &Node, name: &str, holds: impl Fn(u64) -> bool) {
-    let waiting = async {
-        while !holds(metric(node, name).await) {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let timeout = tokio::time::timeout(Duration::from_secs(60), waiting);
-    timeout.await.unwrap_or_else(|_| panic!("{name}"));
+    until(async || holds(metric(node, name).await)).await;
 }
 
 #[tokio::test]

@@ -17,6 +17,24 @@ tests:
               summary: A node sees 1 of its peers as down
               description: The console and /health name them. Restart, replace or remove them.
 
+  - name: strongly consistent tablets alert without a majority, a leader or a replica
+    interval: 1m
+    input_series:
+      - { series: 'messina_strong_tablets_unavailable{instance="minority"}', values: 0 3 3 }
+      - { series: 'messina_strong_groups_leaderless{instance="minority"}', values: 0 2 2 }
+      - { series: 'messina_strong_tablets_unavailable{instance="leaderless"}', values: 0 0 0 }
+      - { series: 'messina_strong_groups_leaderless{instance="leaderless"}', values: 0 2 2 }
+      - { series: 'messina_strong_groups_failed{instance="failed"}', values: 0 0 1 }
+      - { series: 'messina_strong_tablets_unavailable{instance="well"}', values: 0 3 0 }
+      - { series: 'messina_strong_groups_failed{instance="well"}', values: 0 0 0 }
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="minority"}', value: 1 }
+          - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="leaderless"}', value: 1 }
+          - { labels: '{alertname="MessinaStrongGroupFailed", instance="failed"}', value: 1 }
+
   - name: each threshold separates a node or table in trouble from one that is well
     interval: 1m
     input_series:
