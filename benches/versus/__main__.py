@@ -1,59 +1,40 @@
 """Measures each server in turn, then writes the report."""
 
-import functools
 import os
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 from harness import cargo, machine
 from harness.process import BenchmarkError, exit_with, progress, require, run
 
-from versus import backup, cluster, install, procfs, raft_groups, warmup
+from versus import backup, bench, cluster, install, procfs, raft_groups
 from versus.indexes import command as indexes
-from versus.latte import Latte
 from versus.options import Options, parse
-from versus.report import Report, number, single_table
-from versus.results import Comparison, Measurement, Sample
+from versus.report import Report, single_table
+from versus.results import Comparison, Measurement
 from versus.scale_out import command as scale_out
-from versus.servers import Cassandra, Messina, Server
-from versus.workloads import WORKLOADS, Script
+from versus.servers import Messina, Server
+from versus.tables import Tables
+from versus.workloads import WORKLOADS
 
 PLOT_TIMEOUT_S = 300
 
 
-def measure(server: Server, latte_binary: Path, options: Options) -> dict[str, Measurement]:
-    progress(f"{server.name}: starting")
+def measure(server: Server, latte: Path, options: Options) -> dict[str, Measurement]:
     measurements = {}
-    with cluster.start(server, options) as nodes:
-        latte = Latte(latte_binary, nodes, options, has_strong_tables=isinstance(server, Messina))
-        loaded: list[Script] = []
+    with bench.start(server, latte, options) as running:
+        tables = Tables(running)
         for name in options.workloads:
-            script = WORKLOADS[name].script
+            workload = WORKLOADS[name]
             try:
-                if script not in loaded:
-                    progress(f"{server.name}: loading {script.file}")
-                    latte.load(script)
-                    loaded.append(script)
-                measurements[name] = measure_workload(latte, server, name)
+                tables.prepare(workload)
+                result = running.measure(name, workload)
             except BenchmarkError as error:
                 raise BenchmarkError(f"{server.name}, {name}: {error}") from None
+            left_memtable = workload.in_memtable and tables.has_flushed()
+            measurements[name] = replace(result, left_memtable=left_memtable)
     return measurements
-
-
-def measure_workload(latte: Latte, server: Server, name: str) -> Measurement:
-    def sample(phase: str, seconds: int) -> Sample:
-        result = latte.run(WORKLOADS[name], seconds)
-        progress(
-            f"{server.name}: {name}, {phase}: {number(result.ops_per_s)} ops/s,"
-            f" {number(result.cpu_us_per_op)} µs/op, JIT {result.jit_share:.0%}"
-            + (f", {result.timeouts:,} timeouts" if result.timeouts else "")
-        )
-        return result
-
-    options = latte.options
-    run_window = functools.partial(sample, "warm-up", options.window)
-    windows = warmup.warm_up(run_window, options.max_warmup // options.window)
-    return Measurement(sample("measured", options.duration), warmup.is_steady(windows), windows)
 
 
 def main() -> int:
@@ -68,12 +49,14 @@ def main() -> int:
         return raft_groups.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
-    cluster.check_ports(options)
-    messina = Messina(cargo.executable(options.binary, "messina", "messina"))
+    cluster.check_ports(options, ("--api-port", options.api_port))
+    binary = cargo.executable(options.binary, "messina", "messina")
+    messina = Messina(binary, {"api-port": options.api_port})
     if options.messina_only:
         measure_alone(messina, options)
     else:
-        compare([messina, Cassandra(install.cassandra())], options)
+        with bench.administered_cassandra() as cassandra:
+            compare([messina, cassandra], options)
     return 0
 
 
@@ -92,8 +75,7 @@ def compare(servers: list[Server], options: Options) -> None:
 
     background, measurements = 0.0, []
     for server in servers:
-        cpus = {*options.server_cpus, options.client_cpu}
-        background = max(background, procfs.utilization(cpus))
+        background = max(background, procfs.utilization(options.all_cpus))
         measurements.append(measure(server, latte, options))
     messina, cassandra = measurements
     comparisons = [Comparison(name, messina[name], cassandra[name]) for name in options.workloads]

@@ -120,6 +120,8 @@ class Latte:
         self._execute("run", workload.script, flags, seconds + GRACE_S)
         after = self.cluster.usage()
         report = parse_report(path.read_text(), contended=workload.contended)
+        if workload.rows_per_op and report.rows != report.operations * workload.rows_per_op:
+            raise BenchmarkError(f"{report.operations:,} reads found {report.rows:,} rows")
         self.next_cycle += report.operations + report.timeouts
         return to_sample(report, before, after)
 
@@ -145,6 +147,7 @@ class Latte:
         command = ["taskset", "--cpu-list", str(options.client_cpu), str(self.binary), verb]
         command += [*flags, "--retries=0", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
         command += [f"-P{name}={value}" for name, value in parameters.items()]
+        command += [f'-Ptable="{script.table}"'] if script.table else []
         command += [str(script.path), f"{options.addresses[0]}:{options.cql_port}"]
         return spawn(f"latte {verb}", command, self.cluster.directory)
 

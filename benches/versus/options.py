@@ -17,6 +17,7 @@ from versus.workloads import WORKLOADS
 DESCRIPTION = f"""\
 Runs latte workloads against Messina and Apache Cassandra in turn, on the same CPU, and prints
 the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
+The flushed- workloads share 2 million rows, and start when a flush and its compactions have ended.
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
 $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
 For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
@@ -45,12 +46,17 @@ class Options:
     address: IPv4Address
     cql_port: int
     storage_port: int
+    api_port: int
     binary: Path | None
     output: Path
 
     @property
     def addresses(self) -> list[str]:
         return [self.address_of(node) for node in range(self.nodes)]
+
+    @property
+    def all_cpus(self) -> list[int]:
+        return sorted({*self.server_cpus, self.client_cpu})
 
     def address_of(self, node: int) -> str:
         return str(self.address + node)
@@ -88,6 +94,7 @@ def parse(arguments: Sequence[str], available_cpus: Sequence[int]) -> Options:
     if len(options.server_cpus) not in (1, options.nodes):
         parser.error("--server-cpus takes one CPU, or one for each node")
     check_placement(parser, options, available_cpus)
+    check_api_port(parser, options)
     return options
 
 
@@ -104,6 +111,11 @@ def check_placement(
         parser.error("the client needs a CPU that no server uses")
 
 
+def check_api_port(parser: argparse.ArgumentParser, options: Options) -> None:
+    if options.api_port in (options.cql_port, options.storage_port):
+        parser.error("--api-port must differ from the other ports")
+
+
 def add_option(parser: argparse.ArgumentParser, name: str, text: str, **settings: Any) -> None:
     default = " (%(default)s)" if "default" in settings else ""
     parser.add_argument(name, help=text + default, **settings)
@@ -118,6 +130,11 @@ def add_placement(parser: argparse.ArgumentParser, cpus: Sequence[int]) -> None:
     option("--cql-port", "port for clients", type=port, default=9142, metavar="PORT")
     option("--storage-port", "port between nodes", type=port, default=7100, metavar="PORT")
     option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
+
+
+def add_api_port(parser: argparse.ArgumentParser) -> None:
+    text = "port for administration"
+    add_option(parser, "--api-port", text, type=port, default=10100, metavar="PORT")
 
 
 def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
@@ -144,6 +161,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     seconds("--max-warmup", "longest warm-up of a workload")
     seconds("--duration", "length of the measurement")
     add_placement(parser, cpus)
+    add_api_port(parser)
     output = os.path.relpath(ROOT / "target/versus")
     option("--output", "directory for report, JSON and plot", type=Path, default=output)
     return parser

@@ -14,6 +14,7 @@ from versus.workloads import WORKLOADS
 CLIENT_UTILIZATION_MAX = 0.9
 BACKGROUND_UTILIZATION_MAX = 0.2
 ROWS_TOLERANCE = 0.05
+MORE_MEMORY = "raise --memory to read them all from the memtable"
 
 
 def number(value: float) -> str:
@@ -55,6 +56,8 @@ class Report:
                     f"† {server} was not steady after {options.max_warmup} s of warm-up in"
                     f" {', '.join(cold)}.{effect}"
                 )
+            if flushed := [name for name, result in results.items() if result.left_memtable]:
+                notes.append(f"{server} flushed rows of {', '.join(flushed)}; {MORE_MEMORY}.")
             if limited := [
                 name
                 for name, result in results.items()
@@ -72,7 +75,10 @@ class Report:
                 " their threads and garbage collectors delay each other."
             )
         for each in self.comparisons:
-            if (workload := WORKLOADS[each.workload]).contended:
+            workload = WORKLOADS[each.workload]
+            if workload.in_flight and not workload.contended:
+                notes.append(f"{each.workload} has {workload.in_flight} requests in flight.")
+            if workload.contended:
                 messina, cassandra = each.pair("timeouts")
                 notes.append(
                     f"{each.workload} has {workload.in_flight} requests in flight and counts"
@@ -115,7 +121,10 @@ def single_table(measurements: dict[str, Measurement]) -> str:
         ]
         for name, each in measurements.items()
     ]
-    return markdown.table(["† not steady", *METRICS.values(), "timeouts", "client CPU"], rows)
+    table = markdown.table(["† not steady", *METRICS.values(), "timeouts", "client CPU"], rows)
+    if flushed := [name for name, each in measurements.items() if each.left_memtable]:
+        table += f"\n\nRows of {', '.join(flushed)} were flushed; {MORE_MEMORY}."
+    return table
 
 
 def _row(comparison: Comparison) -> list[str]:

@@ -28,6 +28,8 @@ class Measurement:
     sample: Sample
     steady: bool
     warmup: list[Sample]
+    # The server flushed rows that the workload was to read from the memtable.
+    left_memtable: bool = False
 
 
 @dataclass(frozen=True)

@@ -82,6 +82,7 @@ class Messina:
             "commitlog-sync": options.sync,
             "commitlog-sync-period-in-ms": SYNC_PERIOD_MS,
             "read-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
+            "range-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "counter-write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "cas-contention-timeout-in-ms": options.cas_timeout,

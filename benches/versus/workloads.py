@@ -2,7 +2,7 @@
 
 To add one, put a latte script into `benches/workloads` and an entry into `WORKLOADS`.
 The script needs `schema`, and takes the parameter `replication_factor`. Its `schema` and `load`
-run once per server, before the first workload that uses it.
+run before the first workload that uses it, and again after a flush unless it is `flushed`.
 """
 
 from collections.abc import Mapping
@@ -20,6 +20,14 @@ class Script:
     parameters: Mapping[str, int] = field(default_factory=dict)
     # Whether its keyspace is strongly consistent on Messina. Cassandra has no such keyspace.
     strong: bool = False
+    # Whether each of its workloads starts with empty memtables and no compaction running.
+    flushed: bool = False
+    # In place of the script's own table, which another data set uses.
+    table: str | None = None
+
+    @property
+    def name(self) -> str:
+        return self.table or self.file
 
     @property
     def path(self) -> Path:
@@ -34,19 +42,34 @@ class Workload:
     in_flight: int | None = None
     # Conditional writes that compete: their timeouts are counted, and do not end the run.
     contended: bool = False
+    # Reads that need freshly loaded rows, which no flush has reached.
+    in_memtable: bool = False
+    # The rows that each operation must return: latte does not report a failed write of a load.
+    rows_per_op: int | None = None
+
+
+def flushed_rows(rows: int) -> Script:
+    """Each size has a table of its own."""
+    # Cassandra logs a warning for a batch of more partitions.
+    parameters = {"rows": rows, "batch": 10}
+    return Script("rows.rn", parameters=parameters, flushed=True, table=f"flushed_{rows}")
 
 
 ROWS = Script("rows.rn", {"rows": 5_000})
+FLUSHED_ROWS = replace(flushed_rows(2_000_000), quick_parameters={"rows": 20_000})
 SERIES = Script("series.rn", {"series": 10})
+EMPTY_SERIES = replace(SERIES, parameters={"points": 0}, table="appended")
 LWT = Script("lwt.rn", {"rows": 2_000})
 COUNTERS = Script("counters.rn", {"rows": 2_000})
 STRONG_ROWS, STRONG_LWT = replace(ROWS, strong=True), replace(LWT, strong=True)
 
 WORKLOADS = {
     "rows-write": Workload(ROWS, "write"),
-    "rows-read": Workload(ROWS, "read"),
+    "rows-read": Workload(ROWS, "read", in_memtable=True, rows_per_op=1),
+    "rows-read-16": Workload(ROWS, "read", in_flight=16, in_memtable=True, rows_per_op=1),
     "rows-mixed": Workload(ROWS, "mixed"),
     "series-write": Workload(SERIES, "write"),
+    "series-append": Workload(EMPTY_SERIES, "append"),
     "series-slice": Workload(SERIES, "slice"),
     "plain-insert": Workload(LWT, "plain_insert"),
     "lwt-insert": Workload(LWT, "insert"),
@@ -54,8 +77,10 @@ WORKLOADS = {
     "lwt-hot": Workload(LWT, "hot", in_flight=64, contended=True),
     "counter-update": Workload(COUNTERS, "update"),
     "strong-write": Workload(STRONG_ROWS, "write"),
-    "strong-read": Workload(STRONG_ROWS, "read"),
+    "strong-read": Workload(STRONG_ROWS, "read", in_memtable=True, rows_per_op=1),
     "strong-lwt-insert": Workload(STRONG_LWT, "insert"),
     "strong-lwt-update": Workload(STRONG_LWT, "update"),
     "strong-lwt-hot": Workload(STRONG_LWT, "hot", in_flight=64, contended=True),
+    "flushed-read": Workload(FLUSHED_ROWS, "read", rows_per_op=1),
+    "flushed-mixed": Workload(FLUSHED_ROWS, "mixed"),
 }

@@ -1,40 +1,36 @@
 """Measures each server in turn, and writes the report."""
 
+import contextlib
 import json
 import os
-import tempfile
 from collections.abc import Sequence
 from dataclasses import asdict, replace
-from pathlib import Path
 
 from harness import cargo, machine
 from harness.process import progress, require
 
 from versus import cluster, install, procfs
+from versus.bench import administered_cassandra
 from versus.indexes import cases, report
-from versus.indexes.bench import AdministeredCassandra
 from versus.indexes.options import REPLICAS, IndexOptions, parse
 from versus.indexes.results import Results
 from versus.report import BACKGROUND_UTILIZATION_MAX
-from versus.scale_out.cassandra import compile_programs
-from versus.servers import Cassandra, Messina, Server
+from versus.servers import Messina, Server
 
 
 def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
     options = parse(arguments, cpus)
     common = options.cluster
     require("taskset", "util-linux")
-    cluster.check_ports(replace(common, nodes=REPLICAS), ("--api-port", options.api_port))
+    cluster.check_ports(replace(common, nodes=REPLICAS), ("--api-port", common.api_port))
     common.output.mkdir(parents=True, exist_ok=True)
     servers: list[Server] = []
     if not options.cassandra_only:
         binary = cargo.executable(common.binary, "messina", "messina")
-        servers.append(Messina(binary, {"api-port": options.api_port}))
-    with tempfile.TemporaryDirectory(prefix="messina-versus-") as classes:
+        servers.append(Messina(binary, {"api-port": common.api_port}))
+    with contextlib.ExitStack() as stack:
         if not common.messina_only and options.cases != ["memory"]:
-            cassandra = Cassandra(install.cassandra())
-            compile_programs(cassandra, Path(classes))
-            servers.append(AdministeredCassandra(cassandra, Path(classes), options.api_port))
+            servers.append(stack.enter_context(administered_cassandra()))
         return _compare(servers, options)
 
 
@@ -45,7 +41,7 @@ def _compare(servers: Sequence[Server], options: IndexOptions) -> int:
     results, background = {server.name: Results() for server in servers}, 0.0
     try:
         for server in servers:
-            background = max(background, procfs.utilization(options.all_cpus))
+            background = max(background, procfs.utilization(options.cluster.all_cpus))
             cases.measure(server, latte, options, results[server.name])
     finally:  # An interrupted run reports what it has.
         text = f"{', '.join(versions)}; {machine.hardware()}.\n\n{report.render(results, options)}"

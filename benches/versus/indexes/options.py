@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.cargo import ROOT
 
 from versus import options as common
-from versus.options import Options, port, positive
+from versus.options import Options, positive
 
 TIMED_CASES = ("builds", "reads", "writes", "quorum")
 CASES = (*TIMED_CASES, "memory")
@@ -36,12 +36,7 @@ class IndexOptions:
     overwrite: int
     rate: int
     cassandra_only: bool
-    api_port: int
     cluster: Options
-
-    @property
-    def all_cpus(self) -> list[int]:
-        return sorted({*self.cluster.server_cpus, self.cluster.client_cpu})
 
 
 def row_count(text: str) -> int:
@@ -56,12 +51,11 @@ def parse(arguments: Sequence[str], cpus: Sequence[int]) -> IndexOptions:
     cases = list(dict.fromkeys(given.pop("cases") or TIMED_CASES))
     if unknown := [name for name in cases if name not in CASES]:
         parser.error(f"unknown case {unknown[0]!r}; choose from {', '.join(CASES)}")
-    names = "rows", "quorum_rows", "memory_rows", "overwrite", "rate", "cassandra_only", "api_port"
+    names = "rows", "quorum_rows", "memory_rows", "overwrite", "rate", "cassandra_only"
     own = {name: given.pop(name) for name in names}
     cluster = replace(common.parse([], cpus), workloads=[], **given)
     common.check_placement(parser, replace(cluster, nodes=REPLICAS), cpus)
-    if own["api_port"] in (cluster.cql_port, cluster.storage_port):
-        parser.error("--api-port must differ from the other ports")
+    common.check_api_port(parser, cluster)
     if own["cassandra_only"] and cluster.messina_only:
         parser.error("--messina-only and --cassandra-only exclude each other")
     if own["cassandra_only"] and "memory" in cases:
@@ -90,7 +84,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     seconds("--max-warmup", "longest warm-up of reads, writes or quorum", default=45)
     seconds("--duration", "length of a measurement, and of the rest before a build", default=5)
     common.add_placement(parser, cpus)
-    option("--api-port", "port for administration", type=port, default=10100, metavar="PORT")
+    common.add_api_port(parser)
     output = os.path.relpath(ROOT / "target/versus")
     option("--output", "directory for indexes.md and indexes.json", type=Path, default=output)
     return parser

@@ -7,14 +7,15 @@ import java.util.Set;
 import java.util.concurrent.Callable;
 import org.apache.cassandra.db.ColumnFamilyStore;
 import org.apache.cassandra.db.Keyspace;
+import org.apache.cassandra.db.compaction.CompactionManager;
 import org.apache.cassandra.service.CassandraDaemon;
 import org.apache.cassandra.service.StorageService;
 import org.apache.cassandra.utils.JsonUtils;
 
 /**
- * Cassandra, with the methods behind nodetool's import, flush, compact, cleanup, repair and describering served over
- * HTTP, at Messina's paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
- * Arguments: address, port.
+ * Cassandra, with the methods behind nodetool's import, flush, compact, compactionstats, cleanup, repair and
+ * describering served over HTTP, at Messina's paths where it has them. So no time is charged to Cassandra for starting
+ * nodetool's JVM. Arguments: address, port.
  */
 public final class AdministeredNode {
     private static final String KEYSPACE = "messina_bench";
@@ -27,6 +28,7 @@ public final class AdministeredNode {
         serve(http, "/import", AdministeredNode::importRows);
         serve(http, "/storage_service/flush", AdministeredNode::flush);
         serve(http, "/storage_service/compact", AdministeredNode::compact);
+        serve(http, "/compaction_manager/compactions", () -> CompactionManager.instance.getCompactions());
         serve(http, "/storage_service/keyspace_cleanup", AdministeredNode::cleanup);
         serve(http, "/storage_service/describe_ring", AdministeredNode::describeRing);
         serve(http, "/storage_service/tablets/repair", AdministeredNode::repair);
@@ -46,8 +48,12 @@ public final class AdministeredNode {
     }
 
     private static Object flush() {
-        for (var table : Keyspace.open(KEYSPACE).getColumnFamilyStores()) {
-            table.forceBlockingFlush(ColumnFamilyStore.FlushReason.USER_FORCED);
+        for (var keyspace : Keyspace.all()) {
+            if (keyspace.getName().startsWith(KEYSPACE)) {
+                for (var table : keyspace.getColumnFamilyStores()) {
+                    table.forceBlockingFlush(ColumnFamilyStore.FlushReason.USER_FORCED);
+                }
+            }
         }
         return 0;
     }

@@ -43,6 +43,9 @@ class Admin:
         """Flushes too."""
         self.post_to_all("/storage_service/compact")
 
+    def is_compacting(self, node: int) -> bool:
+        return bool(self.get(node, "/compaction_manager/compactions"))
+
     def quiesce(self) -> None:
         """Returns when the tablets are balanced and none is in transition."""
         self.post_to_all("/storage_service/quiesce_topology")
