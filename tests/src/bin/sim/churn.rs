@@ -241,6 +241,10 @@ impl<'a> Operator<'a> {
             && tablets(&state)
                 .iter()
                 .all(|tablet| tablet.replicas.len() == factor)
+            // A cancelled forced decommission may still be taking a voter away.
+            && (!self.world.variant.is_strong
+                || (state.tablets.transitions())
+                    .all(|(.., transition)| transition.new_replicas.len() >= factor))
     }
 
     /// The clock of a new node is up to two seconds behind.
