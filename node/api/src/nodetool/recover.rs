@@ -34,7 +34,7 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
     .await?;
     let mut lines = vec!["Group 0 is recovered. Check recent changes of schema, roles and permissions, and repeat any that are missing.".to_owned()];
     if let Some(loss) = &status.data_loss {
-        lines.push(format!("Data was at risk: {loss}. The log of the Raft leader names each tablet that has lost its last replica."));
+        lines.push(format!("Data was at risk: {loss}. If a tablet has lost its last replica, the log of the Raft leader names it."));
         lines.push(
             "If there are strongly consistent tables, run `messina nodetool recovertablets` next."
                 .to_owned(),
