@@ -144,6 +144,15 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         })
     }
 
+    fn snapshot_with(&self, options: backend::ReadOptions) -> Arc<dyn Snapshot> {
+        Arc::new(FaultInjectingEngine {
+            inner: self
+                .fault_plan
+                .call_infallible(|| self.inner.snapshot_with(options)),
+            fault_plan: Arc::clone(&self.fault_plan),
+        })
+    }
+
     fn survivors(&self) -> Arc<dyn Snapshot> {
         Arc::new(FaultInjectingEngine {
             inner: self.fault_plan.call_infallible(|| self.inner.survivors()),

@@ -53,6 +53,7 @@ macro_rules! for_each_conformance_check {
             scans_outlive_their_makers "C6" snapshots::scans_outlive_their_makers,
             scan_ends_for_good "C6" snapshots::scan_ends_for_good,
             multi_get_equals_gets "C7" snapshots::multi_get_equals_gets,
+            read_options_change_no_value "C33" snapshots::read_options_change_no_value,
             finished_ingests_survive_reopen "C10" durability::finished_ingests_survive_reopen,
             aborted_ingests_leave_no_bytes "C12" durability::aborted_ingests_leave_no_bytes,
             power_loss_keeps_what_finished "C10 C11" durability::power_loss_keeps_what_finished,

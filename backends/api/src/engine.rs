@@ -36,6 +36,13 @@ pub trait Engine: Send + Sync {
     /// It pins the files it reads, so drop it early.
     fn snapshot(&self) -> Arc<dyn Snapshot>;
 
+    /// As [`snapshot`](Self::snapshot), for reads that must not wait for the disk or fill the cache (C33).
+    ///
+    /// The default ignores the options, so a shard waits for this engine's disk.
+    fn snapshot_with(&self, _options: ReadOptions) -> Arc<dyn Snapshot> {
+        self.snapshot()
+    }
+
     /// A salvage snapshot: as [`snapshot`](Self::snapshot), but keys lost to corruption are absent instead of an error, so
     /// that a flush can overwrite them (C31).
     fn survivors(&self) -> Arc<dyn Snapshot> {
@@ -155,6 +162,15 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// [`Error::IngestInProgress`] while an ingest lives.
     fn close(&self) -> Result<(), Error>;
+}
+
+/// How the reads of a snapshot use the disk and the cache. The default is that of [`Engine::snapshot`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ReadOptions {
+    /// A read that would wait for the disk may fail with [`Error::would_block`]; the caller repeats it on another thread.
+    pub nonblocking: bool,
+    /// Values that are not cached are not worth caching.
+    pub bypass_cache: bool,
 }
 
 /// The map at one moment.

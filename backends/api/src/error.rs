@@ -88,6 +88,18 @@ impl Error {
         Self::Io { doing, source }
     }
 
+    /// The error of a [nonblocking](crate::ReadOptions::nonblocking) read that needs the disk.
+    #[must_use]
+    pub fn would_block() -> Self {
+        Self::io("read without waiting", io::ErrorKind::WouldBlock.into())
+    }
+
+    /// Whether a blocking read would have waited for the disk instead.
+    #[must_use]
+    pub fn is_would_block(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::WouldBlock)
+    }
+
     /// True when the disk or a quota is full: free space, and writes go on without a restart (C14).
     #[must_use]
     pub fn is_no_space(&self) -> bool {

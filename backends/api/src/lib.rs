@@ -30,7 +30,7 @@ pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{
     CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health, Ingest,
-    Ingested, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport, Visitor,
+    Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport, Visitor,
 };
 pub use entries::Entries;
 pub use error::Error;

@@ -7,13 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
     Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
-    Ingest, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Ingest, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
 use crate::discards::KeyRange;
 use crate::ingest::LsmIngest;
 use crate::losses::Loss;
+use crate::run_scan::Bounds;
 use crate::scan::ViewScan;
 use crate::state::LsmState;
 use crate::verify;
@@ -76,6 +77,7 @@ impl LsmEngine {
         LsmSnapshot {
             view: self.state.view().ok(),
             lost,
+            options: ReadOptions::default(),
         }
     }
 
@@ -88,11 +90,20 @@ impl LsmEngine {
 
 impl Engine for LsmEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.state.view()?.get(key, OnLoss::Fails)
+        self.state
+            .view()?
+            .get(key, OnLoss::Fails, ReadOptions::default())
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         Arc::new(self.new_snapshot(OnLoss::Fails))
+    }
+
+    fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
+        Arc::new(LsmSnapshot {
+            options,
+            ..self.new_snapshot(OnLoss::Fails)
+        })
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
@@ -228,6 +239,7 @@ struct LsmSnapshot {
     /// `None` when the engine was closed already.
     view: Option<Arc<View>>,
     lost: OnLoss,
+    options: ReadOptions,
 }
 
 impl LsmSnapshot {
@@ -238,11 +250,11 @@ impl LsmSnapshot {
 
 impl Snapshot for LsmSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.view()?.get(key, self.lost)
+        self.view()?.get(key, self.lost, self.options)
     }
 
     fn multi_get(&self, keys: &[&[u8]], out: &mut Vec<Option<Bytes>>) -> Result<(), Error> {
-        self.view()?.multi_get(keys, self.lost, out)
+        self.view()?.multi_get(keys, self.lost, self.options, out)
     }
 
     fn scan(
@@ -252,8 +264,7 @@ impl Snapshot for LsmSnapshot {
         direction: Direction,
     ) -> Result<Box<dyn Scan>, Error> {
         let view = self.view()?.clone();
-        Ok(Box::new(ViewScan::new(
-            view, start, end, direction, self.lost,
-        )?))
+        let bounds = Bounds::new(start, end, direction, self.options);
+        Ok(Box::new(ViewScan::new(view, bounds, self.lost)?))
     }
 }

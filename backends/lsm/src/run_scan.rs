@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use backend::{Bytes, Direction, Entry, Visitor};
+use backend::{Bytes, Direction, Entry, ReadOptions, Visitor};
 use lsm_tree::{InternalValue, UserKey};
 
 use crate::losses::Loss;
@@ -11,19 +11,26 @@ use crate::view::Run;
 
 type TableIter = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
 
-/// The bounds of a scan, and its direction.
+/// The bounds of a scan, and how it reads between them.
 pub(crate) struct Bounds {
     start: Bound<UserKey>,
     end: Bound<UserKey>,
     pub(crate) direction: Direction,
+    options: ReadOptions,
 }
 
 impl Bounds {
-    pub(crate) fn new(start: Bound<&[u8]>, end: Bound<&[u8]>, direction: Direction) -> Self {
+    pub(crate) fn new(
+        start: Bound<&[u8]>,
+        end: Bound<&[u8]>,
+        direction: Direction,
+        options: ReadOptions,
+    ) -> Self {
         Self {
             start: start.map(UserKey::new),
             end: end.map(UserKey::new),
             direction,
+            options,
         }
     }
 
@@ -107,11 +114,23 @@ fn next_item(
 impl TableScan {
     fn open(reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<Option<Self>> {
         if bounds.direction == Direction::Forward {
-            match TableCursor::open(reader, borrowed(&bounds.start), borrowed(&bounds.end))? {
+            match TableCursor::open(
+                reader,
+                borrowed(&bounds.start),
+                borrowed(&bounds.end),
+                bounds.options,
+            )? {
                 Opened::Cursor(cursor) => return Ok(Some(Self::Cursor(cursor))),
                 Opened::Empty => return Ok(None),
                 Opened::Unpinned => {}
             }
+        } else if bounds.options.nonblocking {
+            // Only its first block tells whether a reverse scan needs the disk.
+            let last = match &bounds.end {
+                Bound::Included(key) | Bound::Excluded(key) => key,
+                Bound::Unbounded => reader.table().metadata.key_range.max(),
+            };
+            reader.load_path(last, bounds.options)?;
         }
         let mut iter: TableIter = Box::new(
             reader

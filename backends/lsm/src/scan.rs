@@ -1,7 +1,7 @@
 //! Scans: the runs of a view, merged lazily in one direction.
 
 use std::cmp::Ordering;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use backend::{Direction, Entry, Error, Scan, Visitor};
@@ -23,14 +23,7 @@ pub(crate) struct ViewScan {
 }
 
 impl ViewScan {
-    pub(crate) fn new(
-        view: Arc<View>,
-        start: Bound<&[u8]>,
-        end: Bound<&[u8]>,
-        direction: Direction,
-        lost: OnLoss,
-    ) -> Result<Self, Error> {
-        let bounds = Bounds::new(start, end, direction);
+    pub(crate) fn new(view: Arc<View>, bounds: Bounds, lost: OnLoss) -> Result<Self, Error> {
         let count = if bounds.is_empty() {
             0
         } else {

@@ -7,9 +7,11 @@
 //! ```
 //!
 //! The tree's own reader looks each partition up in the block cache, parses index entries at every step of its searches, and
-//! allocates each key. This one takes about half the time. What does not fit the budget is left to the tree's reader.
+//! allocates each key. This one takes about half the time. Partitions beyond the budget are searched in the block cache.
 
+mod block_file;
 mod block_index;
+mod bloom;
 mod cache_counters;
 mod cursor;
 mod data_block;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::{Bytes, Error, FilterMemory};
+use backend::{Bytes, Error, FilterMemory, ReadOptions};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
 use lsm_tree::{AbstractTree, InternalValue, SeqNo, Table};
 
@@ -145,7 +145,12 @@ impl View {
     }
 
     /// The newest value of a key; newer runs hide older ones.
-    pub(crate) fn get(&self, key: &[u8], lost: OnLoss) -> Result<Option<Bytes>, Error> {
+    pub(crate) fn get(
+        &self,
+        key: &[u8],
+        lost: OnLoss,
+        options: ReadOptions,
+    ) -> Result<Option<Bytes>, Error> {
         if key.is_empty() {
             return Ok(None);
         }
@@ -157,18 +162,19 @@ impl View {
             return self.get_after(loss, key);
         }
         let readers = self.runs.iter().filter_map(|run| table_for(run, key));
-        Ok(self.first_version(readers, key)?.into_value())
+        Ok(self.first_version(readers, key, options)?.into_value())
     }
 
     fn first_version<'a>(
         &self,
         readers: impl Iterator<Item = &'a TableReader>,
         key: &[u8],
+        options: ReadOptions,
     ) -> Result<Lookup, Error> {
         let hash = BloomBuilder::get_hash(key);
         for reader in readers {
             match reader
-                .get(key, hash)
+                .get(key, hash, options)
                 .map_err(|error| self.failed("read a value", error))?
             {
                 Lookup::Absent => {}
@@ -184,6 +190,7 @@ impl View {
         &self,
         keys: &[&[u8]],
         lost: OnLoss,
+        options: ReadOptions,
         out: &mut Vec<Option<Bytes>>,
     ) -> Result<(), Error> {
         for keys in keys.chunks(BATCH_KEYS) {
@@ -203,7 +210,7 @@ impl View {
                 else {
                     continue;
                 };
-                let Some(handle) = reader.block_of(key) else {
+                let Some(handle) = reader.block_of(key, options) else {
                     continue;
                 };
                 if !blocks.last().is_some_and(|(last, offset, _)| {
@@ -221,7 +228,7 @@ impl View {
                 let Some((run, (_, _, block))) =
                     place.and_then(|(run, block)| Some((run, blocks.get(block)?)))
                 else {
-                    out.push(self.get(key, lost)?);
+                    out.push(self.get(key, lost, options)?);
                     continue;
                 };
                 let newer = self
@@ -229,7 +236,7 @@ impl View {
                     .iter()
                     .take(run)
                     .filter_map(|run| table_for(run, key));
-                let found = match self.first_version(newer, key)? {
+                let found = match self.first_version(newer, key, options)? {
                     Lookup::Absent => Lookup::in_block(block, key)
                         .map_err(|error| self.failed("read a value", error))?,
                     found => found,

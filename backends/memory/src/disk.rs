@@ -58,6 +58,8 @@ struct State {
     refusing: Option<Fault>,
     /// Faults to come: after so many more operations of that kind.
     faults: Vec<(Operation, u64, Fault)>,
+    /// Every so many nonblocking reads, one misses the cache; and how many have come since the last miss.
+    cache_misses: Option<(u64, u64)>,
 }
 
 #[derive(Default)]
@@ -139,6 +141,23 @@ impl MemoryDisk {
     /// Lets the operation fail that comes after `skip` more of its kind.
     pub fn inject(&self, operation: Operation, skip: u64, fault: Fault) {
         self.lock().faults.push((operation, skip, fault));
+    }
+
+    /// Lets every `period`th nonblocking read miss the cache, so that it would block; `None` ends that.
+    pub fn miss_cache_every(&self, period: Option<u64>) {
+        self.lock().cache_misses = period.map(|period| (period, 0));
+    }
+
+    /// Counts a nonblocking read.
+    pub(crate) fn read_cached(&self) -> Result<(), Error> {
+        if let Some((period, reads)) = &mut self.lock().cache_misses {
+            *reads += 1;
+            if reads >= period {
+                *reads = 0;
+                return Err(Error::would_block());
+            }
+        }
+        Ok(())
     }
 
     /// Calls `observer` before each operation, for delays in simulated time and for traces.

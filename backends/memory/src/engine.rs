@@ -92,6 +92,7 @@ impl MemoryEngine {
         let directory_lock = self.state.directory_lock();
         MemorySnapshot {
             damaged,
+            nonblocking: false,
             disk: self.state.disk.clone(),
             lease: self.state.lease.clone(),
             version: directory_lock
@@ -136,6 +137,13 @@ impl Engine for MemoryEngine {
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         Arc::new(self.new_snapshot(Damaged::Fails))
+    }
+
+    fn snapshot_with(&self, options: backend::ReadOptions) -> Arc<dyn Snapshot> {
+        Arc::new(MemorySnapshot {
+            nonblocking: options.nonblocking,
+            ..self.new_snapshot(Damaged::Fails)
+        })
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {

@@ -32,6 +32,7 @@ impl Damaged {
 #[derive(Clone)]
 pub(crate) struct MemorySnapshot {
     pub(crate) damaged: Damaged,
+    pub(crate) nonblocking: bool,
     pub(crate) disk: MemoryDisk,
     pub(crate) lease: Arc<Lease>,
     /// `None` when the engine was closed or the machine had crashed when it was taken.
@@ -41,6 +42,9 @@ pub(crate) struct MemorySnapshot {
 impl MemorySnapshot {
     fn version(&self) -> Result<&Arc<Version>, Error> {
         self.disk.operate(&self.lease, Operation::Read)?;
+        if self.nonblocking {
+            self.disk.read_cached()?;
+        }
         self.version
             .as_ref()
             .map(|(version, _)| version)

@@ -8,7 +8,7 @@ use super::fixtures::{
     Checked, contents, expect_in, ingest, key, open, put_numbers, settle, some, value,
 };
 use super::report::ensure;
-use crate::engine::{CompactionGoal, Direction};
+use crate::engine::{CompactionGoal, Direction, ReadOptions};
 
 pub(super) fn snapshots_stand_still(under_test: &dyn EngineUnderTest) -> Checked {
     let engine = open(under_test)?;
@@ -130,6 +130,49 @@ pub(super) fn multi_get_equals_gets(under_test: &dyn EngineUnderTest) -> Checked
                 "the result for {}",
                 super::fixtures::shown(key)
             );
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn read_options_change_no_value(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
+    put_numbers(&*engine, 0..2_000, 0, 100)?;
+    put_numbers(&*engine, (0..2_000).step_by(3), 1, 100)?;
+    let all = [(false, true), (true, true), (true, false)].map(|(nonblocking, bypass_cache)| {
+        let options = ReadOptions {
+            nonblocking,
+            bypass_cache,
+        };
+        (options, engine.snapshot_with(options))
+    });
+    let plain = engine.snapshot();
+    put_numbers(&*engine, 0..2_000, 2, 100)?;
+    for (options, snapshot) in all {
+        for number in (0..2_100).step_by(7) {
+            match snapshot.get(&key(number)) {
+                Err(error) if options.nonblocking && error.is_would_block() => {}
+                found => ensure!(
+                    found? == plain.get(&key(number))?,
+                    "get of key {number} with {options:?}"
+                ),
+            }
+        }
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let mut expected = plain.scan(Bound::Unbounded, Bound::Unbounded, direction)?;
+            let mut compare = || {
+                let mut scan = snapshot.scan(Bound::Unbounded, Bound::Unbounded, direction)?;
+                loop {
+                    let (found, expected) = (scan.next()?, expected.next()?);
+                    if found != expected || found.is_none() {
+                        return Ok::<_, crate::Error>(found == expected);
+                    }
+                }
+            };
+            match compare() {
+                Err(error) if options.nonblocking && error.is_would_block() => {}
+                is_equal => ensure!(is_equal?, "a {direction:?} scan with {options:?}"),
+            }
         }
     }
     Ok(())

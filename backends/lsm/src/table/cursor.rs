@@ -3,7 +3,7 @@
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
-use backend::{Bytes, Visitor};
+use backend::{Bytes, ReadOptions, Visitor};
 
 use super::block_index::BlockIndex;
 use super::data_block::{self, BlockEntry, BlockPosition, Malformed};
@@ -11,8 +11,9 @@ use super::reader::TableReader;
 
 /// Stands on the newest version of a key.
 pub(crate) struct TableCursor {
-    /// The numbers of the index partition, and of the block in it.
-    at: (usize, usize),
+    options: ReadOptions,
+    /// The number of the block in its index partition.
+    at: usize,
     index: Arc<BlockIndex>,
     block: Bytes,
     /// Whether the range may end in this block.
@@ -34,7 +35,7 @@ fn is_before(key: &[u8], end: Bound<&[u8]>) -> bool {
 pub(crate) enum Opened {
     Cursor(TableCursor),
     Empty,
-    /// The index is not pinned there, so the tree's reader is faster.
+    /// The index is not pinned there, so the tree's reader is faster, if it may wait and fill the cache.
     Unpinned,
 }
 
@@ -43,25 +44,32 @@ impl TableCursor {
         reader: &TableReader,
         start: Bound<&[u8]>,
         end: Bound<&[u8]>,
+        options: ReadOptions,
     ) -> lsm_tree::Result<Opened> {
         let first = match start {
             Bound::Included(key) | Bound::Excluded(key) => key,
             Bound::Unbounded => &[],
         };
-        let Some((partition, index)) = reader.pinned_index(first) else {
+        if !reader.is_partitioned()
+            || options == ReadOptions::default() && reader.pinned_index(first, options).is_none()
+        {
             return Ok(Opened::Unpinned);
+        }
+        let Some(index) = reader.index_partition(first, options)? else {
+            return Ok(Opened::Empty);
         };
         let at = index.find(first);
         // Each block and partition has its end key.
-        let block = reader.data_block(&index.handle(at).ok_or(Malformed)?, first)?;
+        let block = reader.data_block(&index.handle(at).ok_or(Malformed)?, first, options)?;
         let found = data_block::seek(&block, first)?.ok_or(Malformed)?;
         let mut key = Vec::with_capacity(first.len() + found.entry.rest.len());
         key.extend_from_slice(first);
         let mut cursor = Self {
-            at: (partition, at),
-            index: Arc::clone(index),
-            block,
+            options,
+            at,
             is_last_block: !is_before(index.end_key(at), end),
+            index,
+            block,
             next: found.next,
             key,
             value: None,
@@ -155,17 +163,20 @@ impl TableCursor {
 
     #[inline(never)]
     fn next_block(&mut self, reader: &TableReader, end: Bound<&[u8]>) -> lsm_tree::Result<bool> {
-        self.at.1 += 1;
-        if self.at.1 >= self.index.len() {
-            let Some(index) = reader.index_partition(self.at.0 + 1)? else {
+        if self.at + 1 < self.index.len() {
+            self.at += 1;
+        } else {
+            // A partition that ends with the same key has only older versions of it.
+            let behind = [self.index.end_key(self.at), &[0]].concat();
+            let Some(index) = reader.index_partition(&behind, self.options)? else {
                 return Ok(false);
             };
-            (self.index, self.at) = (index, (self.at.0 + 1, 0));
+            (self.index, self.at) = (index, 0);
         }
-        self.block =
-            reader.data_block(&self.index.handle(self.at.1).ok_or(Malformed)?, &self.key)?;
+        let handle = self.index.handle(self.at).ok_or(Malformed)?;
+        self.block = reader.data_block(&handle, &self.key, self.options)?;
         self.next = BlockPosition::first(&self.block)?;
-        self.is_last_block = !is_before(self.index.end_key(self.at.1), end);
+        self.is_last_block = !is_before(self.index.end_key(self.at), end);
         Ok(true)
     }
 }

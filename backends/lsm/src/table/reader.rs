@@ -1,17 +1,19 @@
 //! A table with the partitions of its filter and index that reads have pinned.
 
+use std::fs::File;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use backend::Bytes;
+use backend::{Bytes, ReadOptions};
 use lsm_tree::file_accessor::FileAccessor;
 use lsm_tree::table::block::BlockType;
-use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::util::load_block;
-use lsm_tree::table::{Block, BlockHandle, GlobalTableId};
+use lsm_tree::table::{Block, BlockHandle, GlobalTableId, IndexBlock};
 use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table, UserKey};
 
+use super::block_file::read_block;
 use super::block_index::BlockIndex;
+use super::bloom::Bloom;
 use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
 use super::pin_budget::PinBudget;
@@ -24,7 +26,7 @@ pub(crate) struct TableReader {
     id: GlobalTableId,
     /// `None` for a file without partitions, which is left to the tree's reader.
     files: Option<FileAccessor>,
-    filter: OnceLock<Partitioned<FilterBlock>>,
+    filter: OnceLock<Partitioned<Bloom>>,
     index: OnceLock<Partitioned<Arc<BlockIndex>>>,
     budget: Arc<PinBudget>,
     pinned_bytes: AtomicU64,
@@ -131,25 +133,58 @@ impl TableReader {
     }
 
     /// `hash` is that of the key for filters.
-    pub(crate) fn get(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
-        if self.uses_filter {
-            let Some(filter) = self.pinned_filter(key) else {
-                return self.get_unpinned(key, hash);
-            };
-            if !filter.maybe_contains_hash(hash)? {
-                return Ok(Lookup::Absent);
-            }
+    pub(crate) fn get(
+        &self,
+        key: &[u8],
+        hash: u64,
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Lookup> {
+        if !self.is_partitioned() {
+            return self.get_unpartitioned(key, hash);
         }
-        match self.block_of(key) {
-            Some(handle) => Lookup::in_block(&self.data_block(&handle, key)?, key),
-            None => self.get_unpinned(key, hash),
+        if self.uses_filter && !self.may_contain(key, hash, options)? {
+            return Ok(Lookup::Absent);
+        }
+        match self.find_block(key, options)? {
+            Some(handle) => Lookup::in_block(&self.data_block(&handle, key, options)?, key),
+            None => Ok(Lookup::Absent),
         }
     }
 
+    pub(super) const fn is_partitioned(&self) -> bool {
+        self.files.is_some()
+    }
+
     /// The data block that may have `key`, if the index is pinned there.
-    pub(crate) fn block_of(&self, key: &[u8]) -> Option<BlockHandle> {
-        let (_, index) = self.pinned_index(key)?;
+    pub(crate) fn block_of(&self, key: &[u8], options: ReadOptions) -> Option<BlockHandle> {
+        let index = self.pinned_index(key, options)?;
         index.handle(index.find(key))
+    }
+
+    /// The data block that may have `key`; `None` if the table ends before.
+    fn find_block(
+        &self,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Option<BlockHandle>> {
+        if let Some(handle) = self.block_of(key, options) {
+            return Ok(Some(handle));
+        }
+        match self.find_partition(&self.index, self.table.regions.tli, key, options)? {
+            Some(partition) => self.search_index(&partition, key, options),
+            None => Ok(None),
+        }
+    }
+
+    /// Loads the blocks that lead to `key`, so that the tree's reader, which always waits for the disk, finds them cached.
+    pub(crate) fn load_path(&self, key: &[u8], options: ReadOptions) -> lsm_tree::Result<()> {
+        let key = key.min(self.table.metadata.key_range.max());
+        if self.is_partitioned()
+            && let Some(handle) = self.find_block(key, options)?
+        {
+            self.load(&handle, BlockType::Data, options)?;
+        }
+        Ok(())
     }
 
     /// A data block, unless it would have to be read from the file.
@@ -159,7 +194,8 @@ impl TableReader {
         self.checked(Ok(block.data.into())).ok()
     }
 
-    fn get_unpinned(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
+    #[cold]
+    fn get_unpartitioned(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
         let found = if self.uses_filter {
             self.table.get(key, SeqNo::MAX, hash)
         } else {
@@ -174,40 +210,92 @@ impl TableReader {
         })
     }
 
-    fn pinned_filter(&self, key: &[u8]) -> Option<&FilterBlock> {
-        let filter = self.pin_top(&self.filter, self.table.regions.filter_tli?)?;
+    fn may_contain(&self, key: &[u8], hash: u64, options: ReadOptions) -> lsm_tree::Result<bool> {
+        let Some(top) = self.table.regions.filter_tli else {
+            return Ok(true);
+        };
+        if let Some(filter) = self.pinned_filter(top, key, options) {
+            return Ok(filter.may_contain(hash));
+        }
+        match self.find_partition(&self.filter, top, key, options)? {
+            Some(partition) => Ok(self.load_filter(&partition, options)?.may_contain(hash)),
+            None => Ok(true),
+        }
+    }
+
+    fn pinned_filter(&self, top: BlockHandle, key: &[u8], options: ReadOptions) -> Option<&Bloom> {
+        let filter = self.pin_top(&self.filter, top, options)?;
         let at = filter.top.find(key);
         self.pin(
             filter.partitions.get(at)?,
             || filter.top.handle(at),
             |handle| {
-                let block = self
-                    .load(handle, BlockType::Filter, CompressionType::None)
-                    .ok()?;
-                Some((block.size(), FilterBlock::new(block)))
+                let filter = self.load_filter(handle, options).ok()?;
+                Some((handle.size() as usize, filter))
             },
         )
     }
 
-    /// The index partition that may have `key`, and its number; `None` if it cannot be pinned, or the table ends before.
-    pub(super) fn pinned_index(&self, key: &[u8]) -> Option<(usize, &Arc<BlockIndex>)> {
-        let index = self.pin_top(&self.index, self.table.regions.tli)?;
+    /// The index partition that may have `key`; `None` if it cannot be pinned, or the table ends before.
+    pub(super) fn pinned_index(
+        &self,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> Option<&Arc<BlockIndex>> {
+        let index = self.pin_top(&self.index, self.table.regions.tli, options)?;
         let at = index.top.find(key);
-        Some((at, self.pin_partition(index, at)?))
+        self.pin(
+            index.partitions.get(at)?,
+            || index.top.handle(at),
+            |handle| {
+                let partition = self.load_index(handle, options).ok()?;
+                Some((partition.memory_bytes(), Arc::new(partition)))
+            },
+        )
     }
 
-    /// The index partition that a cursor goes on with, pinned or not; `None` behind the last.
-    pub(super) fn index_partition(&self, at: usize) -> lsm_tree::Result<Option<Arc<BlockIndex>>> {
-        let Some(index) = self.index.get() else {
-            unreachable!("a cursor begins at a pinned partition")
-        };
-        if let Some(pinned) = self.pin_partition(index, at) {
+    /// The index partition that may have `key`, pinned or not; `None` if the table ends before.
+    pub(super) fn index_partition(
+        &self,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Option<Arc<BlockIndex>>> {
+        if let Some(pinned) = self.pinned_index(key, options) {
             return Ok(Some(Arc::clone(pinned)));
         }
-        let handle = index.top.handle(at);
+        let handle = self.find_partition(&self.index, self.table.regions.tli, key, options)?;
         handle
-            .map(|handle| self.load_index(&handle).map(Arc::new))
+            .map(|handle| self.load_index(&handle, options).map(Arc::new))
             .transpose()
+    }
+
+    /// Where the partition of an index or filter is that may have `key`.
+    fn find_partition<T>(
+        &self,
+        pinned: &OnceLock<Partitioned<T>>,
+        top: BlockHandle,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Option<BlockHandle>> {
+        match pinned.get() {
+            Some(Partitioned { top, .. }) => Ok(top.handle(top.find(key))),
+            None => self.search_index(&top, key, options),
+        }
+    }
+
+    /// Searches an index block as it lies, which for one key costs less than decoding it.
+    fn search_index(
+        &self,
+        handle: &BlockHandle,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Option<BlockHandle>> {
+        let block = IndexBlock::new(self.load(handle, BlockType::Index, options)?);
+        let mut entries = block.iter();
+        let found = entries.seek(key, SeqNo::MAX).then(|| entries.next());
+        Ok(found
+            .flatten()
+            .map(|entry| BlockHandle::new(entry.offset, entry.size)))
     }
 
     /// Where the data block of `key` begins. It pins nothing.
@@ -221,50 +309,41 @@ impl TableReader {
         }
         self.files.as_ref()?;
         let descend = |handle: BlockHandle| {
-            let index = self.load_index(&handle).ok()?;
+            let index = self.load_index(&handle, ReadOptions::default()).ok()?;
             index.handle(index.find(key))
         };
         Some(*descend(descend(self.table.regions.tli)?)?.offset())
     }
 
     /// The lookup is counted for `key`.
-    pub(super) fn data_block(&self, handle: &BlockHandle, key: &[u8]) -> lsm_tree::Result<Bytes> {
+    pub(super) fn data_block(
+        &self,
+        handle: &BlockHandle,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Bytes> {
         if let Some(block) = self.cached_block(handle, key) {
             return Ok(block);
         }
+        let block = self.read(handle, BlockType::Data, options)?;
         self.cache_counters.count(key, false);
-        let compression = self.table.metadata.data_block_compression;
-        Ok(self.load(handle, BlockType::Data, compression)?.data.into())
+        Ok(block.data.into())
     }
 
     fn pin_top<'a, T>(
         &self,
         slot: &'a OnceLock<Partitioned<T>>,
         handle: BlockHandle,
+        options: ReadOptions,
     ) -> Option<&'a Partitioned<T>> {
         self.pin(
             slot,
             || self.files.as_ref().and(Some(handle)),
             |handle| {
-                let top = self.load_index(handle).ok()?;
+                let top = self.load_index(handle, options).ok()?;
                 let partitions: Box<[_]> = (0..top.len()).map(|_| OnceLock::new()).collect();
                 let bytes = top.memory_bytes() + size_of_val(&*partitions);
                 Some((bytes, Partitioned { top, partitions }))
-            },
-        )
-    }
-
-    fn pin_partition<'a>(
-        &self,
-        index: &'a Partitioned<Arc<BlockIndex>>,
-        at: usize,
-    ) -> Option<&'a Arc<BlockIndex>> {
-        self.pin(
-            index.partitions.get(at)?,
-            || index.top.handle(at),
-            |handle| {
-                let partition = self.load_index(handle).ok()?;
-                Some((partition.memory_bytes(), Arc::new(partition)))
             },
         )
     }
@@ -292,33 +371,72 @@ impl TableReader {
         })
     }
 
-    fn load_index(&self, handle: &BlockHandle) -> lsm_tree::Result<BlockIndex> {
-        let block = self.load(
-            handle,
-            BlockType::Index,
-            self.table.metadata.index_block_compression,
-        )?;
+    fn load_index(
+        &self,
+        handle: &BlockHandle,
+        options: ReadOptions,
+    ) -> lsm_tree::Result<BlockIndex> {
+        let block = self.load(handle, BlockType::Index, options)?;
         Ok(BlockIndex::decode(block).ok_or(Malformed)?)
     }
 
+    fn load_filter(&self, handle: &BlockHandle, options: ReadOptions) -> lsm_tree::Result<Bloom> {
+        let block = self.load(handle, BlockType::Filter, options)?;
+        Ok(Bloom::decode(&block.data.into()).ok_or(Malformed)?)
+    }
+
+    /// A block from the cache, or else from the file.
     fn load(
         &self,
         handle: &BlockHandle,
         block_type: BlockType,
-        compression: CompressionType,
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Block> {
+        match self.table.cache.get_block(self.id, handle.offset()) {
+            Some(block) => self.checked(Ok(block)),
+            None => self.read(handle, block_type, options),
+        }
+    }
+
+    fn read(
+        &self,
+        handle: &BlockHandle,
+        block_type: BlockType,
+        options: ReadOptions,
     ) -> lsm_tree::Result<Block> {
         let Some(files) = &self.files else {
-            unreachable!("nothing of a file without partitions is pinned")
+            unreachable!("a file without partitions is left to the tree's reader")
         };
-        self.checked(load_block(
-            self.id,
-            &self.table.path,
-            files,
-            &self.table.cache,
+        let (table, metadata) = (&self.table, &self.table.metadata);
+        let compression = match block_type {
+            BlockType::Data => metadata.data_block_compression,
+            BlockType::Index => metadata.index_block_compression,
+            BlockType::Filter | BlockType::Meta => CompressionType::None,
+        };
+        let file = match files.access_for_table(&self.id) {
+            Some(file) => file,
+            None => {
+                let file = Arc::new(self.checked(File::open(&*table.path).map_err(Into::into))?);
+                files.insert_for_table(self.id, Arc::clone(&file));
+                file
+            }
+        };
+        let read = read_block(
+            &file,
             handle,
-            block_type,
-            compression,
-        ))
+            (block_type, compression),
+            options.nonblocking,
+        );
+        let Some(block) = self.checked(read.map_err(Into::into))? else {
+            let (path, cache) = (&table.path, &table.cache);
+            let block = load_block(self.id, path, files, cache, handle, block_type, compression);
+            return self.checked(block);
+        };
+        if !(options.bypass_cache && block_type == BlockType::Data) {
+            let (cache, offset) = (&table.cache, handle.offset());
+            cache.insert_block(self.id, offset, block.clone());
+        }
+        Ok(block)
     }
 }
 

@@ -1,0 +1,53 @@
+//! Reads a block from its file, if need be without waiting for the disk.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+
+use lsm_tree::CompressionType;
+use lsm_tree::table::block::BlockType;
+use lsm_tree::table::{Block, BlockHandle};
+
+/// `Ok(None)` if anything is amiss; the tree's reader then tries again, and says what it is.
+///
+/// # Errors
+/// `WouldBlock`, if the read is `nonblocking` and the page cache lacks a part of the block.
+pub(super) fn read_block(
+    file: &File,
+    handle: &BlockHandle,
+    (block_type, compression): (BlockType, CompressionType),
+    nonblocking: bool,
+) -> io::Result<Option<Block>> {
+    let mut bytes = vec![0; handle.size() as usize];
+    let read = if nonblocking {
+        read_cached(file, &mut bytes, *handle.offset())
+    } else {
+        file.read_exact_at(&mut bytes, *handle.offset())
+    };
+    match read {
+        Ok(()) => {
+            let block = Block::from_reader(&mut &bytes[..], compression).ok();
+            Ok(block.filter(|block| block.header.block_type == block_type))
+        }
+        Err(error) if nonblocking && error.kind() == io::ErrorKind::WouldBlock => Err(error),
+        Err(_) => Ok(None),
+    }
+}
+
+#[cfg(target_os = "linux")]
+fn read_cached(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+    use rustix::io::{Errno, ReadWriteFlags, preadv2};
+    let buffers = &mut [io::IoSliceMut::new(bytes)];
+    match preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT) {
+        Ok(read) if read < bytes.len() => Err(io::ErrorKind::WouldBlock.into()),
+        Ok(_) => Ok(()),
+        // The file system cannot tell what is cached. Sending all its reads to other threads would cost more.
+        Err(Errno::OPNOTSUPP | Errno::NOSYS) => file.read_exact_at(bytes, offset),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn read_cached(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
+    file.read_exact_at(bytes, offset)
+}
