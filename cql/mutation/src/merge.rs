@@ -97,6 +97,20 @@ impl RowBuf {
         if replaces(other.as_ref(), self.as_ref()) {
             return other.clone();
         }
+        self.merged_by_cell(other)
+    }
+
+    /// As [`RowBuf::merged`]; copies nothing if this row overwrites all of `older`.
+    #[must_use]
+    pub fn into_merged(self, older: &Self) -> Self {
+        if replaces(self.as_ref(), older.as_ref()) {
+            self
+        } else {
+            older.merged_by_cell(&self)
+        }
+    }
+
+    fn merged_by_cell(&self, other: &Self) -> Self {
         let mut out = Vec::with_capacity(self.as_bytes().len() + other.as_bytes().len());
         merge(self.as_ref(), other.as_ref(), &mut out);
         Self::from_written(out)

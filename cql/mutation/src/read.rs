@@ -27,6 +27,7 @@ mod narrow;
 mod next_source;
 mod page;
 mod partition_state;
+mod plain_rows;
 mod position;
 mod reconcile;
 mod remaining;

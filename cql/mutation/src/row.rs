@@ -28,6 +28,7 @@ mod check;
 mod columns;
 mod format;
 mod front;
+mod plain;
 mod view;
 mod write;
 

@@ -38,8 +38,8 @@ pub(crate) fn short_bytes(out: &mut BytesMut, content: &[u8]) {
 #[inline]
 pub(crate) fn bytes(out: &mut BytesMut, content: &[u8]) {
     let content = content.get(..INT).unwrap_or(content);
-    out.put_i32(int(content.len()));
-    out.put_slice(content);
+    out.extend_from_slice(&int(content.len()).to_be_bytes());
+    out.extend_from_slice(content);
 }
 
 /// A count or length as an int.

@@ -28,6 +28,11 @@ pub(super) struct RowFilterView<'a> {
 }
 
 impl RowFilterView<'_> {
+    /// Whether nothing outside of a row can hide a part of it.
+    pub(super) const fn hides_nothing(&self) -> bool {
+        self.bound.is_none() && self.void.is_empty() && !self.needs_liveness
+    }
+
     /// The write time up to which values of a column are void.
     pub(super) fn void_until(&self, column: ColumnNumber) -> Option<WriteTime> {
         let void = self.void.iter().find(|(void, _)| *void == column);
@@ -74,7 +79,22 @@ impl RowVisibility {
 /// Appends what a reader sees of `row`. If the row does not exist, what was appended is to be cut off.
 ///
 /// Where all columns are wanted, a row without deletions and expiry is copied as it is.
+#[inline]
 pub(super) fn write_visible(
+    row: RowRef<'_>,
+    view: &RowFilterView<'_>,
+    out: &mut Vec<u8>,
+) -> RowVisibility {
+    if view.hides_nothing() && row.write_plain(|number| view.wanted.contains(number), out) {
+        return RowVisibility {
+            live: true,
+            tombstones: 0,
+        };
+    }
+    write_cell_by_cell(row, view, out)
+}
+
+fn write_cell_by_cell(
     row: RowRef<'_>,
     view: &RowFilterView<'_>,
     out: &mut Vec<u8>,
@@ -210,4 +230,44 @@ fn is_plain(front: &Front<'_>, wanted: &ColumnSet) -> bool {
         && front
             .raw_columns()
             .all(|column| column.is_non_expiring() && wanted.contains(column.number))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+    use crate::row::{Liveness, RowBuilder};
+
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        /// Digests of replicas are compared, whichever way their releases take.
+        #[test]
+        fn a_plain_row_gives_the_same_bytes_either_way(
+            cells in proptest::collection::btree_map(0_u16..80, (5_i64..7, 0_usize..200, any::<bool>()), 0..8),
+        ) {
+            let mut row = RowBuilder::new();
+            row.liveness(Liveness::non_expiring(WriteTime(5)));
+            for (number, (time, bytes, _)) in &cells {
+                row.set(ColumnNumber(*number), WriteTime(*time), &vec![7; *bytes]);
+            }
+            let row = row.finish();
+            let wanted = cells.iter().filter(|(_, cell)| cell.2).map(|(number, _)| ColumnNumber(*number));
+            let view = RowFilterView {
+                now: Seconds(0),
+                known: &(0..80).map(ColumnNumber).collect(),
+                wanted: &wanted.collect(),
+                wants_all: false,
+                void: &[],
+                bound: None,
+                needs_liveness: false,
+            };
+            let (mut plain, mut by_cell) = (Vec::new(), Vec::new());
+            prop_assert!(row.as_ref().write_plain(|number| view.wanted.contains(number), &mut plain));
+            prop_assert!(write_cell_by_cell(row.as_ref(), &view, &mut by_cell).live);
+            prop_assert_eq!(plain, by_cell);
+        }
+    }
 }

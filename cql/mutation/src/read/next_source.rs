@@ -11,6 +11,8 @@ pub(super) struct NextSource {
     pub(super) index: usize,
     /// Whether another source has the same row.
     pub(super) is_shared: bool,
+    /// Whether no other source has a row left.
+    pub(super) is_alone: bool,
 }
 
 impl NextSource {
@@ -45,11 +47,13 @@ pub(super) fn first_source<S: RowSource>(sources: &[S], order: Order) -> Head<'_
                 NextSource {
                     index,
                     is_shared: false,
+                    is_alone: true,
                 },
                 key,
             ));
             continue;
         };
+        first.is_alone = false;
         let compared = match order {
             Order::Forward => key.cmp(found),
             Order::Reverse => (*found).cmp(key),
@@ -60,6 +64,7 @@ pub(super) fn first_source<S: RowSource>(sources: &[S], order: Order) -> Head<'_
                     NextSource {
                         index,
                         is_shared: false,
+                        is_alone: false,
                     },
                     key,
                 ))

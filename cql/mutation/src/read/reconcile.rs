@@ -29,6 +29,7 @@ use super::emit::{RowFilterView, RowVisibility, write_visible};
 use super::large::{LargeRead, LargeStep, outdated_sources};
 use super::next_source::{Head, NextSource, first_source};
 use super::partition_state::{PartitionState, SlicePosition, slices_after};
+use super::plain_rows::{PlainSlice, work_of};
 use super::result::{ITEM_ROW, ITEM_STATIC_ONLY};
 use super::{
     ColumnSet, FilterRow, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics,
@@ -44,13 +45,6 @@ use retain::RetainedRows;
 
 /// Room for a row of usual size, so that reading one grows nothing.
 const RESULT_BYTES: usize = 512;
-
-/// Bytes of a row that are as much work as another row.
-const BYTES_OF_WORK: usize = 4096;
-
-const fn work_of(bytes: usize) -> u64 {
-    (bytes / BYTES_OF_WORK) as u64
-}
 
 /// A row without anything.
 const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
@@ -380,6 +374,7 @@ impl<'c> Reconciler<'c> {
         if let Some(large) = self.large.take() {
             return self.read_parts(large, sources, end);
         }
+        let mut may_be_plain = self.takes_plain_rows();
         while self.work < end {
             self.work += 1;
             if self.current.as_ref().is_none_or(|current| current.is_done) {
@@ -408,6 +403,17 @@ impl<'c> Reconciler<'c> {
             if self.is_page_full() && self.has_scanned() {
                 self.more = self.position();
                 return Ok(Progress::Stop);
+            }
+            if may_be_plain
+                && first.is_alone
+                && let Some(source) = sources.get_mut(first.index)
+            {
+                match self.take_plain_rows(source, end)? {
+                    Some(Progress::Budget) => continue,
+                    Some(progress) => return Ok(progress),
+                    // The rows of a partition are mostly alike.
+                    None => may_be_plain = false,
+                }
             }
             let progress = self.take_row(first, sources)?;
             if progress != Progress::Budget || self.large.is_some() {
@@ -775,7 +781,7 @@ impl<'c> Reconciler<'c> {
                 slot.copy_from_slice(&len.to_le_bytes());
             }
         }
-        self.count_row()
+        self.count_rows(1)
     }
 
     /// Shows the current partition as a row without clustering, if it passes.
@@ -798,13 +804,68 @@ impl<'c> Reconciler<'c> {
         }
     }
 
-    fn count_row(&mut self) -> Progress {
+    /// Whether nothing but a row's own content decides what is seen of it.
+    fn takes_plain_rows(&self) -> bool {
+        self.retained.is_none()
+            && self.command.filter.is_empty()
+            && !self.command.distinct
+            && self.current.as_ref().is_some_and(|current| {
+                current.tombstones.is_empty()
+                    && current.stored_ranges == RangeChunks::Absent
+                    && self.view(current.deletion).hides_nothing()
+            })
+    }
+
+    /// Takes rows of the only source that has any, which stands within a slice, while they are plain and the page and the
+    /// work allow. `None` if the first one is not plain.
+    fn take_plain_rows<S: RowSource>(
+        &mut self,
+        source: &mut S,
+        work_end: u64,
+    ) -> Result<Option<Progress>, S::Error> {
+        let (Some(current), Some((first, _))) = (&mut self.current, source.current()) else {
+            unreachable!("plain rows outside of a partition")
+        };
+        let at = current
+            .slices
+            .partition_point(|slice| slice.end.as_bytes() <= first);
+        let (page, out) = (&self.command.page, &mut self.out);
+        let (start, was_announced) = (out.len(), current.announced);
+        current.announce(out);
+        let Some(slice) = current.slices.get(at) else {
+            unreachable!("plain rows outside of a slice")
+        };
+        let plain = PlainSlice {
+            slice,
+            order: self.command.order,
+            wanted: &self.wanted,
+            work_max: (self.rows_left.min(current.rows_left))
+                .min(page.rows.saturating_sub(self.rows))
+                .min(page.visits.saturating_sub(self.stats.visits()))
+                .min(work_end.saturating_sub(self.work) + 1),
+            bytes_max: page.bytes,
+        };
+        let copied = plain.copy(source, out)?;
+        if copied.rows == 0 {
+            out.truncate(start);
+            current.announced = was_announced;
+            return Ok(None);
+        }
+        current.last = ClusteringKey::new(out.get(copied.last_key).unwrap_or_default());
+        (current.has_scanned, current.has_rows) = (true, true);
+        self.stats.rows_scanned += copied.rows;
+        // The caller has counted the first row.
+        self.work += copied.work - 1;
+        Ok(Some(self.count_rows(copied.rows)))
+    }
+
+    fn count_rows(&mut self, rows: u64) -> Progress {
         let Some(current) = &mut self.current else {
             return Progress::Partition;
         };
-        self.rows += 1;
-        self.rows_left = self.rows_left.saturating_sub(1);
-        current.rows_left = current.rows_left.saturating_sub(1);
+        self.rows += rows;
+        self.rows_left = self.rows_left.saturating_sub(rows);
+        current.rows_left = current.rows_left.saturating_sub(rows);
         current.is_done |= current.rows_left == 0;
         match (self.rows_left, current.is_done) {
             (0, _) => Progress::Stop,

@@ -254,6 +254,7 @@ impl RowCopies {
     }
 
     /// Adds a row behind the others.
+    #[inline]
     pub fn push(&mut self, key: &[u8], row: RowRef<'_>) {
         self.bytes.extend_from_slice(key);
         let key_end = self.bytes.len();
@@ -288,6 +289,7 @@ impl RowCopies {
         self.ends.len()
     }
 
+    #[inline]
     fn get(&self, index: usize) -> Option<(&[u8], RowRef<'_>)> {
         let (key_end, row_end) = *self.ends.get(index)?;
         let start = match index.checked_sub(1) {

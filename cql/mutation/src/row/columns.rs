@@ -123,6 +123,7 @@ impl<'a> Iterator for Cells<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         match self.read_plain() {
             Some(plain) => Some(plain),
+            None if self.reader.is_empty() => None,
             None => self.read_any(),
         }
     }
@@ -217,6 +218,11 @@ impl<'a> RawColumns<'a> {
             reader,
         }
     }
+
+    /// The bytes of the columns that are left.
+    pub(super) const fn rest_len(&self) -> usize {
+        self.reader.len()
+    }
 }
 
 impl<'a> Iterator for RawColumns<'a> {
@@ -225,7 +231,11 @@ impl<'a> Iterator for RawColumns<'a> {
     #[inline]
     fn next(&mut self) -> Option<RawColumn<'a>> {
         let Some((number, bytes, rest)) = split_plain(self.reader.rest(), self.next_number) else {
-            return self.next_any();
+            return if self.reader.is_empty() {
+                None
+            } else {
+                self.next_any()
+            };
         };
         self.reader = Reader::new(rest);
         self.next_number = u32::from(number) + 1;

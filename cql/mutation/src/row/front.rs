@@ -17,14 +17,16 @@ pub(crate) struct Front<'a> {
 }
 
 #[inline]
+pub(super) const fn narrow_base([a, b, c, d, e, f, g]: [u8; 7]) -> WriteTime {
+    WriteTime(i64::from_le_bytes([0, a, b, c, d, e, f, g]) >> 8)
+}
+
+#[inline]
 pub(super) fn read_front<'a>(flags: u8, reader: &mut Reader<'a>) -> Option<Front<'a>> {
-    let base = WriteTime(match flags & FLAG_WIDE {
-        0 => {
-            let [a, b, c, d, e, f, g] = reader.array()?;
-            i64::from_le_bytes([0, a, b, c, d, e, f, g]) >> 8
-        }
-        _ => i64::from_le_bytes(reader.array()?),
-    });
+    let base = match flags & FLAG_WIDE {
+        0 => narrow_base(reader.array()?),
+        _ => WriteTime(i64::from_le_bytes(reader.array()?)),
+    };
     let mut front = Front {
         base,
         liveness: None,

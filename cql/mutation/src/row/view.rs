@@ -8,8 +8,8 @@ use cql_types::{Seconds, WriteTime};
 use super::cell::{Deletion, Liveness};
 use super::check::check;
 use super::columns::{Cells, ColumnRef, RawColumns};
-use super::format::{FLAG_CLUSTERING, HEAD_FORMAT, REFERENCE_FORMAT, ROW_FORMAT};
-use super::front::{Front, WrittenClustering, read_front};
+use super::format::{FLAG_CLUSTERING, FLAG_MARKER, HEAD_FORMAT, REFERENCE_FORMAT, ROW_FORMAT};
+use super::front::{Front, WrittenClustering, narrow_base, read_front};
 use crate::codec::{DecodeError, Reader};
 
 /// A borrowed row; copying it copies a pointer.
@@ -74,6 +74,7 @@ impl<'a> RowRef<'a> {
 
     /// The clustering as written, if the key cannot give it back.
     #[must_use]
+    #[inline]
     pub fn written_clustering(self) -> Option<WrittenClustering<'a>> {
         // Most rows have none, and say so in their flags.
         match self.0.get(1)? & FLAG_CLUSTERING {
@@ -84,7 +85,15 @@ impl<'a> RowRef<'a> {
 
     /// The columns, ascending by number.
     #[must_use]
+    #[inline]
     pub fn cells(self) -> Cells<'a> {
+        if let [_, FLAG_MARKER, a, b, c, d, e, f, g, ref columns @ ..] = *self.0 {
+            return Cells::new(narrow_base([a, b, c, d, e, f, g]), Reader::new(columns));
+        }
+        self.cells_behind_front()
+    }
+
+    fn cells_behind_front(self) -> Cells<'a> {
         match self.front() {
             Some(front) => Cells::new(front.base, front.columns),
             None => Cells::new(WriteTime(0), Reader::new(&[])),

@@ -258,14 +258,20 @@ impl<'a> RowWriter<'a> {
 
     #[inline]
     fn put_head(&mut self, number: ColumnNumber, bits: u8, out: &mut Vec<u8>) {
-        let skipped = u32::from(number.0) - self.next_number;
-        self.next_number = u32::from(number.0) + 1;
-        match u8::try_from(skipped) {
-            Ok(skipped) if skipped < HEAD_SKIP_MASK => out.push(bits | skipped),
-            _ => {
-                out.push(bits | HEAD_SKIP_MASK);
-                put_varint(out, u64::from(skipped) - u64::from(HEAD_SKIP_MASK));
-            }
+        put_head(&mut self.next_number, number, bits, out);
+    }
+}
+
+/// Appends the head of a column; `next_number` is the one behind the column before it.
+#[inline]
+pub(super) fn put_head(next_number: &mut u32, number: ColumnNumber, bits: u8, out: &mut Vec<u8>) {
+    let skipped = u32::from(number.0) - *next_number;
+    *next_number = u32::from(number.0) + 1;
+    match u8::try_from(skipped) {
+        Ok(skipped) if skipped < HEAD_SKIP_MASK => out.push(bits | skipped),
+        _ => {
+            out.push(bits | HEAD_SKIP_MASK);
+            put_varint(out, u64::from(skipped) - u64::from(HEAD_SKIP_MASK));
         }
     }
 }

@@ -10,7 +10,7 @@ use cql_mutation::{ConditionalUpdate, ReadResult, ResultRow, RowRef};
 use cql_schema::{Column, ColumnKind, Table};
 use cql_types::CqlType;
 
-use crate::bind::project::RowSink;
+use crate::bind::row_sink::RowSink;
 use crate::expr::Term;
 use crate::plan::{Conditions, Item, Projection, ResultColumn, WritePlan};
 

@@ -6,6 +6,7 @@
 //! buffers that are kept.
 
 mod groups;
+mod plain;
 mod row;
 
 pub(super) use groups::GroupLimits;
@@ -15,19 +16,12 @@ use cql_mutation::{ReadResult, ResultRow};
 use cql_schema::Table;
 use cql_types::{Seconds, WriteTime};
 
+use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, KeyLimits, OwnedValues};
 use crate::plan::Projection;
+use plain::PlainRows;
 use row::{RowCells, View};
-
-/// Takes the cells of a result, row by row, each row with as many cells as the result has columns.
-pub trait RowSink {
-    /// A row begins.
-    fn begin_row(&mut self);
-
-    /// The next cell of the row; `None` is null.
-    fn cell(&mut self, value: Option<&[u8]>);
-}
 
 /// The inputs for computing result cells, other than the rows: the node's clock and randomness, and the values that the
 /// client bound in the selection.
@@ -109,9 +103,15 @@ impl Projection {
         ctx: &RowContext,
         sink: &mut S,
     ) -> Result<(), PlanError> {
+        let mut rows = result.iter();
+        let other = match PlainRows::of(self, table, ctx.ctx.now) {
+            Some(mut plain) => rows.find(|row| !plain.write(row, sink)),
+            None => rows.next(),
+        };
+        let Some(other) = other else { return Ok(()) };
         let mut cells = RowCells::new(self);
         let mut view = View::new(self, table, ctx, &mut cells);
-        for row in result.iter() {
+        for row in std::iter::once(other).chain(rows) {
             view.enter(&row);
             sink.begin_row();
             for item in &self.items {

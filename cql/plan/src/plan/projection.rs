@@ -10,6 +10,9 @@ use cql_types::{CqlType, is_lossless};
 
 use crate::expr::{Aggregate, ELEMENT, Term, masked};
 
+/// The most regular columns of a plain projection, and the most clustering columns.
+pub(crate) const PLAIN_COLUMNS_MAX: usize = 16;
+
 /// How rows become result rows.
 #[derive(Debug)]
 pub struct Projection {
@@ -26,6 +29,8 @@ pub struct Projection {
     pub(crate) reads_clustering: bool,
     /// Whether the client binds values in it.
     pub(crate) has_marker: bool,
+    /// Whether it computes nothing, and shows no static column.
+    pub(crate) is_plain: bool,
     pub(crate) repeats: u64,
 }
 
@@ -118,6 +123,7 @@ impl Projection {
             reads_partition: false,
             reads_clustering: false,
             has_marker: false,
+            is_plain: false,
             repeats: 1,
         }
     }
@@ -130,6 +136,7 @@ impl Projection {
             .chain(self.grouping.iter().flat_map(|by| &by.function))
             .any(Term::has_marker);
         self.has_marker = has_marker;
+        self.is_plain = self.shows_only_columns();
         let work: usize = self.terms().map(Term::size).sum();
         let beside_key = work.saturating_sub(KEY_COLUMNS);
         self.repeats = (beside_key / self.slots.len().max(1)).max(1) as u64;
@@ -141,6 +148,17 @@ impl Projection {
             self.pin(&mut item.term, &item.ty);
         }
         self.items = items;
+    }
+
+    fn shows_only_columns(&self) -> bool {
+        let is_column = |term: &Term<Source>| match term {
+            Term::Column(Source::Cell(_) | Source::Partition(_)) => true,
+            Term::Column(Source::Clustering(index)) => *index < PLAIN_COLUMNS_MAX,
+            _ => false,
+        };
+        self.slots.len() <= PLAIN_COLUMNS_MAX
+            && self.slots.iter().all(|slot| !slot.is_static)
+            && self.items.iter().all(|item| is_column(&item.term))
     }
 
     fn pin(&mut self, term: &mut Term<Source>, ty: &CqlType) {

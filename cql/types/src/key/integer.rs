@@ -25,16 +25,16 @@ pub(super) fn len(first: u8, second: Option<u8>) -> usize {
     }
 }
 
-/// The integer in all of `bytes`, as many as [`len`] said.
-pub(super) fn decode(bytes: &[u8]) -> i64 {
+/// The integer in all of `bytes`, as many as [`len`] said, after an exclusive or of each with `invert`.
+#[inline]
+pub(super) fn decode(bytes: &[u8], invert: u8) -> i64 {
     let len = bytes.len().min(9);
-    let negative = bytes.first().is_some_and(|first| *first < 0x80);
-    let invert = if negative { 0xff } else { 0 };
+    let negative = bytes.first().is_some_and(|first| first ^ invert < 0x80);
+    let invert = if negative { !invert } else { invert };
+    // The first of nine bytes is shifted out; it has only marks.
     let all = bytes
         .iter()
-        .fold(0_u128, |acc, byte| (acc << 8) | u128::from(byte ^ invert));
-    let magnitude = all & ((1 << (7 * len)) - 1);
-    #[expect(clippy::cast_possible_truncation, reason = "at most 63 bits")]
-    let magnitude = magnitude as i64;
+        .fold(0_u64, |acc, byte| (acc << 8) | u64::from(byte ^ invert));
+    let magnitude = (all & ((1 << (7 * len)) - 1)).cast_signed();
     if negative { !magnitude } else { magnitude }
 }

@@ -8,6 +8,7 @@ use crate::{decimal, varint, vint};
 
 impl Reader<'_> {
     /// A `bigint`, or a `varint` of few digits.
+    #[inline]
     pub(super) fn integer(&mut self) -> Result<i64, KeyError> {
         let (first, second) = match self.input {
             [first, second, ..] => (*first, Some(second ^ self.invert)),
@@ -19,12 +20,8 @@ impl Reader<'_> {
             .input
             .split_at_checked(len)
             .ok_or(malformed("truncated key"))?;
-        let mut copy = [0; 9];
-        for (to, from) in copy.iter_mut().zip(bytes) {
-            *to = from ^ self.invert;
-        }
         self.input = rest;
-        Ok(integer::decode(copy.get(..len).unwrap_or(&copy)))
+        Ok(integer::decode(bytes, self.invert))
     }
 
     /// A `varint`, serialized in its shortest form.

@@ -9,8 +9,9 @@ use std::ops::Range;
 use cql_mutation::{Order, Position, ReadResult};
 use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_element};
 
+use crate::bind::project::RowContext;
 use crate::bind::project::row::{RowCells, View};
-use crate::bind::project::{RowContext, RowSink};
+use crate::bind::row_sink::RowSink;
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{Accumulator, BindContext, Row, mix};
 use crate::plan::{Aggregated, Projection, ReadPlan, Source};
