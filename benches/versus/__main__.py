@@ -15,6 +15,7 @@ from versus.report import Report, single_table
 from versus.results import Comparison, Measurement
 from versus.scale_out import command as scale_out
 from versus.servers import Messina, Server
+from versus.speed import command as speed
 from versus.tables import Tables
 from versus.workloads import WORKLOADS
 
@@ -45,6 +46,8 @@ def main() -> int:
         return scale_out.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["indexes"]:
         return indexes.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["speed"]:
+        return speed.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["raft-groups"]:
         return raft_groups.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)

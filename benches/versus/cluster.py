@@ -1,6 +1,7 @@
 """Starts the nodes of one server, watches them, and removes them."""
 
 import contextlib
+import os
 import socket
 import tempfile
 import time
@@ -47,6 +48,11 @@ class Cluster:
         process = self.nodes.pop(node).process
         process.kill()
         process.wait()
+
+    def stop(self) -> None:
+        for node in reversed(self.nodes.values()):
+            node.process.terminate()
+            node.wait(WAIT_TIMEOUT_S)
 
     def check_alive(self) -> None:
         for node in self.nodes.values():
@@ -106,7 +112,11 @@ def empty(options: Options, shared_cpus: Sequence[int] = ()) -> Iterator[Cluster
     check_ports(options)
     with contextlib.ExitStack() as stack:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="messina-versus-")))
-        yield Cluster(options, root, shared_cpus, stack)
+        cluster = Cluster(options, root, shared_cpus, stack)
+        yield cluster
+        # An instrumented build writes its profile when it exits.
+        if "LLVM_PROFILE_FILE" in os.environ:
+            cluster.stop()
 
 
 @contextlib.contextmanager

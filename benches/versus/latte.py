@@ -2,9 +2,12 @@
 
 import contextlib
 import json
+import os
 import re
+import signal
 import time
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness.process import BenchmarkError, Child, spawn
@@ -19,6 +22,8 @@ from versus.workloads import Script, Workload
 LOAD_TIMEOUT_S = 30 * 60
 # What a run may take beyond its duration: connecting, late responses, statistics.
 GRACE_S = 180
+# latte sends nothing while so many are in flight, which would hide a stall. A connection has 32,768.
+OPEN_LOOP_IN_FLIGHT = 30_000
 
 # The order of the list `percentiles` in a report.
 PERCENTILES = (0, 1, 2, 5, 10, 25, 50, 75, 90, 95, 98, 99, 99.9, 99.99, 100)
@@ -36,6 +41,11 @@ class Report:
     client_cpu_s: float
     p50_ms: float
     p99_ms: float
+    p999_ms: float
+
+    @property
+    def ops_per_s(self) -> float:
+        return self.operations / self.elapsed_s
 
 
 def parse_report(text: str, *, contended: bool = False) -> Report:
@@ -63,6 +73,7 @@ def parse_report(text: str, *, contended: bool = False) -> Report:
             client_cpu_s=result["cpu_time_s"],
             p50_ms=latency[50]["value"],
             p99_ms=latency[99]["value"],
+            p999_ms=latency[99.9]["value"],
         )
     except (KeyError, TypeError, ValueError) as error:
         raise BenchmarkError(f"failed to parse latte's report: {error!r}") from None
@@ -73,7 +84,7 @@ def to_sample(report: Report, before: Usage, after: Usage) -> Sample:
     if cpu_s <= 0:
         raise BenchmarkError("the server used no measurable CPU time; the run is too short")
     return Sample(
-        ops_per_s=report.operations / report.elapsed_s,
+        ops_per_s=report.ops_per_s,
         p50_ms=report.p50_ms,
         p99_ms=report.p99_ms,
         cpu_us_per_op=cpu_s * 1e6 / report.operations,
@@ -104,33 +115,41 @@ class Latte:
         self._execute("load", script, flags, LOAD_TIMEOUT_S)
 
     def run(self, workload: Workload, seconds: int) -> Sample:
-        path = self.cluster.directory / "report.json"
-        path.unlink(missing_ok=True)
-        flags = [
-            "--quiet",
-            f"--functions={workload.function}",
-            f"--concurrency={workload.in_flight or self.options.in_flight}",
-            f"--consistency={'QUORUM' if self.options.nodes > 1 else 'ONE'}",
-            "--warmup=0",
-            f"--duration={seconds}s",
-            f"--start-cycle={self.next_cycle}",
-            f"--output={path}",
-        ]
         before = self.cluster.usage()
-        self._execute("run", workload.script, flags, seconds + GRACE_S)
-        after = self.cluster.usage()
-        report = parse_report(path.read_text(), contended=workload.contended)
-        if workload.rows_per_op and report.rows != report.operations * workload.rows_per_op:
-            raise BenchmarkError(f"{report.operations:,} reads found {report.rows:,} rows")
-        self.next_cycle += report.operations + report.timeouts
-        return to_sample(report, before, after)
+        report = self._run(workload, seconds, [])
+        return to_sample(report, before, self.cluster.usage())
 
-    def check_rows(self, script: Script, reads: int, consistency: str) -> None:
-        """Fails unless each of so many calls of the script's `read` finds its row."""
+    def run_at(self, workload: Workload, rate: int, seconds: int) -> Report:
+        """An open loop: a request does not wait for earlier responses."""
+        flags = [f"--rate={rate}", "--drop-sampling-log"]
+        return self._run(replace(workload, in_flight=OPEN_LOOP_IN_FLIGHT), seconds, flags)
+
+    @contextlib.contextmanager
+    def in_background(self, workload: Workload, niceness: int) -> Iterator[Callable[[], Report]]:
+        """Yields, once the workload runs, the function that ends it."""
+        path = self.cluster.directory / "background.json"
+        with self.spawn("run", workload.script, self._flags(workload, "24h", path)) as client:
+            while "Running benchmark" not in client.output():
+                client.check_alive()
+                time.sleep(0.1)
+            os.setpriority(os.PRIO_PGRP, client.process.pid, niceness)
+
+            def stop() -> Report:
+                client.check_alive()
+                client.process.send_signal(signal.SIGINT)
+                client.wait(GRACE_S)
+                return self._read_report(workload, path)
+
+            yield stop
+
+    def check_rows(
+        self, script: Script, reads: int, consistency: str, function: str = "read"
+    ) -> None:
+        """Fails unless each of so many calls of the script's `function` finds its row."""
         path = self.cluster.directory / "report.json"
-        flags = ["--quiet", "--functions=read", "--concurrency=32", f"--consistency={consistency}"]
-        flags += ["--warmup=0", f"--duration={reads}", f"--output={path}"]
-        self._execute("run", script, flags, GRACE_S)
+        flags = ["--quiet", f"--functions={function}", f"--consistency={consistency}"]
+        flags += ["--concurrency=32", "--warmup=0", f"--duration={reads}", f"--output={path}"]
+        self._execute("run", script, flags, LOAD_TIMEOUT_S)
         report = parse_report(path.read_text())
         if report.rows != report.operations:
             raise BenchmarkError(
@@ -150,6 +169,32 @@ class Latte:
         command += [f'-Ptable="{script.table}"'] if script.table else []
         command += [str(script.path), f"{options.addresses[0]}:{options.cql_port}"]
         return spawn(f"latte {verb}", command, self.cluster.directory)
+
+    def _run(self, workload: Workload, seconds: int, more_flags: list[str]) -> Report:
+        path = self.cluster.directory / "report.json"
+        path.unlink(missing_ok=True)
+        flags = [*self._flags(workload, f"{seconds}s", path), *more_flags]
+        self._execute("run", workload.script, flags, seconds + GRACE_S)
+        return self._read_report(workload, path)
+
+    def _flags(self, workload: Workload, duration: str, report: Path) -> list[str]:
+        return [
+            "--quiet",
+            f"--functions={workload.function}",
+            f"--concurrency={workload.in_flight or self.options.in_flight}",
+            f"--consistency={'QUORUM' if self.options.nodes > 1 else 'ONE'}",
+            "--warmup=0",
+            f"--duration={duration}",
+            f"--start-cycle={self.next_cycle}",
+            f"--output={report}",
+        ]
+
+    def _read_report(self, workload: Workload, path: Path) -> Report:
+        report = parse_report(path.read_text(), contended=workload.contended)
+        if workload.rows_per_op and report.rows != report.operations * workload.rows_per_op:
+            raise BenchmarkError(f"{report.operations:,} reads found {report.rows:,} rows")
+        self.next_cycle += report.operations + report.timeouts
+        return report
 
     def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:
         deadline = time.monotonic() + timeout_s

@@ -20,6 +20,7 @@ the figures of both and their ratios. Each workload is repeated until it is stea
 The flushed- workloads share 2 million rows, and start when a flush and its compactions have ended.
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
 $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
+For scans, disk space, data beyond the caches and tail latency, see `benches/versus/run speed --help`.
 For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
 `benches/versus/run indexes --help`; for backup and restore, `benches/versus/run backup --help`;
 for the failover and idle cost of strongly consistent tables, `benches/versus/run raft-groups --help`."""
@@ -132,6 +133,19 @@ def add_placement(parser: argparse.ArgumentParser, cpus: Sequence[int]) -> None:
     option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
 
 
+def add_durations(parser: argparse.ArgumentParser) -> None:
+    """Without defaults, which `--quick` chooses from `DURATIONS`."""
+
+    def seconds(name: str, text: str) -> None:
+        default, quick = DURATIONS[name[2:].replace("-", "_")]
+        text = f"{text} ({default}; {quick} with --quick)"
+        add_option(parser, name, text, type=positive, metavar="SECONDS")
+
+    seconds("--window", "length of a warm-up window")
+    seconds("--max-warmup", "longest warm-up of a workload")
+    seconds("--duration", "length of the measurement")
+
+
 def add_api_port(parser: argparse.ArgumentParser) -> None:
     text = "port for administration"
     add_option(parser, "--api-port", text, type=port, default=10100, metavar="PORT")
@@ -142,11 +156,6 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
         prog="benches/versus/run", description=DESCRIPTION, allow_abbrev=False
     )
     option = functools.partial(add_option, parser)
-
-    def seconds(name: str, text: str) -> None:
-        default, quick = DURATIONS[name[2:].replace("-", "_")]
-        option(name, f"{text} ({default}; {quick} with --quick)", type=positive, metavar="SECONDS")
-
     option("workloads", f"{', '.join(WORKLOADS)} (all)", nargs="*", metavar="WORKLOAD")
     option("--quick", "little data and cold servers, to try the set-up", action="store_true")
     option("--messina-only", "print its figures, and write no files", action="store_true")
@@ -157,9 +166,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     # Cassandra applies it to uncontended writes too, and a cold JVM misses its default.
     cas = "cas_contention_timeout of both; their own default is 1000"
     option("--cas-timeout", cas, type=positive, default=30_000, metavar="MS")
-    seconds("--window", "length of a warm-up window")
-    seconds("--max-warmup", "longest warm-up of a workload")
-    seconds("--duration", "length of the measurement")
+    add_durations(parser)
     add_placement(parser, cpus)
     add_api_port(parser)
     output = os.path.relpath(ROOT / "target/versus")

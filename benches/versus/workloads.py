@@ -71,6 +71,7 @@ WORKLOADS = {
     "series-write": Workload(SERIES, "write"),
     "series-append": Workload(EMPTY_SERIES, "append"),
     "series-slice": Workload(SERIES, "slice"),
+    "series-unprepared": Workload(SERIES, "unprepared"),
     "plain-insert": Workload(LWT, "plain_insert"),
     "lwt-insert": Workload(LWT, "insert"),
     "lwt-update": Workload(LWT, "update"),
