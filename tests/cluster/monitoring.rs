@@ -146,6 +146,8 @@ async fn each_table_has_its_own_size_and_cache_lookups() {
         node,
         [
             "CREATE TABLE k.big (p int PRIMARY KEY, v list<uuid>)",
+            // Reads must get to the block cache.
+            "ALTER TABLE k.t WITH caching = {'enabled': false}",
             "INSERT INTO k.t (p) VALUES (1)",
         ],
     )

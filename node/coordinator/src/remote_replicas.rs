@@ -270,6 +270,7 @@ impl RemoteReplicas {
             version,
             request_truncation(&state, [command.table]),
             command,
+            |feature| state.feature_enabled(feature),
         );
         drop(state);
         let response = self.call(host, verb, &request, deadline).await;

@@ -5,6 +5,7 @@
 //! shard      OS thread + LocalRuntime           task of the one runtime       -
 //! dedicated  OS thread, parks when idle         task, awaits its wake-up      polled by StepSpawn::step
 //! offload    small bounded pool of nice threads task after a virtual delay    run by StepSpawn::step
+//! read       pool that grows with the reads     as offload                    as offload
 //! ```
 //!
 //! [`Spawn`] is the interface. A *loop* ([`Loop`]) is the shape that serves all three columns: a body whose `poll` does one
@@ -109,6 +110,14 @@ pub trait Spawn: Send + Sync + fmt::Debug {
     /// # Errors
     /// [`OffloadError::Overloaded`], [`OffloadError::Stopped`].
     fn offload_job(&self, name: &'static str, job: Job) -> Result<(), OffloadError>;
+
+    /// As [`Spawn::offload_job`], for a read that a client waits for, and that mostly waits for the disk. Many run at once.
+    ///
+    /// # Errors
+    /// [`OffloadError::Overloaded`], [`OffloadError::Stopped`].
+    fn read_job(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
+        self.offload_job(name, job)
+    }
 
     /// Ended when a loop, a shard or a job panics: the rest of the node relies on each of them.
     fn fail_stop(&self) -> &FailStop;

@@ -41,11 +41,12 @@ pub static TABLE: LazyLock<Arc<Table>> = LazyLock::new(|| {
         .regular("accepted", CqlType::Blob)
         .regular("committed", CqlType::Blob)
         .regular("recovered", recovered);
-    Arc::new(
-        table
-            .build()
-            .unwrap_or_else(|error| unreachable!("the schema of Paxos state is invalid: {error}")),
-    )
+    let mut table = table
+        .build()
+        .unwrap_or_else(|error| unreachable!("the schema of Paxos state is invalid: {error}"));
+    // Most reads of the state overwrite it, and the row cache would keep what compactions have purged.
+    table.options.caching.clear();
+    Arc::new(table)
 });
 
 /// Reads state rows.

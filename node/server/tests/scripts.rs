@@ -173,7 +173,9 @@ impl Operator {
     }
 
     fn query(&self, text: &str, page: Option<i32>) -> String {
-        let node = self.node.as_ref().unwrap();
+        let Some(node) = &self.node else {
+            return "the node is not running".to_owned();
+        };
         let asked = async {
             let mut client = node.connect(0).await.unwrap();
             let mut pages = Vec::new();

@@ -183,6 +183,11 @@ impl StorageError {
         )
     }
 
+    /// Whether a nonblocking read needs the disk.
+    pub(crate) fn is_would_block(&self) -> bool {
+        matches!(self, Self::Engine(error) if error.is_would_block())
+    }
+
     /// Whether freeing space would fix it.
     #[must_use]
     pub fn is_no_space(&self) -> bool {

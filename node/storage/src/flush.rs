@@ -52,6 +52,7 @@ use crate::index::catalog::IndexCatalog;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::purge::rules::PurgeRules;
 use crate::purge::watermark::PurgeWatermarks;
+use crate::row_cache::RowCache;
 use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
 
@@ -98,6 +99,7 @@ pub(crate) type LocalLog = Arc<OnceLock<Arc<SharedLog>>>;
 /// The parts of a node that merges need.
 pub(crate) struct FlushContext {
     pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,

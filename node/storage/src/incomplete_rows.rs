@@ -5,7 +5,7 @@
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
-use backend::{Bytes, Direction, Engine, Error, Scan, Snapshot};
+use backend::{Bytes, Direction, Engine, Error, ReadOptions, Scan, Snapshot};
 
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
@@ -13,20 +13,24 @@ use crate::purge::rules::{PurgeRules, SpaceRules};
 
 /// A reader for requests.
 #[inline]
-pub(crate) fn request_reader(engine: &dyn Engine, spaces: &PurgeRules) -> Reader {
-    let reader = Reader::new(engine);
+pub(crate) fn request_reader(
+    engine: &dyn Engine,
+    spaces: &PurgeRules,
+    options: ReadOptions,
+) -> Reader {
+    let reader = Reader::of(engine.snapshot_with(options));
     // After the snapshot: a flush sets it before it writes.
     if spaces.has_had_losses() {
-        guarded_reader(engine, spaces)
+        guarded_reader(engine, spaces, options)
     } else {
         reader
     }
 }
 
 #[cold]
-fn guarded_reader(engine: &dyn Engine, spaces: &PurgeRules) -> Reader {
+fn guarded_reader(engine: &dyn Engine, spaces: &PurgeRules, options: ReadOptions) -> Reader {
     // Ranges may be restored or lost while the snapshot is taken.
-    let (mut lost, snapshot) = (engine.damage().lost, engine.snapshot());
+    let (mut lost, snapshot) = (engine.damage().lost, engine.snapshot_with(options));
     lost.extend(engine.damage().lost);
     if lost.is_empty() {
         return Reader::of(snapshot);

@@ -22,6 +22,7 @@
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `index` | attached indexes: postings, their marks, and the search for candidates |
+//! | `row_cache` | flushed rows that were read singly |
 //! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
 //!
 //! The engine is never written on the path of a request: a write costs a copy into the commit log's buffer and a search in a map.
@@ -67,6 +68,7 @@ mod purge;
 mod read;
 mod repair;
 mod replay;
+mod row_cache;
 mod space;
 mod statistics;
 mod stats;

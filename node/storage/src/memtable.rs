@@ -10,12 +10,13 @@
 //! A deletion of a partition or range is only noted; reads apply it, and what it shadows goes at flush, or by
 //! [`Memtable::drop_shadowed_rows`].
 //!
-//! Cost: one search in a map with 16-byte keys, then one in the rows of the partition; no lock anywhere.
+//! Cost: one lookup in a hash index, then one in the rows of the partition; no lock anywhere.
 
 mod heavy_partitions;
 mod partition;
 mod row;
 mod rows;
+mod token_map;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
 use self::heavy_partitions::HeavyPartitions;
+use self::token_map::TokenMap;
 use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
@@ -39,13 +41,10 @@ use crate::layout::value::decode_number;
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
 
-/// About what an entry of a map of positions takes beside the partition.
-const SLOT_BYTES: usize = 24;
-
 /// The rows that one shard accepted since the last seal.
 #[derive(Debug)]
 pub(crate) struct Memtable {
-    partitions: BTreeMap<SpaceToken, Slot>,
+    partitions: TokenMap<Slot>,
     bytes: usize,
     /// The highest position in it.
     last: LogPosition,
@@ -97,7 +96,7 @@ impl Slot {
 impl Memtable {
     pub(crate) fn new(watermarks: Arc<PurgeWatermarks>, part_bytes: usize, origin: Origin) -> Self {
         Self {
-            partitions: BTreeMap::new(),
+            partitions: TokenMap::new(),
             bytes: 0,
             last: LogPosition::NONE,
             durable: AtomicU64::new(0),
@@ -169,19 +168,20 @@ impl Memtable {
             self.last
         );
         self.last = self.last.max(position);
-        let slot = self.partitions.entry(SpaceToken::new(space, token));
-        let partition = match slot {
-            std::collections::btree_map::Entry::Vacant(vacant) => {
-                self.bytes += SLOT_BYTES + Partition::base_bytes(&key);
-                match vacant.insert(Slot::One(Partition::new(key))) {
+        let space_token = SpaceToken::new(space, token);
+        let partition = match self.partitions.get_mut(space_token) {
+            Some(slot) => {
+                let (partition, added) = slot.find_or_add(key);
+                self.bytes += added;
+                partition
+            }
+            None => {
+                self.bytes += TokenMap::<Slot>::ENTRY_BYTES + Partition::base_bytes(&key);
+                let slot = Slot::One(Partition::new(key));
+                match self.partitions.insert(space_token, slot) {
                     Slot::One(partition) => partition,
                     Slot::Several(_) => unreachable!("a new slot holds one partition"),
                 }
-            }
-            std::collections::btree_map::Entry::Occupied(occupied) => {
-                let (partition, added) = occupied.into_mut().find_or_add(key);
-                self.bytes += added;
-                partition
             }
         };
         let (before, after) = partition.apply(update, position, self.part_bytes);
@@ -190,14 +190,12 @@ impl Memtable {
             let (before, after) = partition.put(cell, self.part_bytes);
             resize(&mut self.bytes, before, after);
         }
-        self.heavy
-            .charge_growth(SpaceToken::new(space, token), self.bytes);
+        self.heavy.charge_growth(space_token, self.bytes);
     }
 
     /// Frees the first rows of a partition, as far as its range tombstones hide them.
     pub(crate) fn drop_shadowed_rows(&mut self, space: Space, token: Token) {
-        if let Some(Slot::One(partition)) = self.partitions.get_mut(&SpaceToken::new(space, token))
-        {
+        if let Some(Slot::One(partition)) = self.partitions.get_mut(SpaceToken::new(space, token)) {
             resize(&mut self.bytes, partition.drop_shadowed_rows(), 0);
         }
     }
@@ -221,7 +219,7 @@ impl Memtable {
         token: Token,
         key: &PartitionKey,
     ) -> Option<&Partition> {
-        let slot = self.partitions.get(&SpaceToken::new(space, token))?;
+        let slot = self.partitions.get(SpaceToken::new(space, token))?;
         slot.as_slice()
             .iter()
             .find(|partition| partition.key() == key)
@@ -242,14 +240,14 @@ impl Memtable {
         slots.flat_map(|(space_token, slot)| {
             slot.as_slice()
                 .iter()
-                .map(|partition| (*space_token, partition))
+                .map(move |partition| (space_token, partition))
         })
     }
 
     /// The partition after `from` (a position and a number within it), and how to ask for the one after it.
     pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, SpaceToken, &Partition)> {
         for (space_token, slot) in self.partitions.range(from.space_token..) {
-            let index = if *space_token == from.space_token {
+            let index = if space_token == from.space_token {
                 from.index
             } else {
                 0
@@ -257,10 +255,10 @@ impl Memtable {
             if let Some(partition) = slot.as_slice().get(index) {
                 return Some((
                     Cursor {
-                        space_token: *space_token,
+                        space_token,
                         index: index + 1,
                     },
-                    *space_token,
+                    space_token,
                     partition,
                 ));
             }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use backend::{Capability, Direction, Engine, Factory, OpenOptions};
 use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
-use node_env::{Env, FileError, Files, LoopHandle, Priority, offload};
+use node_env::{Env, FileError, Files, LoopHandle, Priority, Rng as _, offload};
 use parking_lot::Mutex;
 
 use crate::backpressure::{CompactionBacklog, CpuPriority};
@@ -34,6 +34,7 @@ use crate::panic_safe::{PanicSafeEngine, catch_panic};
 use crate::purge::compaction_filter::{CompactionFilter, FilterContext};
 use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
+use crate::row_cache::RowCache;
 use crate::space::SpaceRange;
 use crate::statistics::shared::Statistics;
 use crate::statistics::worker::StatisticsWorker;
@@ -48,6 +49,7 @@ pub(crate) struct Node {
     pub(crate) env: Env,
     pub(crate) options: StorageOptions,
     pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
@@ -134,7 +136,9 @@ impl Node {
         );
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
+        let row_cache = Arc::new(RowCache::new(options.memtable_bytes, rng.next_u64()));
         let context = FlushContext {
+            row_cache: Arc::clone(&row_cache),
             cpu_priority: Arc::clone(&cpu_priority),
             local_log: Arc::clone(&local_log),
             engine: Arc::clone(&engine),
@@ -165,6 +169,7 @@ impl Node {
             table_activity: TableActivity::default(),
             options,
             engine,
+            row_cache,
             backlog,
             cpu_priority,
             watermarks,

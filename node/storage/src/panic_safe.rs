@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicBool;
 
 use backend::{
     Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
-    Ingest, Ingested, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 
@@ -48,6 +48,10 @@ impl Engine for PanicSafeEngine {
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         snapshot(|| self.0.snapshot())
+    }
+
+    fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
+        snapshot(|| self.0.snapshot_with(options))
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {

@@ -17,8 +17,10 @@
 //! A read of single rows of a few partitions copies nothing and is done in its turn (single).
 
 mod bare_row;
+mod cached_rows;
 mod candidates;
 mod copy;
+mod cursor;
 mod range_tombstones;
 mod raw_rows;
 mod row_lookups;
@@ -33,8 +35,9 @@ use cql_types::{Space, Token};
 
 pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
+pub(crate) use cached_rows::CacheAccess;
 pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd, RowKeys};
-pub(crate) use copy::{CopyBudget, copy, copy_candidates};
+pub(crate) use copy::{Copied, CopyBudget, copy, copy_candidates};
 pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};

@@ -18,6 +18,12 @@ counters! {
         reads: Counter = "messina_reads_total",
         /// Single-row reads completed inline, without yielding.
         inline_reads: Counter = "messina_reads_at_once_total",
+        /// Single-row reads that found their flushed row in the row cache.
+        row_cache_hits: Counter = "messina_row_cache_hits_total",
+        /// Single-row reads that found their flushed row in the engine instead.
+        row_cache_misses: Counter = "messina_row_cache_misses_total",
+        /// Reads that needed the disk, and continued on another thread.
+        disk_reads: Counter = "messina_reads_from_disk_total",
         /// Rows scanned by reads, live or dead.
         rows_visited: Counter = "messina_rows_visited_total",
         /// Searches of attached indexes for the next candidates of a read.

@@ -345,12 +345,26 @@ impl Storage {
         &self.node.counters
     }
 
+    /// The bytes in the row cache, and the most that it may have now.
+    #[must_use]
+    pub fn row_cache_usage(&self) -> (u64, u64) {
+        self.node.row_cache.usage()
+    }
+
+    /// How many rows the row cache has.
+    #[must_use]
+    pub fn cached_rows(&self) -> usize {
+        self.node.row_cache.len()
+    }
+
     /// The metrics of the storage that all shards share.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         let pending = metrics! {
             /// Bytes of data files that wait for compaction.
             Gauge "messina_compaction_backlog_bytes" = self.compaction_backlog_bytes(),
+            /// Bytes in the row cache.
+            Gauge "messina_row_cache_bytes" = self.row_cache_usage().0,
             /// Attached indexes that are not built yet, counted once for each space of their table.
             Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
         };

@@ -12,6 +12,7 @@ mod flush;
 mod index_read;
 mod maintenance;
 mod migration;
+mod reading;
 mod shard;
 
 pub use migration::UnflushedRows;
@@ -41,11 +42,13 @@ use crate::node::Node;
 use crate::purge::watermark::WatermarkPin;
 use crate::read::{self, BareRow, ReadOutput, ScanOutput};
 use crate::replay::Replayed;
+use crate::row_cache::AdmissionSampler;
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::table_activity::Operation;
 use crate::yield_now::yield_now;
 use index_read::IndexRead;
+use reading::{Round, unless_blocking};
 use shard::{Sealed, Shard};
 
 /// The time that is kept for a last sync when a flush has used up the deadline.
@@ -128,6 +131,8 @@ impl ShardStore {
             active: RefCell::new(node.memtable(Origin::Log(id))),
             sealed: RefCell::new(sealed),
             sealed_bytes: Cell::new(sealed_bytes),
+            reported_bytes: Cell::new(0),
+            cache_sampler: AdmissionSampler::default(),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),
             must_sync: RefCell::default(),
@@ -297,7 +302,7 @@ impl ShardStore {
         matches!(self.shard.is_durable(position), Some(Ok(())))
     }
 
-    /// Answers a read of a few single rows in this turn; `None` if the command asks for more.
+    /// Answers a read of a few single rows in this turn; `None` if the command asks for more, or needs the disk.
     ///
     /// `owned_ranges` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
     ///
@@ -309,15 +314,23 @@ impl ShardStore {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
+        unless_blocking(self.try_read_now(table, command, owned_ranges))
+    }
+
+    #[inline]
+    fn try_read_now(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
         let Some(keys) = read::keys_of_single_rows(command) else {
             return Ok(None);
         };
         let shard = &self.shard;
         let mut timer = shard.activity.begin(table.id, Operation::Read);
-        let output = shard.with_memtables(|memtables, reader| {
-            read::read_single_rows(table, command, keys, owned_ranges, memtables, reader)
-        })?;
-        if let Some(output) = &output {
+        let output = shard.read_single_rows(table, command, keys, owned_ranges);
+        if let Ok(Some(output)) = &output {
             shard.counters.reads.add(1);
             shard.counters.inline_reads.add(1);
             shard
@@ -327,11 +340,11 @@ impl ShardStore {
         } else {
             shard.activity.cancel(Operation::Read, &mut timer);
         }
-        Ok(output)
+        output
     }
 
     /// Reads the row with the empty clustering key, in a space without static rows and partition or range deletions.
-    /// `None` if it is large, and takes [`ShardStore::read`].
+    /// `None` if it is large or needs the disk, and takes [`ShardStore::read`].
     ///
     /// # Errors
     /// The engine's.
@@ -341,13 +354,13 @@ impl ShardStore {
         token: Token,
         key: &PartitionKey,
     ) -> Result<Option<BareRow>, StorageError> {
-        self.shard.with_memtables(|memtables, reader| {
+        self.shard.read_cached(|memtables, reader| {
             read::read_bare_row((space, token, key), memtables, &reader)
         })
     }
 
     /// Reads rows of a partition in this turn, dead or alive, with the deletions around them. The keys ascend. `None` if a row
-    /// is large, and takes [`ShardStore::read_rows`].
+    /// is large or needs the disk, and takes [`ShardStore::read_rows`].
     ///
     /// # Errors
     /// The engine's.
@@ -356,7 +369,7 @@ impl ShardStore {
         partition: (Space, Token, &PartitionKey),
         rows: impl Iterator<Item = &'k [u8]>,
     ) -> Result<Option<PartitionUpdate>, StorageError> {
-        self.shard.with_memtables(|memtables, reader| {
+        self.shard.read_cached(|memtables, reader| {
             read::read_raw_rows(partition, rows, false, memtables, &reader)
         })
     }
@@ -375,7 +388,7 @@ impl ShardStore {
             return Ok(None);
         };
         let slices = command.slices_of(key).as_slice();
-        self.shard.with_memtables(|memtables, reader| {
+        self.shard.read_cached(|memtables, reader| {
             let rows = slices.iter().filter_map(|slice| slice.single_row());
             read::read_raw_rows((space, token, key), rows, true, memtables, &reader)
         })
@@ -395,9 +408,12 @@ impl ShardStore {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<ReadOutput, StorageError> {
-        if let Some(output) = self.read_now(table, command, owned_ranges)? {
-            return Ok(output);
-        }
+        let mut needs_disk = match self.try_read_now(table, command, owned_ranges) {
+            Ok(Some(output)) => return Ok(output),
+            Ok(None) => false,
+            Err(error) if error.is_would_block() => true,
+            Err(error) => return Err(error),
+        };
         self.shard.counters.reads.add(1);
         let _timer = self.shard.activity.begin(table.id, command.into());
         let mut command = command.clone();
@@ -413,10 +429,14 @@ impl ShardStore {
             let candidates = indexed
                 .as_ref()
                 .and_then(|indexed| indexed.candidates.as_ref());
-            let (end, position) = self
-                .shard
-                .read_round(table, &command, owned_ranges, round, candidates)
-                .await?;
+            let next = Round {
+                table,
+                command: &command,
+                owned_ranges,
+                number: round,
+                candidates,
+            };
+            let (end, position) = self.shard.read_round(next, &mut needs_disk).await?;
             let ScanOutput {
                 mut result,
                 mut again,
@@ -452,13 +472,21 @@ impl ShardStore {
     /// Safe.
     pub async fn read_rows(
         &self,
-        table: &Table,
+        table: &Arc<Table>,
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         self.shard.counters.reads.add(1);
         let _timer = self.shard.activity.begin(table.id, command.into());
-        self.shard.read_rows(table, command, owned_ranges).await
+        let round = Round {
+            table,
+            command,
+            owned_ranges,
+            number: 0,
+            // It skips no row for an index: another replica may have the cell that matches.
+            candidates: None,
+        };
+        self.shard.read_round(round, &mut false).await
     }
 
     /// The engine's words when its last flush or compaction has failed, most often that the disk is full.

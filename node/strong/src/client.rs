@@ -475,7 +475,9 @@ impl StrongClient {
     ) -> Result<ReadResult, ReadError> {
         let mut body = Vec::with_capacity(160);
         header.encode(&mut body);
-        body.extend(read::encode(None, None, command));
+        body.extend(read::encode(None, None, command, |feature| {
+            self.service.local.state().feature_enabled(feature)
+        }));
         self.handle().counters().forwarded.add(1);
         self.service
             .local

@@ -157,23 +157,21 @@ ALTER TABLE t WITH caching = {'keys': 'all'};
 -- ok
 ALTER TABLE t WITH caching = {'rows_per_partition': '10'};
 -- updated table $KS.t
--- warning: the property 'caching' is accepted but has no effect: all tables share one block cache
+-- warning: the number in 'rows_per_partition' is accepted but has no effect: the rows that are read most stay cached
 ALTER TABLE t WITH caching = {'rows_per_partition': 10};
 -- ok
--- warning: the property 'caching' is accepted but has no effect: all tables share one block cache
+-- warning: the number in 'rows_per_partition' is accepted but has no effect: the rows that are read most stay cached
 ALTER TABLE t WITH caching = {'rows_per_partition': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for caching sub-option 'rows_per_partition': only 'ALL', 'NONE', and integer values are allowed. (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH caching = {'rows_per_partition': '-1'};
 -- error CONFIG_ERROR: Invalid value '-1' for caching sub-option 'rows_per_partition': only 'ALL', 'NONE', and integer values are allowed. (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH caching = {'rows_per_partition': 'ALL'};
 -- updated table $KS.t
--- warning: the property 'caching' is accepted but has no effect: all tables share one block cache
 ALTER TABLE t WITH caching = {'foo': '1'};
 -- error CONFIG_ERROR: Invalid caching sub-options [foo]: only 'keys' and 'rows_per_partition' are allowed. (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH caching = {'enabled': 'true'};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'caching' is accepted but has no effect: all tables share one block cache
 ALTER TABLE t WITH caching = 'all';
 -- error SYNTAX_ERROR: Invalid value for property 'caching'. It should be a map, not all (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH compression = {};
@@ -723,7 +721,6 @@ ALTER TABLE t WITH compaction = {'class': 'org.apache.cassandra.db.compaction.Si
 CREATE TABLE usual (k int PRIMARY KEY) WITH compaction = {'class': 'LeveledCompactionStrategy'} AND caching = {'rows_per_partition': '0'} AND speculative_retry = 'max(50ms, 99PERCENTILE)';
 -- created table $KS.usual
 -- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
--- warning: the property 'caching' is accepted but has no effect: all tables share one block cache
 SELECT bloom_filter_fp_chance, caching, speculative_retry FROM system_schema.tables WHERE keyspace_name = '$KS' AND table_name = 'usual';
 -- bloom_filter_fp_chance double | caching map<text, text>                        | speculative_retry text
 -- 0.1                           | {'keys': 'NONE', 'rows_per_partition': 'NONE'} | 'MAX(99p,50ms)'

@@ -65,6 +65,8 @@ pub struct ReadCommand {
     /// For a comparison of replicas: an index may skip rows only by this comparison of the filter and
     /// [those with it](ReadCommand::comparisons_with). The rows that satisfy them and fail another are part of the digest.
     pub driving: Option<u16>,
+    /// `BYPASS CACHE`. It is not encoded here, because older releases would refuse the command.
+    pub bypass_cache: bool,
 }
 
 /// Which partitions are read.
@@ -129,6 +131,7 @@ impl ReadCommand {
             narrowing: None,
             rows: None,
             driving: None,
+            bypass_cache: false,
         }
     }
 
@@ -355,6 +358,7 @@ impl ReadCommand {
             narrowing,
             rows,
             driving,
+            bypass_cache: false,
         })
     }
 }

@@ -131,6 +131,7 @@ impl ReadPlan {
             narrowing: None,
             rows: None,
             driving: None,
+            bypass_cache: self.bypass_cache,
         })
     }
 

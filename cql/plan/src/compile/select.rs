@@ -148,6 +148,7 @@ fn plan(
         columns,
         statics,
         distinct: select.distinct,
+        bypass_cache: select.bypass_cache.is_some(),
         order,
         ordered_across,
         limit,

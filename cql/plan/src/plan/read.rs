@@ -19,6 +19,7 @@ pub struct ReadPlan {
     pub(crate) columns: ColumnSet,
     pub(crate) statics: Statics,
     pub(crate) distinct: bool,
+    pub(crate) bypass_cache: bool,
     pub(crate) order: Order,
     /// By how many clustering columns the rows of all partitions are ordered together: ORDER BY where IN may name several.
     pub(crate) ordered_across: Option<usize>,

@@ -1,13 +1,27 @@
 //! `caching`: which keys and rows are kept in memory.
 
 use crate::error::SchemaError;
-use crate::options::OptionMap;
 use crate::options::property::{Reader, parse_boolean};
+use crate::options::{OptionMap, TableOptions};
+
+impl TableOptions {
+    /// Whether rows that are read singly stay in the row cache. They do unless `caching` asks for nothing to be cached.
+    #[must_use]
+    pub fn caches_rows(&self) -> bool {
+        self.caching.values().any(|value| value != "NONE")
+    }
+
+    /// Whether `caching` limits the rows of a partition to a number.
+    pub(super) fn limits_cached_rows(&self) -> bool {
+        let rows = self.caching.get("rows_per_partition");
+        rows.is_some_and(|rows| rows.parse::<u32>().is_ok())
+    }
+}
 
 /// Checks `caching` and gives its stored form.
 pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
-    let mut keys = "NONE".to_owned();
-    let mut rows = "NONE".to_owned();
+    let none = || "NONE".to_owned();
+    let (mut keys, mut rows, mut enabled) = (none(), none(), None);
     let word = |value: &str| {
         ["ALL", "NONE"]
             .into_iter()
@@ -36,8 +50,7 @@ pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
                     ))
                 })?;
             }
-            // Another way to say that rows are not cached; every read goes through the same cache here.
-            "enabled" if parse_boolean(&value).is_some() => {}
+            "enabled" if parse_boolean(&value).is_some() => enabled = parse_boolean(&value),
             other => {
                 return Err(property
                     .config(format!(
@@ -46,6 +59,12 @@ pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
                     .did_you_mean(other, ["keys", "rows_per_partition"]));
             }
         }
+    }
+    // ScyllaDB's switch, in Cassandra's terms.
+    match enabled {
+        Some(false) => (keys, rows) = (none(), none()),
+        Some(true) if rows == "NONE" => keys = "ALL".to_owned(),
+        Some(true) | None => {}
     }
     Ok([
         ("keys".to_owned(), keys),

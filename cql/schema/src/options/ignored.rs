@@ -4,6 +4,10 @@ use crate::options::TableOptions;
 
 /// The warning for the option `name`, unless it takes effect or has its default, which `DESCRIBE` prints.
 pub(super) fn warning(name: &str, options: &TableOptions) -> Option<String> {
+    if name == "caching" && options.limits_cached_rows() {
+        let text = "the number in 'rows_per_partition' is accepted but has no effect: the rows that are read most stay cached";
+        return Some(text.to_owned());
+    }
     let defaults = TableOptions::default();
     macro_rules! reason {
         ($($($option:ident)|+ => $why:literal,)*) => {
@@ -17,7 +21,6 @@ pub(super) fn warning(name: &str, options: &TableOptions) -> Option<String> {
         additional_write_policy => "writes go to all replicas",
         incremental_backups => "every backup is incremental",
         bloom_filter_fp_chance | compression | max_index_interval | min_index_interval => "all tables share their data files",
-        caching => "all tables share one block cache",
         compaction => "all tables are compacted together, and expired data is reclaimed automatically",
         crc_check_chance => "checksums are always verified",
         memtable_flush_period_in_ms => "all tables share their memtables",

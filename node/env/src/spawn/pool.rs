@@ -1,4 +1,4 @@
-//! The bounded pool of nice threads behind `offload`.
+//! Bounded thread pools: the nice threads behind `offload`, and those that wait for the disk.
 
 use std::collections::VecDeque;
 use std::io;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::real::lower_priority;
-use super::{Job, OffloadError, run_job};
+use super::{Job, OffloadError, Priority, run_job};
 use crate::fail_stop::FailStop;
 
 #[derive(Debug)]
@@ -20,6 +20,9 @@ struct Workers {
     work: Condvar,
     /// Jobs that may wait.
     limit: usize,
+    name: &'static str,
+    priority: Priority,
+    threads_max: usize,
     fail_stop: FailStop,
 }
 
@@ -34,31 +37,64 @@ impl std::fmt::Debug for Workers {
 #[derive(Default)]
 struct Queue {
     jobs: VecDeque<(&'static str, Job)>,
+    threads: usize,
+    /// Those of them that have no job.
+    idle_threads: usize,
     stopped: bool,
 }
 
 impl Pool {
-    /// Starts `threads` threads (at least one).
+    /// Starts `threads` nice threads (at least one).
     pub(super) fn start(threads: usize, limit: usize, fail_stop: &FailStop) -> io::Result<Self> {
+        let pool = Self::new("offload", Priority::Background, threads, limit, fail_stop);
+        for _ in 0..pool.workers.threads_max {
+            pool.add_thread(&mut pool.workers.lock())?;
+        }
+        Ok(pool)
+    }
+
+    /// A pool that starts a thread whenever a job finds none idle.
+    pub(super) fn on_demand(
+        name: &'static str,
+        threads_max: usize,
+        limit: usize,
+        fail_stop: &FailStop,
+    ) -> Self {
+        Self::new(name, Priority::Foreground, threads_max, limit, fail_stop)
+    }
+
+    fn new(
+        name: &'static str,
+        priority: Priority,
+        threads_max: usize,
+        limit: usize,
+        fail_stop: &FailStop,
+    ) -> Self {
         let workers = Arc::new(Workers {
             queue: Mutex::default(),
             work: Condvar::new(),
             limit: limit.max(1),
+            name,
+            priority,
+            threads_max: threads_max.max(1),
             fail_stop: fail_stop.clone(),
         });
-        let pool = Self {
-            workers: workers.clone(),
-        };
-        for number in 0..threads.max(1) {
-            let workers = workers.clone();
-            std::thread::Builder::new()
-                .name(format!("offload {number}"))
-                .spawn(move || {
+        Self { workers }
+    }
+
+    fn add_thread(&self, queue: &mut Queue) -> io::Result<()> {
+        let workers = self.workers.clone();
+        std::thread::Builder::new()
+            .name(format!("{} {}", workers.name, queue.threads))
+            .spawn(move || {
+                if workers.priority == Priority::Background {
                     lower_priority();
-                    workers.work();
-                })?;
-        }
-        Ok(pool)
+                }
+                workers.work();
+            })?;
+        queue.threads += 1;
+        queue.idle_threads += 1;
+        Ok(())
     }
 
     pub(super) fn push(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
@@ -66,7 +102,13 @@ impl Pool {
         if queue.stopped {
             return Err(OffloadError::Stopped);
         }
-        if queue.jobs.len() >= self.workers.limit {
+        if queue.jobs.len() >= queue.idle_threads
+            && queue.threads < self.workers.threads_max
+            && let Err(error) = self.add_thread(&mut queue)
+        {
+            tracing::debug!(%error, "failed to start a thread; the job waits for another one");
+        }
+        if queue.jobs.len() >= self.workers.limit || queue.threads == 0 {
             return Err(OffloadError::Overloaded {
                 waiting: queue.jobs.len(),
             });
@@ -100,9 +142,11 @@ impl Workers {
                 self.work.wait(&mut queue);
                 continue;
             };
+            queue.idle_threads -= 1;
             drop(queue);
             run_job(name, job, &self.fail_stop);
             queue = self.lock();
+            queue.idle_threads += 1;
         }
     }
 }

@@ -33,6 +33,9 @@ impl Default for RealSpawnOptions {
     }
 }
 
+/// The most reads that wait for the disk at once; about the queue depth that saturates an SSD.
+const READ_THREADS_MAX: usize = 64;
+
 /// Tasks that run between two looks at the sockets while tasks are ready: as many polls of connections are one wait of a new
 /// request at most.
 const EVENT_INTERVAL: u32 = 8;
@@ -52,6 +55,7 @@ pub fn local_runtime() -> io::Result<LocalRuntime> {
 #[derive(Debug)]
 pub struct RealSpawn {
     pool: Pool,
+    readers: Pool,
     fail_stop: FailStop,
 }
 
@@ -64,6 +68,7 @@ impl RealSpawn {
         let fail_stop = FailStop::default();
         Ok(Self {
             pool: Pool::start(options.offload_threads, options.offload_queue, &fail_stop)?,
+            readers: Pool::on_demand("read", READ_THREADS_MAX, options.offload_queue, &fail_stop),
             fail_stop,
         })
     }
@@ -100,6 +105,10 @@ impl Spawn for RealSpawn {
 
     fn offload_job(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
         self.pool.push(name, job)
+    }
+
+    fn read_job(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
+        self.readers.push(name, job)
     }
 
     fn fail_stop(&self) -> &FailStop {

@@ -229,3 +229,21 @@ fn steps_are_taken_by_hand() {
     spawn.kill();
     assert_eq!((killed.end(), spawn.step()), (Some(LoopEnd::Killed), false));
 }
+
+#[test]
+fn reads_from_the_disk_overlap() {
+    const READS: usize = 16;
+    let spawn = RealSpawn::new(RealSpawnOptions::default()).unwrap();
+    let all_wait = Arc::new(std::sync::Barrier::new(READS));
+    let (sender, done) = std::sync::mpsc::channel();
+    // The second time the threads are there.
+    for _ in 0..2 {
+        for _ in 0..READS {
+            let (all_wait, sender) = (Arc::clone(&all_wait), sender.clone());
+            let job = move || sender.send(all_wait.wait().is_leader()).unwrap();
+            spawn.read_job("read", Box::new(job)).unwrap();
+        }
+        let ended = (0..READS).map(|_| done.recv_timeout(Duration::from_secs(60)).unwrap());
+        assert_eq!(ended.filter(|is_leader| *is_leader).count(), 1);
+    }
+}

@@ -105,7 +105,7 @@ mod tests {
             ("answer to both", &response::encode_write(Ok(()))),
             (
                 "read, digest, versions",
-                &read::encode(None, Some(WriteTime(9)), &command()),
+                &read::encode(None, Some(WriteTime(9)), &command(), |_| true),
             ),
             ("answer to read", &read),
             (

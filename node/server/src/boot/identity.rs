@@ -44,6 +44,7 @@ pub const VERSIONS: Versions = Versions {
         "agreed_tables_by_difference",
         node_snapshot::BACKUP_FEATURE,
         "batch_log_copies",
+        node_replica::messages::read::BYPASS_CACHE_FEATURE,
         node_group0::COMMAND_FORMAT_2,
         "counters",
         "custom_types",

@@ -20,7 +20,14 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     }
     let mut prepared = sized(statements.usage());
     prepared.entry_count = statements.len().try_into().ok();
-    for (name, row) in [("chunks", blocks), ("prepared_statements", prepared)] {
+    let (bytes, capacity) = node.storage.row_cache_usage();
+    let mut cached = sized((bytes, Some(capacity)));
+    cached.entry_count = node.storage.cached_rows().try_into().ok();
+    for (name, row) in [
+        ("chunks", blocks),
+        ("prepared_statements", prepared),
+        ("rows", cached),
+    ] {
         rows.add(insert(&Key { name: name.into() }, &row, view.now))?;
     }
     Ok(())

@@ -381,7 +381,7 @@ impl OpenPartition {
                 Err(error) if error.is_damage() => {
                     // The tombstones stay, so what cannot be read does not come back.
                     sink.damaged(&self.prefix.rows().0, None, &error);
-                    return Ok(self.defer_to_tombstone_gc());
+                    return Ok(self.defer_to_tombstone_gc(sink));
                 }
                 Err(error) => return Err(error),
             };
@@ -393,7 +393,7 @@ impl OpenPartition {
                 return Ok(Reached::Goal);
             }
             if shadowing.is_spent() {
-                return Ok(self.defer_to_tombstone_gc());
+                return Ok(self.defer_to_tombstone_gc(sink));
             }
             if step_budget.is_spent() {
                 return Ok(Reached::EndOfStep);
@@ -406,7 +406,11 @@ impl OpenPartition {
     }
 
     /// Ends the walk here; tombstone GC goes on.
-    fn defer_to_tombstone_gc(&mut self) -> Reached {
+    fn defer_to_tombstone_gc(&mut self, sink: &mut Sink) -> Reached {
+        if self.deletion.is_some() {
+            // A compaction may come first, and it leaves the rows that it drops in the row cache.
+            sink.changed.note_all();
+        }
         self.walk.stop();
         self.cut_short = true;
         Reached::Goal

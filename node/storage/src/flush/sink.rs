@@ -24,6 +24,7 @@ use crate::layout::long_keys::{Reader, Writer};
 use crate::layout::metadata_keys::encode_damaged;
 use crate::layout::value::encode_number;
 use crate::purge::rules::SpaceRules;
+use crate::row_cache::{ChangedKeys, RowCache};
 use crate::statistics::observer::Observer;
 use crate::stats::NodeCounters;
 
@@ -36,6 +37,8 @@ pub(super) struct Sink {
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
+    row_cache: Arc<RowCache>,
+    pub(super) changed: ChangedKeys,
     pub(super) postings: PostingsBuffer,
     /// What lies behind all partitions in key order: values, or nothing to delete an entry.
     last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
@@ -96,6 +99,8 @@ impl Sink {
                 .then(|| (Reader::new(&*context.engine), context.spaces.rules())),
             engine: Arc::clone(&context.engine),
             writer: None,
+            row_cache: Arc::clone(&context.row_cache),
+            changed: ChangedKeys::default(),
             postings: PostingsBuffer::new(&context.indexes, context.bugs),
             last: BTreeMap::new(),
             purged: BTreeMap::new(),
@@ -169,6 +174,7 @@ impl Sink {
             Some(writer) => writer,
             none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
         };
+        self.row_cache.note(&mut self.changed, key);
         let written = match value {
             Some(value) => writer.put(key, value),
             None => writer.delete(key),
@@ -321,7 +327,8 @@ impl Sink {
 
     fn install(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         if let Some(writer) = self.writer.take() {
-            writer.finish()?;
+            let changed = std::mem::take(&mut self.changed);
+            self.row_cache.invalidate(changed, || writer.finish())?;
             context.backlog.update(&*context.engine);
             context.compactor.wake();
         }

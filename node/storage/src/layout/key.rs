@@ -60,7 +60,7 @@ const KIND_END: u8 = 4;
 pub(crate) const FRONT: usize = 12;
 
 /// Space and token as one number that orders like their bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct SpaceToken(u128);
 
 impl SpaceToken {
@@ -209,6 +209,14 @@ impl PartitionPrefix {
             kind => Some((kind, rest.split_last()?.1)),
         }
     }
+}
+
+/// For the key of a header, that of the row which has an empty clustering key. A few other keys end like a header.
+pub(crate) fn bare_row_of_header(key: &[u8]) -> Option<EntryKey> {
+    let prefix = key.strip_suffix(&[Kind::Header.byte(), SUB_ROW])?;
+    let mut row = EntryKey::from_slice(prefix);
+    row.extend_from_slice(&[Kind::Row.byte(), SUB_ROW]);
+    Some(row)
 }
 
 /// The first key of a position.

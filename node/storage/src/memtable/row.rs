@@ -29,7 +29,7 @@ impl Row {
     pub(super) fn merge(&mut self, new: RowBuf, part_bytes: usize) {
         match self {
             Self::Whole(old) if new.as_bytes().len() <= large_row_bytes(part_bytes) => {
-                *self = Self::new(old.merged(&new), part_bytes);
+                *self = Self::new(new.into_merged(old), part_bytes);
             }
             Self::Whole(old) => {
                 let mut large = LargeRow::new(old.as_ref(), part_bytes);

@@ -391,13 +391,11 @@ impl<'a> Copier<'a> {
         let all = match self.command.order {
             Order::Forward => slices
                 .iter()
-                .flat_map(between)
-                .all(|row| take(row) == Extent::All),
-            Order::Reverse => slices
-                .iter()
-                .rev()
-                .flat_map(|slice| between(slice).rev())
-                .all(|row| take(row) == Extent::All),
+                .all(|slice| take_all(between(slice), &mut take)),
+            Order::Reverse => {
+                let mut slices = slices.iter().rev();
+                slices.all(|slice| take_all(between(slice).rev(), &mut take))
+            }
         };
         let extent = if all { Extent::All } else { Extent::Cut };
         let bytes = rows.heap_bytes().max(share.bytes - left.bytes);
@@ -436,6 +434,31 @@ pub(super) fn slices_left<'c>(command: &'c ReadCommand, key: &PartitionKey) -> C
 pub(super) fn hull(slices: &[Slice]) -> Option<(&[u8], &[u8])> {
     let (first, last) = (slices.first()?, slices.last()?);
     Some((&first.start, &last.end))
+}
+
+/// Gives rows to `take` until it cuts them; returns whether it took all.
+///
+/// Each row is an allocation of its own. Touching several before any is copied lets their cache misses overlap.
+fn take_all<'a>(
+    mut rows: impl Iterator<Item = (&'a ClusteringKey, &'a Row)>,
+    take: &mut impl FnMut((&ClusteringKey, &Row)) -> Extent,
+) -> bool {
+    loop {
+        let mut batch = [None; 16];
+        let mut touched = 0;
+        for (slot, (key, row)) in batch.iter_mut().zip(&mut rows) {
+            touched |= row.as_ref().as_bytes().first().copied().unwrap_or(0);
+            *slot = Some((key, row));
+        }
+        std::hint::black_box(touched);
+        for row in batch {
+            match row.map(&mut *take) {
+                None => return true,
+                Some(Extent::Cut) => return false,
+                Some(Extent::All) => {}
+            }
+        }
+    }
 }
 
 /// Whether the slices are a whole partition.

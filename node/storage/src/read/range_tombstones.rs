@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use backend::Direction;
-use bytes::Bytes;
 use cql_mutation::{
     Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead, PartitionHeader,
     RangeTombstones, Slice,
@@ -14,7 +13,7 @@ use crate::layout::key::{Kind, PartitionPrefix};
 use crate::layout::long_keys::Reader;
 
 /// Adds a stored header to what memtables know.
-pub(super) fn add_header(stored: &Bytes, head: &mut PartitionHead) -> Result<(), StorageError> {
+pub(super) fn add_header(stored: &[u8], head: &mut PartitionHead) -> Result<(), StorageError> {
     let header = PartitionHeader::decode(stored)
         .map_err(|why| StorageError::undecodable("a partition header", why))?;
     head.add(header.deletion, header.static_row);

@@ -15,9 +15,10 @@ use cql_types::{PartitionKey, Token};
 
 use super::RowKeys;
 use super::copy::{Copied, CopiedPartition, CopiedRows, Extent, hull, is_whole};
+use super::cursor::Cursor;
 use super::range_tombstones::{StoredRanges, add_header};
 use super::row_lookups::{RowLookups, StoredRow};
-use super::source::{Cursor, EngineRows, Source};
+use super::source::{EngineRows, Source};
 use crate::error::StorageError;
 use crate::layout::key::{
     PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front, prefix_len,
@@ -302,7 +303,14 @@ impl<'c> MergeScan<'c> {
             && stored_ranges == RangeChunks::Absent
             && !row.is_some_and(RowRef::is_head)
         {
-            return Ok(self.offer(clustering, row));
+            let is_full = offer(&mut self.reconciler, clustering, row);
+            return Ok(self.stop_if(is_full));
+        }
+        if rows.is_empty()
+            && stored_ranges == RangeChunks::Absent
+            && let Some(polled) = self.offer_only_row(&prefix)?
+        {
+            return Ok(polled);
         }
         let mut sources = Vec::with_capacity(rows.len() + 1);
         sources.extend(rows.into_iter().map(|rows| {
@@ -318,11 +326,37 @@ impl<'c> MergeScan<'c> {
         Ok(ScanPoll::Pending)
     }
 
-    /// Reads the open partition without sources: only one small row of the engine is wanted, as by most index queries.
-    fn offer(&mut self, clustering: &[u8], row: Option<RowRef<'_>>) -> ScanPoll {
-        let is_full =
-            row.is_some_and(|row| self.reconciler.offer(clustering, row) == Progress::Stop);
-        if is_full || self.reconciler.close_partition() == Progress::Stop {
+    /// Reads the open partition without sources, if a scan of a table without clustering columns stands on its small row.
+    fn offer_only_row(
+        &mut self,
+        prefix: &PartitionPrefix,
+    ) -> Result<Option<ScanPoll>, StorageError> {
+        let Some(cursor) = &mut self.cursor else {
+            return Ok(None);
+        };
+        let row = cursor.current().and_then(|(key, value)| {
+            let has_no_clustering = prefix.clustering_of_row(key)?.is_empty();
+            Some(RowRef::trusted(value)).filter(|row| has_no_clustering && !row.is_head())
+        });
+        let is_wanted = matches!(self.reconciler.slices(), [only] if only.contains(&[]));
+        if row.is_none() || !is_wanted || self.reconciler.is_retaining() {
+            return Ok(None);
+        }
+        let is_full = offer(&mut self.reconciler, &[], row);
+        if !is_full {
+            cursor.advance()?;
+            if cursor
+                .current()
+                .is_some_and(|(key, _)| key.starts_with(prefix.as_bytes()))
+            {
+                cursor.seek(&prefix.end())?;
+            }
+        }
+        Ok(Some(self.stop_if(is_full)))
+    }
+
+    fn stop_if(&mut self, is_full: bool) -> ScanPoll {
+        if is_full {
             self.stop()
         } else {
             ScanPoll::Pending
@@ -342,8 +376,8 @@ impl<'c> MergeScan<'c> {
         let Some(cursor) = &self.cursor else {
             return self.reader.get(&header);
         };
-        let stored = cursor.current().filter(|(key, _)| key[..] == header[..]);
-        Ok(stored.map(|(_, value)| value.clone()))
+        let stored = cursor.current().filter(|(key, _)| **key == header[..]);
+        Ok(stored.map(|(_, value)| Bytes::copy_from_slice(value)))
     }
 
     /// The rows of the engine in the slices that are left, or `None` if no row is wanted.
@@ -434,7 +468,7 @@ impl<'c> MergeScan<'c> {
                 None => None,
                 Some(key) => {
                     let length = prefix_len(key).ok_or(StorageError::corrupt("a partition key"))?;
-                    Some(key.slice(..length))
+                    key.get(..length)
                 }
             };
             // A later range may be in a space with a lower number.
@@ -448,7 +482,7 @@ impl<'c> MergeScan<'c> {
                     self.cursor = None;
                     continue;
                 }
-                (Some(copied), Some(stored)) => copied.prefix.as_bytes() <= &stored[..],
+                (Some(copied), Some(stored)) => copied.prefix.as_bytes() <= *stored,
                 (Some(_), None) => true,
                 (None, Some(_)) => false,
             };
@@ -457,7 +491,7 @@ impl<'c> MergeScan<'c> {
             }
             let Some(stored) = stored else { continue };
             let (_, token, key, prefix) =
-                parse_front(&stored).ok_or(StorageError::corrupt("a partition key"))?;
+                parse_front(stored).ok_or(StorageError::corrupt("a partition key"))?;
             let resume = self.command.resume.as_ref();
             let is_done = resume.is_some_and(|position| {
                 let done = (position.token, &position.key);
@@ -478,4 +512,10 @@ impl<'c> MergeScan<'c> {
             }
         }
     }
+}
+
+/// Gives the open partition its only wanted row, and closes it. Returns whether the page is full.
+fn offer(reconciler: &mut Reconciler<'_>, clustering: &[u8], row: Option<RowRef<'_>>) -> bool {
+    row.is_some_and(|row| reconciler.offer(clustering, row) == Progress::Stop)
+        || reconciler.close_partition() == Progress::Stop
 }

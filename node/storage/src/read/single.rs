@@ -4,13 +4,14 @@
 use std::borrow::Cow;
 
 use cql_mutation::{
-    Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone,
-    ReadCommand, Reconciler, RowRef, Slice, merge,
+    Deletion, Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks,
+    RangeTombstone, ReadCommand, Reconciler, RowRef, Slice, merge,
 };
 use cql_schema::Table;
 use cql_types::PartitionKey;
 use smallvec::SmallVec;
 
+use super::cached_rows::{CacheAccess, stored_row};
 use super::range_tombstones::{add_header, stored_deletion};
 use super::{ReadOutput, space_of};
 use crate::commitlog::LogPosition;
@@ -18,6 +19,7 @@ use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, Partition, Row};
+use crate::row_cache::StoredRow;
 use crate::space::SpaceRange;
 
 /// The most rows that are read in one turn, each with up to two lookups in the engine.
@@ -49,11 +51,13 @@ pub(crate) fn read_single_rows(
     owned_ranges: &[SpaceRange],
     memtables: &[&Memtable],
     reader: Reader,
+    cache: Option<CacheAccess<'_>>,
 ) -> Result<Option<ReadOutput>, StorageError> {
     let mut read = SingleRows {
         table,
         memtables,
         reader,
+        cache,
         reconciler: Reconciler::new(command, table),
         order: command.order,
         depends_on: LogPosition::NONE,
@@ -77,6 +81,7 @@ struct SingleRows<'a> {
     table: &'a Table,
     memtables: &'a [&'a Memtable],
     reader: Reader,
+    cache: Option<CacheAccess<'a>>,
     reconciler: Reconciler<'a>,
     order: Order,
     depends_on: LogPosition,
@@ -107,8 +112,16 @@ impl<'a> SingleRows<'a> {
                 head.tombstones.share(&extras.tombstones);
             }
         }
-        if let Some(stored) = self.reader.get(&prefix.header())? {
-            add_header(&stored, &mut head)?;
+        let mut only_row = None;
+        if let [slice] = slices
+            && let Some([]) = slice.single_row()
+        {
+            let stored = only_row.insert(self.stored(&prefix, &[], None)?);
+            if let Some(header) = stored.header() {
+                add_header(header, &mut head)?;
+            }
+        } else if let Some(header) = self.reader.get(&prefix.header())? {
+            add_header(&header, &mut head)?;
         }
         if head.stored_ranges == RangeChunks::Present {
             for Slice { start, end } in slices {
@@ -126,6 +139,7 @@ impl<'a> SingleRows<'a> {
         if head.has_large_static_row() {
             return Ok(None);
         }
+        let deletion = head.deletion;
         if self
             .reconciler
             .begin_partition(Cow::Borrowed(key), token, head)
@@ -140,7 +154,7 @@ impl<'a> SingleRows<'a> {
         };
         let mut progress = Progress::Budget;
         while let Some(slice) = next() {
-            let Some(row) = self.row(&found, &prefix, slice)? else {
+            let Some(row) = self.row(&found, (&prefix, deletion), slice, only_row.take())? else {
                 return Ok(None);
             };
             progress = row;
@@ -157,12 +171,29 @@ impl<'a> SingleRows<'a> {
         }))
     }
 
+    #[inline]
+    fn stored(
+        &self,
+        prefix: &PartitionPrefix,
+        clustering: &[u8],
+        deletion: Option<Deletion>,
+    ) -> Result<StoredRow, StorageError> {
+        stored_row(
+            self.table,
+            (prefix, clustering),
+            deletion,
+            self.cache,
+            &self.reader,
+        )
+    }
+
     /// `None` for a large row, or when there was much before it.
     fn row(
         &mut self,
         found: &[&Partition],
-        prefix: &PartitionPrefix,
+        (prefix, deletion): (&PartitionPrefix, Option<Deletion>),
         slice: &Slice,
+        looked_up: Option<StoredRow>,
     ) -> Result<Option<Progress>, StorageError> {
         let Some(clustering) = slice.single_row() else {
             return Ok(Some(Progress::Budget));
@@ -170,8 +201,11 @@ impl<'a> SingleRows<'a> {
         if self.reconciler.work() > WORK_MAX {
             return Ok(None);
         }
-        let stored = self.reader.get(&prefix.row(clustering))?;
-        let stored = stored.as_ref().map(|bytes| RowRef::trusted(bytes));
+        let stored = match looked_up {
+            Some(stored) => stored,
+            None => self.stored(prefix, clustering, deletion)?,
+        };
+        let stored = stored.row().map(RowRef::trusted);
         let new = found
             .iter()
             .filter_map(|partition| partition.row(clustering))

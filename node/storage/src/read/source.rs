@@ -2,124 +2,15 @@
 
 use std::ops::Range;
 
-use backend::{Direction, Entry};
-use bytes::Bytes;
 use cql_mutation::{
     Deletion, FirstRanges, Order, RowPart, RowRef, RowSource, Slice, SortedRows, SourceEnd,
 };
 
+use super::cursor::Cursor;
 use super::range_tombstones::StoredRanges;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
-use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::parts::StoredParts;
-
-/// Entries that a seek steps over before it reopens the scan.
-const STEPS_MAX: usize = 16;
-
-/// A scan with one entry of look-ahead, that can go forward to a key.
-pub(super) struct Cursor {
-    reader: Reader,
-    entries: Entries,
-    current: Option<Entry>,
-    direction: Direction,
-}
-
-/// Where a cursor gets its entries.
-enum Entries {
-    Range {
-        scan: KeyScan,
-        start: Vec<u8>,
-        end: Vec<u8>,
-    },
-    /// Lookups, which filters spare most runs of the engine; the next key is the last.
-    Keys(Vec<Bytes>),
-}
-
-impl Cursor {
-    pub(super) fn open(
-        reader: &Reader,
-        start: Vec<u8>,
-        end: Vec<u8>,
-        direction: Direction,
-    ) -> Result<Self, StorageError> {
-        let mut scan = reader.scan(start.clone(), end.clone(), direction)?;
-        let current = scan.next()?;
-        Ok(Self {
-            reader: reader.clone(),
-            entries: Entries::Range { scan, start, end },
-            current,
-            direction,
-        })
-    }
-
-    /// Over the entries with these keys, from the last to the first.
-    pub(super) fn of_keys(
-        reader: &Reader,
-        keys: Vec<Bytes>,
-        direction: Direction,
-    ) -> Result<Self, StorageError> {
-        let mut cursor = Self {
-            reader: reader.clone(),
-            entries: Entries::Keys(keys),
-            current: None,
-            direction,
-        };
-        cursor.advance()?;
-        Ok(cursor)
-    }
-
-    pub(super) fn current(&self) -> Option<&Entry> {
-        self.current.as_ref()
-    }
-
-    pub(super) fn advance(&mut self) -> Result<(), StorageError> {
-        match &mut self.entries {
-            Entries::Range { scan, .. } => self.current = scan.next()?,
-            Entries::Keys(keys) => {
-                self.current = None;
-                while self.current.is_none()
-                    && let Some(key) = keys.pop()
-                {
-                    self.current = self.reader.get(&key)?.map(|value| (key, value));
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Goes to the first entry at or behind `key` in the direction of the scan: in reverse, before it.
-    pub(super) fn seek(&mut self, key: &[u8]) -> Result<(), StorageError> {
-        let direction = self.direction;
-        let is_reached = |found: &[u8]| match direction {
-            Direction::Forward => found >= key,
-            Direction::Reverse => found < key,
-        };
-        for step in 0..=STEPS_MAX {
-            if self
-                .current
-                .as_ref()
-                .is_none_or(|(found, _)| is_reached(found))
-            {
-                return Ok(());
-            }
-            if step < STEPS_MAX {
-                self.advance()?;
-            }
-        }
-        match &mut self.entries {
-            Entries::Range { scan, start, end } => {
-                match direction {
-                    Direction::Forward => *start = key.to_vec(),
-                    Direction::Reverse => *end = key.to_vec(),
-                }
-                *scan = self.reader.scan(start.clone(), end.clone(), direction)?;
-            }
-            Entries::Keys(keys) => keys.retain(|found| is_reached(found)),
-        }
-        self.advance()
-    }
-}
 
 /// The rows of one partition, at a cursor that may go on to others.
 pub(super) struct EngineRows {
@@ -150,6 +41,7 @@ impl EngineRows {
         rows
     }
 
+    #[inline]
     fn find_clustering(&mut self) {
         self.parts = None;
         self.clustering = self
@@ -158,12 +50,14 @@ impl EngineRows {
             .and_then(|(key, _)| self.prefix.clustering_of_row(key));
     }
 
+    #[inline]
     fn current(&self) -> Option<(&[u8], RowRef<'_>)> {
         let (key, value) = self.cursor.current()?;
         let clustering = key.get(self.clustering.clone()?)?;
         Some((clustering, RowRef::trusted(value)))
     }
 
+    #[inline]
     fn advance(&mut self) -> Result<(), StorageError> {
         self.cursor.advance()?;
         self.find_clustering();
@@ -177,7 +71,7 @@ impl EngineRows {
                 let Some((clustering, _)) = self.current() else {
                     return Ok(None);
                 };
-                let reader = &self.cursor.reader;
+                let reader = self.cursor.reader();
                 Box::new(StoredParts::new(reader, &self.prefix, clustering))
             }
         };
@@ -201,6 +95,7 @@ pub(super) enum Source {
 impl RowSource for Source {
     type Error = StorageError;
 
+    #[inline]
     fn current(&self) -> Option<(&[u8], RowRef<'_>)> {
         match self {
             Self::Memory(rows) => rows.current(),
@@ -208,6 +103,7 @@ impl RowSource for Source {
         }
     }
 
+    #[inline]
     fn advance(&mut self) -> Result<(), StorageError> {
         match self {
             Self::Memory(rows) => rows.advance(),

@@ -88,6 +88,7 @@ impl Shard {
             "memtables must be flushed oldest first"
         );
         self.release_sealed_bytes(memtable.bytes() as u64);
+        self.resize_row_cache();
         self.counters.flushes.add(1);
         if matches!(memtable.origin(), Origin::Log(_)) {
             let before = self.flushed.replace(memtable.last());

@@ -3,6 +3,7 @@
 //! Candidates may be older than the rows that are read for them. A row that begins to match in between is missed, as it is by
 //! a scan that has passed it.
 
+use backend::ReadOptions;
 use cql_mutation::{Filter, Lookup, PageLimit, ReadCommand, lookups};
 use cql_schema::Table;
 use node_env::injected_bug;
@@ -89,7 +90,7 @@ impl IndexRead {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<Candidates>, StorageError> {
-        let snapshot = shard.with_memtables(|memtables, reader| {
+        let snapshot = shard.with_memtables(ReadOptions::default(), |memtables, reader| {
             let indexes = shard.node.indexes.load();
             IndexSnapshot::new(
                 (table, command, owned_ranges),

@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
-use cql_mutation::{Mutation, ReadCommand, Reconciler, ReplicaRows};
-use cql_schema::Table;
+use backend::ReadOptions;
+use cql_mutation::Mutation;
 use cql_types::Partitioner;
 use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
@@ -19,11 +19,12 @@ use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
-use crate::read::{self, Candidates, CopyBudget, MergeScan, ScanOutput, ScanPoll};
-use crate::space::SpaceRange;
+use crate::row_cache::AdmissionSampler;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::table_activity::{Operation, ShardActivity};
-use crate::yield_now::yield_now;
+
+/// The row cache is resized when a shard's memtables have changed by this much; evicting as much takes about 0.1 ms.
+const RESIZE_STEP_BYTES: u64 = 256 << 10;
 
 /// A memtable that takes no more writes.
 #[derive(Clone)]
@@ -45,6 +46,9 @@ pub(super) struct Shard {
     /// Oldest first.
     pub(super) sealed: RefCell<VecDeque<Sealed>>,
     pub(super) sealed_bytes: Cell<u64>,
+    /// The bytes of its memtables, as the row cache knows them.
+    pub(super) reported_bytes: Cell<u64>,
+    pub(super) cache_sampler: AdmissionSampler,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.
     pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
     /// Everything up to here is in the engine.
@@ -122,6 +126,7 @@ impl Shard {
         if is_full {
             self.seal();
         }
+        self.resize_row_cache();
         Ok(position)
     }
 
@@ -145,6 +150,15 @@ impl Shard {
 
     pub(super) fn unflushed_bytes(&self) -> u64 {
         self.sealed_bytes.get() + self.active.borrow().bytes() as u64
+    }
+
+    /// After its memtables have grown or shrunk.
+    pub(super) fn resize_row_cache(&self) {
+        let (before, now) = (self.reported_bytes.get(), self.unflushed_bytes());
+        if before.abs_diff(now) >= RESIZE_STEP_BYTES {
+            self.reported_bytes.set(now);
+            self.node.row_cache.resize(before, now);
+        }
     }
 
     pub(super) fn admission(&self) -> Admission {
@@ -217,11 +231,12 @@ impl Shard {
     /// Calls `body` with the memtables, newest first, and the snapshot of the engine that goes with them.
     pub(super) fn with_memtables<T>(
         &self,
+        options: ReadOptions,
         body: impl FnOnce(&[&Memtable], Reader) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
         let attached = self.attached_memtables();
         let done = {
-            let snapshot = request_reader(&*self.node.engine, &self.node.spaces);
+            let snapshot = request_reader(&*self.node.engine, &self.node.spaces, options);
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
             let mut memtables: SmallVec<[&Memtable; 4]> = SmallVec::new();
             memtables.push(&active);
@@ -264,60 +279,5 @@ impl Shard {
         if let Err(error) = spawn.offload_job("drop a flushed memtable", job) {
             tracing::debug!(error = %error, "failed to offload; freeing a flushed memtable on its shard");
         }
-    }
-
-    /// One turn of a read: memtables, then the snapshot, and only then anything that may wait.
-    pub(super) async fn read_round(
-        &self,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-        round: u32,
-        candidates: Option<&Candidates>,
-    ) -> Result<(ScanOutput, LogPosition), StorageError> {
-        let reconciler = Reconciler::new(command, table);
-        let scan = self.scan(table, command, owned_ranges, round, candidates, reconciler);
-        let (scan, depends_on) = scan.await?;
-        Ok((scan.finish(), depends_on))
-    }
-
-    /// The same, with all that is dead. It skips no row for an index: another replica may have the cell that matches.
-    pub(super) async fn read_rows(
-        &self,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<(ReplicaRows, LogPosition), StorageError> {
-        let reconciler = Reconciler::retaining(command, table);
-        let scan = self.scan(table, command, owned_ranges, 0, None, reconciler);
-        let (scan, depends_on) = scan.await?;
-        Ok((scan.finish_rows(), depends_on))
-    }
-
-    async fn scan<'c>(
-        &self,
-        table: &Table,
-        command: &'c ReadCommand,
-        owned_ranges: &[SpaceRange],
-        round: u32,
-        candidates: Option<&Candidates>,
-        reconciler: Reconciler<'c>,
-    ) -> Result<(MergeScan<'c>, LogPosition), StorageError> {
-        let budget = CopyBudget::for_round(command, round);
-        let (copied, reader) = self.with_memtables(|memtables, reader| {
-            let copied = match candidates {
-                Some(candidates) => {
-                    read::copy_candidates(table, command, candidates, memtables, budget)
-                }
-                None => read::copy(table, command, owned_ranges, memtables, budget)?,
-            };
-            Ok((copied, reader))
-        })?;
-        let depends_on = copied.depends_on;
-        let mut scan = MergeScan::new(command, reconciler, copied, reader);
-        while scan.poll()? == ScanPoll::Pending {
-            yield_now().await;
-        }
-        Ok((scan, depends_on))
     }
 }

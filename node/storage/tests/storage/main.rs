@@ -28,6 +28,7 @@ mod migration;
 mod model;
 mod ranges;
 mod reads;
+mod row_cache;
 mod spaces;
 mod start;
 mod syncs;

@@ -104,6 +104,7 @@ fn slices_both_ways_in_pages_of_every_size() {
         for seed in 0..6 {
             let mut world = World::new(seed);
             world.memtable_bytes = 1 << 20;
+            world.disk.miss_cache_every((seed % 2 == 1).then_some(9));
             let instance = world.boot(1).await.unwrap();
             let mut rng = world.rng.fork("reads");
             let batches = fill(&instance, &mut rng, 3, 60).await;

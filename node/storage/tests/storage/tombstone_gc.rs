@@ -11,9 +11,11 @@ use cql_types::Space;
 use node_env::TaskGroup;
 use node_env::simulation::run;
 use node_storage::{SpaceRange, WriteBatch};
+use rstest::rstest;
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Instance, SPACE, World, write_batch};
+use crate::row_cache::row_command;
+use crate::world::{Instance, SPACE, World, clustering, write_batch};
 
 /// Rows that one slice of tombstone GC looks at.
 const SLICE: u64 = 16_384;
@@ -201,6 +203,38 @@ fn the_tombstone_gc_keeps_up_though_merges_never_pause() {
             merged < left + 2 * SLICE,
             "{merged} rows were merged while {left} waited to go"
         );
+    });
+}
+
+#[rstest]
+fn a_row_that_a_compaction_drops_does_not_come_back_from_the_row_cache(
+    #[values(false, true)] is_read_after_the_deletion: bool,
+) {
+    run(async {
+        let (_world, instance) = boot(6, 100).await;
+        let last = row_command(&instance.table, 1, &clustering(LARGE - 1));
+        let rows = async || instance.read(0, &last).await.unwrap().result.row_count();
+        insert(&instance, 5, 1, 0..LARGE).await;
+        instance.shards[0].flush().await.unwrap();
+        if !is_read_after_the_deletion {
+            assert_eq!((rows().await, instance.storage.cached_rows()), (1, 1));
+        }
+        apply(&instance, 10, vec![(1, Write::DeletePartition)]).await;
+        instance.shards[0].flush().await.unwrap();
+        if is_read_after_the_deletion {
+            assert_eq!(rows().await, 0);
+        }
+        let counters = instance.storage.counters();
+        assert!(counters.rows_shadowed.get() < LARGE as u64);
+        instance
+            .storage
+            .engine()
+            .compact(CompactionGoal::Everything)
+            .unwrap();
+        assert_eq!(instance.storage.cached_rows(), 0);
+        tokio::time::sleep(Duration::from_secs(300)).await;
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!((counters.tombstones_purged.get(), rows().await), (1, 0));
     });
 }
 

@@ -209,6 +209,8 @@ impl World {
         });
         for number in 1..=nodes {
             let machine = set_up(Machine::in_network(&world.network, number, seed));
+            // Only some seeds, so that those which have found a bug replay as they did.
+            machine.disk.miss_cache_every((seed % 8 == 4).then_some(7));
             world.add(machine, rng.fork(&format!("machine {}", number - 1)), tasks);
         }
         world

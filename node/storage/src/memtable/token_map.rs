@@ -1,0 +1,151 @@
+//! A map by space and token: a hash index for single lookups, and a B-tree for ranges.
+//!
+//! A search of the B-tree waits for memory at each level; one of the hash index waits about twice.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
+use std::ops::RangeBounds;
+
+use hashbrown::{DefaultHashBuilder, HashTable};
+
+use crate::layout::key::SpaceToken;
+
+/// The index is split, because a table that grows stops its shard while it moves its entries.
+const TABLES: usize = 64;
+
+/// So many values lie together. They never move, for the same reason.
+const CHUNK: usize = 256;
+
+/// Values are only ever added.
+#[derive(Debug)]
+pub(super) struct TokenMap<T> {
+    chunks: Vec<Vec<(SpaceToken, T)>>,
+    /// The hash and the number of each value; empty until the first one comes.
+    index: Vec<HashTable<(u32, u32)>>,
+    sorted: BTreeMap<SpaceToken, u32>,
+    /// Seeded at random: clients can choose their tokens.
+    hasher: DefaultHashBuilder,
+}
+
+/// The hash as a table wants it, which uses the lowest and the highest bits.
+fn widen(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
+}
+
+impl<T> TokenMap<T> {
+    /// About what an entry takes beside its value.
+    pub(super) const ENTRY_BYTES: usize = size_of::<SpaceToken>() + 16 + 32;
+
+    pub(super) fn new() -> Self {
+        Self {
+            chunks: Vec::new(),
+            index: Vec::new(),
+            sorted: BTreeMap::new(),
+            hasher: DefaultHashBuilder::default(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.chunks.is_empty()
+    }
+
+    /// The table of a key, and its hash there.
+    #[expect(clippy::cast_possible_truncation, reason = "two parts of a hash")]
+    fn hash(&self, key: SpaceToken) -> (usize, u32) {
+        let hash = self.hasher.hash_one(key);
+        ((hash >> 32) as usize % TABLES, hash as u32)
+    }
+
+    fn entry(&self, number: u32) -> &(SpaceToken, T) {
+        let at = number as usize;
+        let chunk = self.chunks.get(at / CHUNK);
+        match chunk.and_then(|chunk| chunk.get(at % CHUNK)) {
+            Some(entry) => entry,
+            None => unreachable!("value {number} is indexed, but missing"),
+        }
+    }
+
+    fn value_mut(&mut self, number: u32) -> &mut T {
+        let at = number as usize;
+        let chunk = self.chunks.get_mut(at / CHUNK);
+        match chunk.and_then(|chunk| chunk.get_mut(at % CHUNK)) {
+            Some((_, value)) => value,
+            None => unreachable!("value {number} is indexed, but missing"),
+        }
+    }
+
+    #[inline]
+    fn find(&self, key: SpaceToken) -> Option<u32> {
+        let (table, hash) = self.hash(key);
+        let is_it = |(other, number): &(u32, u32)| *other == hash && self.entry(*number).0 == key;
+        let (_, number) = self.index.get(table)?.find(widen(hash), is_it)?;
+        Some(*number)
+    }
+
+    #[inline]
+    pub(super) fn get(&self, key: SpaceToken) -> Option<&T> {
+        Some(&self.entry(self.find(key)?).1)
+    }
+
+    #[inline]
+    pub(super) fn get_mut(&mut self, key: SpaceToken) -> Option<&mut T> {
+        Some(self.value_mut(self.find(key)?))
+    }
+
+    /// Adds the value of a key that has none.
+    pub(super) fn insert(&mut self, key: SpaceToken, value: T) -> &mut T {
+        let Ok(number) = u32::try_from(self.sorted.len()) else {
+            unreachable!("a memtable is sealed long before it has 4 billion partitions")
+        };
+        let older = self.sorted.insert(key, number);
+        assert!(older.is_none(), "{key:?} is in the memtable already");
+        match self.chunks.last_mut() {
+            Some(chunk) if chunk.len() < CHUNK => chunk.push((key, value)),
+            _ => self.chunks.push(vec![(key, value)]),
+        }
+        self.index.resize_with(TABLES, HashTable::new);
+        let (table, hash) = self.hash(key);
+        if let Some(table) = self.index.get_mut(table) {
+            table.insert_unique(widen(hash), (hash, number), |(hash, _)| widen(*hash));
+        }
+        self.value_mut(number)
+    }
+
+    pub(super) fn range(
+        &self,
+        keys: impl RangeBounds<SpaceToken>,
+    ) -> impl DoubleEndedIterator<Item = (SpaceToken, &T)> {
+        let numbers = self.sorted.range(keys);
+        numbers.map(|(key, number)| (*key, &self.entry(*number).1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::{Space, Token};
+
+    use super::*;
+
+    #[test]
+    fn lookups_and_ranges_agree_with_a_sorted_map() {
+        let key = |number: i64| {
+            let space = Space(1025 + u32::from(number % 2 == 0));
+            SpaceToken::new(
+                space,
+                Token((number / 2).wrapping_mul(0x1e37_79b9_7f4a_7c15)),
+            )
+        };
+        let (mut map, mut model) = (TokenMap::new(), BTreeMap::new());
+        assert_eq!(map.get(key(0)), None);
+        for number in 0..3_000 {
+            map.insert(key(number), number);
+            model.insert(key(number), number + 1);
+            *map.get_mut(key(number)).unwrap() += 1;
+        }
+        for number in 0..3_100 {
+            assert_eq!(map.get(key(number)), model.get(&key(number)));
+        }
+        let expected = model.range(key(7)..).map(|(key, value)| (*key, value));
+        assert!(map.range(key(7)..).eq(expected));
+    }
+}
