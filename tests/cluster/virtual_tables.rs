@@ -136,10 +136,10 @@ async fn tables_have_the_columns_of_cassandra_and_real_values() {
         "linux"
     );
     assert_eq!(value("mebibytes", "system_views.disk_usage").await, 1);
-    assert_eq!(
-        value("name", "system_views.caches WHERE request_count > 0").await,
-        "chunks"
-    );
+    for name in ["chunks", "rows"] {
+        let used = format!("system_views.caches WHERE name = '{name}' AND request_count > 0");
+        assert_eq!(value("name", &used).await, name);
+    }
     for kind in ["primary", "local_primary"] {
         let rest = format!("system.table_estimates WHERE range_type = '{kind}'");
         assert_eq!(value("sum(partitions_count)", &rest).await, 1);

@@ -95,6 +95,7 @@ const ON_BY_DEFAULT: &[&str] = &[
     "alter_table_enabled",
     "drop_keyspace_enabled",
     "drop_truncate_table_enabled",
+    "enable_cache",
     "group_by_enabled",
     "intersect_filtering_query_enabled",
     "native_transport_allow_older_protocols",

@@ -79,6 +79,10 @@ pub struct StoreStatus {
     pub failure: Option<String>,
     /// Why writes are refused until the log gets another segment, if they are.
     pub refusal: Option<String>,
+    /// Flushed rows that were found in the row cache since the start.
+    pub row_cache_hits: u64,
+    /// Those that were found in the engine instead.
+    pub row_cache_misses: u64,
 }
 
 impl ShardStore {
@@ -580,6 +584,8 @@ impl ShardStore {
             waiting: shard.waiters.len(),
             failure: shard.log.failure().map(|error| error.to_string()),
             refusal: shard.log.refusal().map(|error| error.to_string()),
+            row_cache_hits: shard.counters.row_cache_hits.get(),
+            row_cache_misses: shard.counters.row_cache_misses.get(),
         }
     }
 

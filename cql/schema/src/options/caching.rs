@@ -50,7 +50,13 @@ pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
                     ))
                 })?;
             }
-            "enabled" if parse_boolean(&value).is_some() => enabled = parse_boolean(&value),
+            "enabled" => {
+                enabled = Some(parse_boolean(&value).ok_or_else(|| {
+                    property.config(format!(
+                        "Invalid value '{value}' for caching sub-option 'enabled': only true and false are allowed."
+                    ))
+                })?);
+            }
             other => {
                 return Err(property
                     .config(format!(

@@ -64,7 +64,7 @@ const REASONS: &[(&str, &str)] = &[
     ),
     (
         "invalidatekeycache invalidaterowcache invalidatecountercache setcachecapacity setcachekeystosave",
-        "there is no key, row or counter cache; the option `memory` sizes the block cache",
+        "the option `memory` sizes the row and block caches, which need no invalidation; there is no key or counter cache",
     ),
     (
         "refreshsizeestimates",

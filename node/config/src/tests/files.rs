@@ -165,13 +165,13 @@ fn properties_may_be_latin_1_too() {
 #[test]
 fn files_and_flags_of_scylladb_start_a_node() {
     let file = "force_schema_commit_log: true\nenable_keyspace_column_family_metrics: false\ntriggers_policy: enabled\n\
-                start_native_transport: true\njoin_ring: yes\nrow_cache_size: 0MiB\nallow_filtering_enabled: false\n";
+                start_native_transport: true\njoin_ring: yes\nrow_cache_size: 0MiB\nenable_cache: false\nallow_filtering_enabled: false\n";
     let flags = "-c 1 -m 1G --default-log-level info --reactor-backend=epoll --logger-log-level a=warn --logger-log-level b=warn \
                  --commitlog-total-space-in-mb -1 --max-concurrent-requests-per-shard -1 --developer-mode 0";
     let flags: Vec<&str> = flags.split_whitespace().collect();
     let config = config(file, &[], &flags);
     assert_eq!((config.shards(), config.memory().0), (1, 1 << 30));
-    let warning = "ignoring unsupported options: allow_filtering_enabled, force_schema_commit_log, \
+    let warning = "ignoring unsupported options: allow_filtering_enabled, enable_cache, force_schema_commit_log, \
                    triggers_policy (from m.yaml); commitlog_total_space_in_mb, default_log_level, logger_log_level, \
                    reactor_backend (from the command line)";
     assert_eq!(config.warnings, [warning]);

@@ -41,14 +41,13 @@ pub(super) fn stored_row(
         _ => None,
     };
     let row = reader.get(&key)?;
-    if let (Some(access), Some(row)) = (access, &row) {
+    if let (Some(access), Some(row)) = (access, &row)
+        && table.options.caches_rows()
+    {
         access.counters.row_cache_misses.add(1);
         let spares_row =
             |deletion| matches!(shadow(RowRef::trusted(row), deletion), Shadowed::Untouched);
-        if access.sampler.admits(access.cache)
-            && table.options.caches_rows()
-            && deletion.is_none_or(spares_row)
-        {
+        if access.sampler.admits(access.cache) && deletion.is_none_or(spares_row) {
             let header = header.as_deref();
             access.cache.insert(access.epoch, &key, header, row);
         }
