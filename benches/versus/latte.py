@@ -19,6 +19,8 @@ from versus.results import Sample
 from versus.servers import REQUEST_TIMEOUT_MS
 from versus.workloads import Script, Workload
 
+# A load can outrun compaction, and latte skips a write that is rejected as overloaded without a word.
+LOAD_RETRIES = 20
 LOAD_TIMEOUT_S = 30 * 60
 # What a run may take beyond its duration: connecting, late responses, statistics.
 GRACE_S = 180
@@ -164,7 +166,8 @@ class Latte:
         parameters.update(script.quick_parameters if options.quick else {})
         parameters.update({"strong": 1} if script.strong and self.has_strong_tables else {})
         command = ["taskset", "--cpu-list", str(options.client_cpu), str(self.binary), verb]
-        command += [*flags, "--retries=0", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
+        retries = LOAD_RETRIES if verb == "load" else 0
+        command += [*flags, f"--retries={retries}", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
         command += [f"-P{name}={value}" for name, value in parameters.items()]
         command += [f'-Ptable="{script.table}"'] if script.table else []
         command += [str(script.path), f"{options.addresses[0]}:{options.cql_port}"]
