@@ -18,6 +18,8 @@ pub enum Item {
     Keyspace(Keyspace),
     /// `table system.peers { ... }`
     Table(Table),
+    /// `view shop.by_customer of orders { ... }`, a materialized view.
+    View(View),
     /// `retired table system.old`
     RetiredTable(RetiredTable),
     /// `type system.address { street text }`, a user-defined type of CQL.
@@ -107,13 +109,13 @@ impl QualifiedName {
     }
 }
 
-/// `@since(2)`, `@on_disk`
+/// `@since(2)`, `@on_disk`, `@mask_inner(1, null)`
 #[derive(Clone, Debug)]
 pub struct Attribute {
     /// Without `@`.
     pub name: Name,
     /// Between the parentheses.
-    pub argument: Option<Name>,
+    pub arguments: Vec<Name>,
     /// All of it.
     pub span: Span,
 }
@@ -138,7 +140,7 @@ pub struct Keyspace {
     pub margin: Margin,
     /// The keyspace's name.
     pub name: Name,
-    /// `replication`, `durable_writes`.
+    /// `replication`, `durable_writes`, `tablets`, `consistency`.
     pub block: Block<Setting>,
 }
 
@@ -173,6 +175,8 @@ pub enum Member {
     Options(Options),
     /// A column.
     Column(Column),
+    /// `index by_age on age using sai`
+    Index(Index),
 }
 
 impl Member {
@@ -182,7 +186,71 @@ impl Member {
             Self::Property(property) => &property.margin,
             Self::Options(options) => &options.margin,
             Self::Column(column) => &column.margin,
+            Self::Index(index) => &index.margin,
         }
+    }
+}
+
+/// `index by_name on name using sai { case_sensitive = false }`
+#[derive(Clone, Debug)]
+pub struct Index {
+    /// Documentation and comments around it.
+    pub margin: Margin,
+    /// The index's name.
+    pub name: Name,
+    /// `keys`, `values`, `entries` or `full`, around the column.
+    pub part: Option<Name>,
+    /// The indexed column.
+    pub column: Name,
+    /// Where `local` stands.
+    pub local: Option<Span>,
+    /// The class behind `using`.
+    pub class: Option<Name>,
+    /// The options of the class.
+    pub options: Option<Block<Setting>>,
+}
+
+/// See [`Item::View`].
+#[derive(Clone, Debug)]
+pub struct View {
+    /// Documentation and comments around it.
+    pub margin: Margin,
+    /// Keyspace and name.
+    pub name: QualifiedName,
+    /// The base table, in the same keyspace.
+    pub base: Name,
+    /// Conditions, options and columns.
+    pub block: Block<ViewMember>,
+}
+
+/// A line of a view.
+#[derive(Clone, Debug)]
+pub enum ViewMember {
+    /// `where "day > '2026-01-01'"`
+    Where(Margin, Name),
+    /// `options { ... }`
+    Options(Options),
+    /// A column of the base table.
+    Column(ViewColumn),
+}
+
+/// `clustering placed desc`, `column *`
+#[derive(Clone, Debug)]
+pub struct ViewColumn {
+    /// Documentation and comments around it.
+    pub margin: Margin,
+    /// Its part in the view.
+    pub role: Role,
+    /// Its name in the base table, or an unquoted `*`.
+    pub name: Name,
+    /// `asc` or `desc`, if written.
+    pub order: Option<(Order, Span)>,
+}
+
+impl ViewColumn {
+    /// Does it stand for all columns of the base table?
+    pub fn is_all(&self) -> bool {
+        !self.name.quoted && self.name.text == "*"
     }
 }
 
@@ -260,6 +328,14 @@ pub enum Value {
 }
 
 impl Value {
+    /// What is written, unless it is a map.
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Word(name) | Self::Number(name) | Self::Text(name) => Some(&name.text),
+            Self::Map(..) => None,
+        }
+    }
+
     /// Where it stands.
     pub fn span(&self) -> Span {
         match self {
@@ -334,7 +410,7 @@ pub struct Column {
     pub ty: TypeExpr,
     /// `asc` or `desc`, if written.
     pub order: Option<(Order, Span)>,
-    /// `@since(2)`, `@on_disk`
+    /// `@since(2)`, `@on_disk`, a mask.
     pub attributes: Vec<Attribute>,
 }
 

@@ -3,6 +3,7 @@
 //! Each difference is named by the strongest category that it breaks:
 //! stored bytes (disk), drivers and operators (wire), code that uses the accessors (API), people (documents).
 
+mod derived;
 mod findings;
 mod tables;
 mod types;
@@ -22,6 +23,7 @@ pub fn compare(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
         diagnostics: Vec::new(),
     };
     tables::compare(old, new, &mut findings);
+    derived::compare(old, new, &mut findings);
     types::compare(old, new, &mut findings);
     diagnostic::sort(&mut findings.diagnostics);
     findings.diagnostics

@@ -1,7 +1,8 @@
 //! Every diagnostic code, with what `schema-dsl explain` says about it.
 //!
 //! Codes are stable: one is never reused for another finding.
-//! `S00` text and grammar, `S01` names, `S02` tables, `S03` types, `S04` history, `S05` generated code;
+//! `S00` text and grammar, `S01` names, `S02` tables, `S03` types, `S04` history, `S05` generated code,
+//! `S06` indexes and views, `S07` clusters;
 //! `B1` to `B4` are differences between two versions, by what they break: disk, wire, API, documents.
 
 use std::fmt;
@@ -85,6 +86,9 @@ codes! {
     B114 "DISK: the space of the table changed"
         "The space number is the storage prefix of the rows.\n\
          Specify the old number: `space ...`."
+    B115 "DISK: a keyspace changed how it stores its rows"
+        "`consistency` and the choice between tablets and vnodes are fixed when a keyspace is created.\n\
+         Declare a new keyspace, and copy the rows."
     B201 "WIRE: a table was removed"
         "Drivers and operators query it by name.\n\
          Keep it for a release in which nothing writes it, or raise the level if no external client reads it."
@@ -97,6 +101,15 @@ codes! {
     B205 "WIRE: a column reads as null"
         "`SELECT` is served from memory, where a column with `@on_disk` has no values.\n\
          Remove the `@on_disk`, or raise the level if no external client reads the column."
+    B206 "WIRE: an index was removed or changed"
+        "Queries that it served fail without `ALLOW FILTERING`, or match other rows.\n\
+         Keep it until no query needs it; add a changed index under a new name."
+    B207 "WIRE: a view was removed or changed"
+        "Queries name the view, its key and its columns, and a changed view is empty until it is built again.\n\
+         Keep it until no query reads it; add a changed view under a new name."
+    B208 "WIRE: the mask of a column changed"
+        "Roles without `UNMASK` read other values, and need `SELECT_MASKED` to filter by a masked column.\n\
+         Keep the mask, or raise the level once the permissions of all clients fit."
     B301 "API: an optional value has become mandatory"
         "Old rows lack it, so reading them becomes a data error; code that passes `Option` no longer compiles.\n\
          Keep the `?`."
@@ -116,7 +129,7 @@ codes! {
         "It also disappears from `system_schema.tables.comment`.\n\
          Restore it, or replace it."
     S0001 "unexpected character"
-        "The language has words, numbers, quoted strings, `{ } ( ) < > , = ? : . @`, comments with `//` and\n\
+        "The language has words, numbers, quoted strings, `{ } ( ) < > , = ? : . @ *`, comments with `//` and\n\
          documentation with `///`. There are no semicolons."
     S0002 "unterminated string"
         "A string must end on the line where it starts. To include a quote, double it: \"say \"\"hello\"\"\"."
@@ -125,10 +138,10 @@ codes! {
          \x20   partition  id   uuid\n\
          \x20   column     name text?   /// documentation"
     S0004 "an unknown item"
-        "A file holds `table`, `tuple`, `enum`, `type`, `keyspace` and `retired table`."
+        "A file holds `table`, `view`, `tuple`, `enum`, `type`, `keyspace` and `retired table`."
     S0005 "an unknown table member"
         "Table members start with `home`, `id`, `partitioner`, `options`, `partition`, `clustering`, `static`,\n\
-         `column` or `retired`."
+         `column`, `retired` or `index`; those of a view with `where`, `options`, `partition`, `clustering` or `column`."
     S0006 "braces do not match"
         "Every block is closed by `}` on its own line, and every `}` closes a block."
     S0007 "dangling doc comment"
@@ -166,7 +179,7 @@ codes! {
         "As soon as one keyspace is declared, all must be, so that a typo is found:\n\
          \x20   keyspace shop { replication = { class = \"NetworkTopologyStrategy\", dc1 = 3 } }"
     S0112 "a name is empty or too long"
-        "Names of keyspaces, tables and types have at most 48 bytes."
+        "Names of keyspaces have at most 48 bytes; those of tables, views, indexes and types 222, or 48 in system keyspaces."
     S0113 "the name of a tuple or enum"
         "Tuples and enums are written as in Rust: `TabletStage`. User-defined types follow CQL naming."
     S0201 "no partition key"
@@ -174,7 +187,8 @@ codes! {
          \x20   partition id uuid"
     S0202 "no home"
         "`home` says where a table lives and who may write it, and becomes a type in generated code:\n\
-         `local`, `shard_local`, `group0`, `distributed`, `virtual`."
+         `local`, `shard_local`, `group0`, `distributed`, `virtual`.\n\
+         The tables of an application need none, once its keyspace is declared: `keyspace shop { replication = 3 }`."
     S0203 "a virtual table has no storage"
         "Its rows are generated on read; TTLs, caching and compaction have no effect."
     S0205 "static without clustering"
@@ -210,6 +224,9 @@ codes! {
         "`com.scylladb.dht.FixedShardPartitioner` places a partition on the shard named in its key:\n\
          \x20   partition shard smallint\n\
          \x20   partition id    uuid"
+    S0220 "an invalid mask"
+        "Masks are CQL's functions without their first argument: `@mask_default`, `@mask_null`, `@mask_replace(value)`,\n\
+         `@mask_inner(begin, end)` and `@mask_outer(begin, end)` for text, `@mask_hash` for blobs."
     S0301 "an unknown type"
         "Valid types are those of CQL, and the tuples, enums and user-defined types of all files that are compiled together."
     S0302 "wrong type arguments"
@@ -241,7 +258,7 @@ codes! {
     S0401 "an invalid version"
         "`@since(n)` names the version that introduced something; versions count from 1."
     S0402 "an unknown attribute"
-        "Attributes are `@since(n)`, and `@on_disk` for columns."
+        "Attributes are `@since(n)`, and `@on_disk` and masks such as `@mask_default` for columns."
     S0403 "the name of a retired column"
         "A retired name stays reserved: old nodes, backups and files still use it with its old meaning."
     S0405 "the name of a retired table"
@@ -262,6 +279,26 @@ codes! {
          and sets and maps whose keys have no total order in Rust (floating point, duration, decimal, varint)."
     S0503 "an option that generated code ignores"
         "Generated code knows `gc_grace`, `default_ttl`, `caching` and `comment`."
+    S0601 "an unknown column or table"
+        "An index names a column of its table; a view names a table of its keyspace, and columns of that table."
+    S0602 "an index is declared twice"
+        "The names of indexes are unique in their keyspace, and CQL refuses a second index that equals the first."
+    S0603 "something that cannot be indexed"
+        "An index covers one column: `index by_tag on tags`. For a map, choose `keys(m)`, `values(m)` or `entries(m)`;\n\
+         for a frozen collection, `full(c)`. Counters, durations and a sole partition key column cannot be indexed."
+    S0604 "the class of an index"
+        "Classes are `sai`, `sasi` and `vector_index`, and only they have options:\n\
+         \x20   index by_name on name using sai { case_sensitive = false }"
+    S0605 "something that a view cannot have"
+        "A view has no static columns or counters, and its table is eventually consistent with a `gc_grace` above 0."
+    S0606 "the key of a view"
+        "The key of a view has all key columns of its table, in any order, and at most one other column."
+    S0607 "the conditions of a view"
+        "`where` takes CQL conditions on the key columns of the table; `IS NOT NULL` is implied for the view's key:\n\
+         \x20   where \"day > '2026-01-01'\""
+    S0701 "something that cannot be applied to a cluster"
+        "`plan` and `apply` manage the keyspaces that the files declare, which must be those of an application:\n\
+         \x20   keyspace shop { replication = 3 }"
 }
 
 #[cfg(test)]

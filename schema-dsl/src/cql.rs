@@ -1,34 +1,55 @@
-//! The same tables as CQL statements: keyspaces, types, tables.
+//! The same schema as CQL statements: keyspaces, types, tables with their indexes, views.
 
-use crate::ast::Role;
-use crate::check::order_word;
-use crate::model::{Fields, Home, Keyspace, Model, Table};
+use crate::ast::{Order, Role};
+use crate::clause;
+use crate::definition::{Column, Schema, Table, UserType};
+use crate::model::{Home, Index, Keyspace, Model, View};
 use crate::names::{cql, cql_text};
-use crate::options::OptionValue;
+use crate::options::{OptionValue, Options};
 
 /// All statements, in an order in which they can be executed; a table's documentation becomes its comment.
 pub fn statements(model: &Model) -> String {
-    let keyspaces = model.keyspaces.iter().map(keyspace);
-    let types = model.user_types.iter().map(|ty| user_type(model, ty));
-    let tables = model.tables.iter().map(|described| table(model, described));
-    let statements: Vec<String> = keyspaces.chain(types).chain(tables).collect();
-    statements.join("\n")
+    let schema = Schema::of(model);
+    let mut statements = Vec::from_iter(schema.keyspaces.iter().map(|one| keyspace(one, "")));
+    statements.extend(schema.types.iter().map(|one| user_type(one, "")));
+    for (one, described) in schema.tables.iter().zip(&model.tables) {
+        let remark = if described.home == Home::Virtual {
+            "-- a virtual table: provided by the node\n"
+        } else {
+            ""
+        };
+        statements.push(format!("{remark}{}", table(one, "")));
+        statements.extend(one.indexes.iter().map(|each| index(one, each, "")));
+    }
+    statements.extend(schema.views.iter().map(|one| view(one, "")));
+    Vec::from_iter(statements.iter().map(|statement| format!("{statement};\n"))).join("\n")
 }
 
-fn keyspace(keyspace: &Keyspace) -> String {
-    let durable = if keyspace.durable_writes {
-        ""
-    } else {
-        "\n    AND durable_writes = false"
-    };
+/// `keyspace.name`
+pub(crate) fn qualified(keyspace: &str, name: &str) -> String {
+    format!("{}.{}", cql(keyspace), cql(name))
+}
+
+/// CREATE KEYSPACE. In all these functions, `guard` is empty or `IF NOT EXISTS ` and the semicolon is left out.
+pub(crate) fn keyspace(keyspace: &Keyspace, guard: &str) -> String {
+    let mut properties = vec![format!("replication = {}", map(&keyspace.replication))];
+    if !keyspace.durable_writes {
+        properties.push("durable_writes = false".to_owned());
+    }
+    if !keyspace.tablets.is_empty() {
+        properties.push(format!("tablets = {}", map(&keyspace.tablets)));
+    }
+    if keyspace.is_strongly_consistent {
+        properties.push("consistency = 'global'".to_owned());
+    }
     format!(
-        "CREATE KEYSPACE {}\n    WITH replication = {}{durable};\n",
+        "CREATE KEYSPACE {guard}{}\n   {}",
         cql(&keyspace.name),
-        map(&keyspace.replication)
+        with(&properties)
     )
 }
 
-fn map<'a>(entries: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
+pub(crate) fn map<'a>(entries: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
     let entries: Vec<String> = entries
         .into_iter()
         .map(|(key, value)| format!("{}: {}", cql_text(key), cql_text(value)))
@@ -36,88 +57,175 @@ fn map<'a>(entries: impl IntoIterator<Item = (&'a String, &'a String)>) -> Strin
     format!("{{{}}}", entries.join(", "))
 }
 
-fn user_type(model: &Model, ty: &Fields) -> String {
-    let fields: Vec<String> = ty
-        .fields
-        .iter()
-        .map(|field| format!("    {} {}", cql(&field.name), model.cql_type(&field.ty)))
-        .collect();
-    let keyspace = ty.keyspace.as_deref().unwrap_or("");
+pub(crate) fn user_type(ty: &UserType, guard: &str) -> String {
+    let fields = Vec::from_iter(
+        ty.fields
+            .iter()
+            .map(|(name, ty)| format!("    {} {ty}", cql(name))),
+    );
     format!(
-        "CREATE TYPE {}.{} (\n{}\n);\n",
-        cql(keyspace),
-        cql(&ty.name),
+        "CREATE TYPE {guard}{} (\n{}\n)",
+        qualified(&ty.keyspace, &ty.name),
         fields.join(",\n")
     )
 }
 
-/// One table, with everything that its keyspace must have before.
-fn table(model: &Model, table: &Table) -> String {
-    let mut out = String::new();
-    if table.home == Home::Virtual {
-        out.push_str("-- a virtual table: provided by the node\n");
+pub(crate) fn table(table: &Table, guard: &str) -> String {
+    let mut out = format!(
+        "CREATE TABLE {guard}{} (\n",
+        qualified(&table.keyspace, &table.name)
+    );
+    for role in [
+        Role::Partition,
+        Role::Clustering,
+        Role::Static,
+        Role::Regular,
+    ] {
+        out.extend(
+            table
+                .with_role(role)
+                .map(|one| format!("    {},\n", column(one))),
+        );
     }
-    out.push_str(&format!(
-        "CREATE TABLE {}.{} (\n",
-        cql(&table.keyspace),
-        cql(&table.name)
-    ));
-    for role in Role::ALL {
-        for column in table.with_role(role) {
-            let (name, ty) = (cql(&column.name), model.cql_type(&column.ty));
-            match role {
-                Role::Retired => {}
-                Role::Static => out.push_str(&format!("    {name} {ty} static,\n")),
-                Role::Partition | Role::Clustering | Role::Regular => {
-                    out.push_str(&format!("    {name} {ty},\n"))
-                }
-            }
-        }
-    }
-    let names = |role| {
-        table
-            .with_role(role)
-            .map(|column| cql(&column.name))
-            .collect::<Vec<_>>()
+    let key = |role| {
+        Vec::from_iter(
+            table
+                .with_role(role)
+                .map(|one| (one.name.as_str(), one.order)),
+        )
     };
-    let partition = names(Role::Partition);
-    let mut key = match partition.as_slice() {
+    let clustering = key(Role::Clustering);
+    let mut properties = Vec::from_iter(clustering_order(&clustering));
+    properties.extend(table.id.iter().map(|id| format!("ID = {id}")));
+    properties.extend(options(&table.comment, &table.options));
+    format!(
+        "{out}    {}\n){}",
+        primary_key(&key(Role::Partition), &clustering),
+        with(&properties)
+    )
+}
+
+/// A column as CREATE TABLE and ALTER TABLE ... ADD write it.
+pub(crate) fn column(column: &Column) -> String {
+    let kind = if column.role == Role::Static {
+        " static"
+    } else {
+        ""
+    };
+    let mask = column
+        .mask
+        .as_ref()
+        .map(|mask| format!(" MASKED WITH {mask}"));
+    format!(
+        "{} {}{kind}{}",
+        cql(&column.name),
+        column.ty,
+        mask.unwrap_or_default()
+    )
+}
+
+pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
+    let mut target = index.target();
+    if index.is_local {
+        let key = Vec::from_iter(
+            table
+                .with_role(Role::Partition)
+                .map(|column| cql(&column.name)),
+        );
+        target = format!("({}), {target}", key.join(", "));
+    }
+    let subject = format!(
+        "INDEX {guard}{} ON {} ({target})",
+        cql(&index.name),
+        qualified(&table.keyspace, &table.name)
+    );
+    match (&index.class, index.kind()) {
+        (None, _) => format!("CREATE {subject}"),
+        (Some(class), None) => format!("CREATE {subject} USING {}", cql_text(class)),
+        (Some(class), Some(_)) if index.options.is_empty() => {
+            format!("CREATE CUSTOM {subject} USING {}", cql_text(class))
+        }
+        (Some(class), Some(_)) => format!(
+            "CREATE CUSTOM {subject} USING {}\n    WITH OPTIONS = {}",
+            cql_text(class),
+            map(&index.options)
+        ),
+    }
+}
+
+pub(crate) fn view(view: &View, guard: &str) -> String {
+    let selected = if view.has_all_columns {
+        "*".to_owned()
+    } else {
+        Vec::from_iter(
+            view.key()
+                .chain(view.with_role(Role::Regular))
+                .map(|one| cql(&one.name)),
+        )
+        .join(", ")
+    };
+    let key = |role| {
+        Vec::from_iter(
+            view.with_role(role)
+                .map(|one| (one.name.as_str(), one.order)),
+        )
+    };
+    let clustering = key(Role::Clustering);
+    let mut properties = Vec::from_iter(clustering_order(&clustering));
+    properties.extend(options(&view.doc, &view.options));
+    format!(
+        "CREATE MATERIALIZED VIEW {guard}{} AS\n    SELECT {selected} FROM {}\n    WHERE {}\n    {}{}{}",
+        qualified(&view.keyspace, &view.name),
+        qualified(&view.keyspace, &view.base),
+        clause::joined(&view.conditions),
+        primary_key(&key(Role::Partition), &clustering),
+        if properties.is_empty() { "" } else { "\n   " },
+        with(&properties)
+    )
+}
+
+fn primary_key(partition: &[(&str, Order)], clustering: &[(&str, Order)]) -> String {
+    let names =
+        |columns: &[(&str, Order)]| Vec::from_iter(columns.iter().map(|(name, _)| cql(name)));
+    let mut key = match names(partition).as_slice() {
         [single] => vec![single.clone()],
         several => vec![format!("({})", several.join(", "))],
     };
-    key.extend(names(Role::Clustering));
-    out.push_str(&format!("    PRIMARY KEY ({})\n)", key.join(", ")));
-
-    let properties = properties(table);
-    if !properties.is_empty() {
-        out.push_str(&format!(" WITH {}", properties.join("\n    AND ")));
-    }
-    out.push_str(";\n");
-    out
+    key.extend(names(clustering));
+    format!("PRIMARY KEY ({})", key.join(", "))
 }
 
-fn properties(table: &Table) -> Vec<String> {
-    let mut properties = Vec::new();
-    let clustering: Vec<String> = table
-        .with_role(Role::Clustering)
-        .map(|column| format!("{} {}", cql(&column.name), order_word(column.order)))
-        .collect();
-    if !clustering.is_empty() {
-        properties.push(format!("CLUSTERING ORDER BY ({})", clustering.join(", ")));
+fn clustering_order(clustering: &[(&str, Order)]) -> Option<String> {
+    let columns = Vec::from_iter(clustering.iter().map(|(name, order)| match order {
+        Order::Ascending => format!("{} ASC", cql(name)),
+        Order::Descending => format!("{} DESC", cql(name)),
+    }));
+    (!columns.is_empty()).then(|| format!("CLUSTERING ORDER BY ({})", columns.join(", ")))
+}
+
+fn options(comment: &str, options: &Options) -> Vec<String> {
+    let comment = (!comment.is_empty()).then(|| format!("comment = {}", cql_text(comment)));
+    let set = options
+        .set
+        .iter()
+        .map(|(spec, one)| format!("{} = {}", spec.cql, value(one)));
+    comment.into_iter().chain(set).collect()
+}
+
+pub(crate) fn value(value: &OptionValue) -> String {
+    match value {
+        OptionValue::Number(number) => number.clone(),
+        OptionValue::Boolean(on) => on.to_string(),
+        OptionValue::Text(text) => cql_text(text),
+        OptionValue::Map(entries) => map(entries.iter().map(|(key, value)| (key, value))),
     }
-    properties.push(format!("ID = {}", table.id));
-    let comment = table.options.text("comment").unwrap_or(&table.doc);
-    if !comment.is_empty() {
-        properties.push(format!("comment = {}", cql_text(comment)));
+}
+
+/// ` WITH a AND b`, or nothing.
+pub(crate) fn with(properties: &[String]) -> String {
+    if properties.is_empty() {
+        String::new()
+    } else {
+        format!(" WITH {}", properties.join("\n    AND "))
     }
-    for (spec, value) in &table.options.set {
-        let value = match value {
-            _ if spec.name == "comment" => continue,
-            OptionValue::Number(number) => number.clone(),
-            OptionValue::Text(text) => cql_text(text),
-            OptionValue::Map(entries) => map(entries.iter().map(|(key, value)| (key, value))),
-        };
-        properties.push(format!("{} = {value}", spec.cql));
-    }
-    properties
 }

@@ -2,9 +2,10 @@
 
 use crate::ast::{Order, Role};
 use crate::model::{
-    Column, Enum, EnumValue, Field, Fields, Model, Partitioner, Stored, Table, Type,
+    Column, Enum, EnumValue, Field, Fields, Model, Partitioner, Stored, Table, Type, View,
 };
-use crate::options::OptionValue;
+use crate::options::{OptionValue, Options};
+use crate::{clause, cql};
 
 /// One page for all tables and types, with a list of contents.
 pub fn markdown(model: &Model) -> String {
@@ -24,6 +25,24 @@ pub fn markdown(model: &Model) -> String {
     }
     for table in &model.tables {
         table_section(model, table, &mut out);
+    }
+    if !model.views.is_empty() {
+        out.push_str("\n# Views\n");
+    }
+    for view in &model.views {
+        view_section(view, &mut out);
+    }
+    let keyspaces = Vec::from_iter(model.keyspaces.iter().filter(|one| one.is_application()));
+    if !keyspaces.is_empty() {
+        out.push_str("\n# Keyspaces\n");
+    }
+    for keyspace in keyspaces {
+        out.push_str(&format!("\n## `{}`\n", keyspace.name));
+        paragraph(&keyspace.doc, &mut out);
+        out.push_str(&format!(
+            "\n```sql\n{};\n```\n",
+            cql::keyspace(keyspace, "")
+        ));
     }
     if !(model.tuples.is_empty() && model.enums.is_empty() && model.user_types.is_empty()) {
         out.push_str("\n# Types\n");
@@ -48,11 +67,10 @@ pub fn markdown(model: &Model) -> String {
 fn table_section(model: &Model, table: &Table, out: &mut String) {
     out.push_str(&format!("\n## `{}`\n", table.full_name()));
     paragraph(&table.doc, out);
-    out.push_str(&format!(
-        "\n- Home: {}.\n- Id: `{}`.\n",
-        table.home.keyword(),
-        table.id
-    ));
+    out.push_str(&format!("\n- Home: {}.\n", table.home.keyword()));
+    if !table.cluster_chooses_id {
+        out.push_str(&format!("- Id: `{}`.\n", table.id));
+    }
     if table.since > 1 {
         out.push_str(&format!("- Since version {}.\n", table.since));
     }
@@ -60,8 +78,64 @@ fn table_section(model: &Model, table: &Table, out: &mut String) {
         let class = table.partitioner.class();
         out.push_str(&format!("- Partitioner: `{class}`.\n"));
     }
-    for (spec, value) in &table.options.set {
+    option_lines(&table.options, out);
+    out.push_str("\n| column | kind | type | |\n|---|---|---|---|\n");
+    for role in Role::ALL {
+        for column in table.with_role(role) {
+            column_line(model, column, out);
+        }
+    }
+    if !table.indexes.is_empty() {
+        out.push_str("\n| index | on | kind | |\n|---|---|---|---|\n");
+    }
+    for index in &table.indexes {
+        let mut kind = index
+            .kind()
+            .unwrap_or(if index.is_local { "local" } else { "plain" })
+            .to_owned();
+        kind.extend(
+            index
+                .options
+                .iter()
+                .map(|(key, value)| format!(", `{key}`: `{value}`")),
+        );
+        out.push_str(&format!(
+            "| `{}` | `{}` | {} | {} |\n",
+            index.name,
+            cell(&index.target()),
+            cell(&kind),
+            cell(&index.doc)
+        ));
+    }
+}
+
+fn view_section(view: &View, out: &mut String) {
+    out.push_str(&format!("\n## `{}`\n", view.full_name()));
+    paragraph(&view.doc, out);
+    let base = format!("{}.{}", view.keyspace, view.base);
+    out.push_str(&format!(
+        "\n- The rows of [`{base}`](#{}) where `{}`.\n",
+        anchor(&base),
+        clause::joined(&view.conditions)
+    ));
+    option_lines(&view.options, out);
+    out.push_str("\n| column | kind |\n|---|---|\n");
+    for column in view.key().chain(view.with_role(Role::Regular)) {
+        out.push_str(&format!(
+            "| `{}` | {} |\n",
+            cell(&column.name),
+            kind(column.role, column.order)
+        ));
+    }
+    if view.has_all_columns {
+        out.push_str("| all others | regular |\n");
+    }
+}
+
+fn option_lines(options: &Options, out: &mut String) {
+    for (spec, value) in &options.set {
         let value = match value {
+            OptionValue::Boolean(on) => on.to_string(),
             OptionValue::Number(text) | OptionValue::Text(text) => text.clone(),
             OptionValue::Map(entries) => {
                 let entries: Vec<String> = entries
@@ -73,27 +147,21 @@ fn table_section(model: &Model, table: &Table, out: &mut String) {
         };
         out.push_str(&format!("- `{}`: `{value}`.\n", spec.cql));
     }
-    out.push_str("\n| column | kind | type | |\n|---|---|---|---|\n");
-    for role in Role::ALL {
-        for column in table.with_role(role) {
-            column_line(model, column, out);
-        }
-    }
 }
 
-fn column_line(model: &Model, column: &Column, out: &mut String) {
-    let kind = match column.role {
+fn kind(role: Role, order: Order) -> &'static str {
+    match role {
         Role::Partition => "partition key",
+        Role::Clustering if order == Order::Descending => "clustering, descending",
         Role::Clustering => "clustering",
         Role::Static => "static",
         Role::Regular => "regular",
         Role::Retired => "retired",
-    };
-    let descending = if column.order == Order::Descending {
-        ", descending"
-    } else {
-        ""
-    };
+    }
+}
+
+fn column_line(model: &Model, column: &Column, out: &mut String) {
+    let kind = kind(column.role, column.order);
     let optional = if column.optional {
         ", may be absent"
     } else {
@@ -110,6 +178,12 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
             .into_iter()
             .map(|name| format!("See [`{name}`](#{}).", anchor(&name))),
     );
+    remarks.extend(
+        column
+            .mask
+            .iter()
+            .map(|mask| format!("Masked with `{mask}`.")),
+    );
     if column.since > 1 {
         remarks.push(format!("Since version {}.", column.since));
     }
@@ -120,7 +194,7 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
         remarks.insert(0, format!("{doc}{}", if needs_stop { "." } else { "" }));
     }
     out.push_str(&format!(
-        "| `{}` | {kind}{descending} | `{}`{optional}{on_disk} | {} |\n",
+        "| `{}` | {kind} | `{}`{optional}{on_disk} | {} |\n",
         column.name,
         model.cql_type(&column.ty).replace('|', "\\|"),
         cell(&remarks.join(" "))

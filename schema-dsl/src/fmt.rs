@@ -6,10 +6,11 @@
 //! `format(format(text)) == format(text)`.
 
 use crate::ast::{
-    Attribute, Block, Column, Enum, EnumValue, Field, File, Item, Margin, Member, Name, Order,
-    QualifiedName, Remark, RemarkKind, Setting, TypeArgument, TypeExpr, Value,
+    Attribute, Block, Column, Enum, EnumValue, Field, File, Index, Item, Margin, Member, Name,
+    Order, QualifiedName, Remark, RemarkKind, Setting, TypeArgument, TypeExpr, Value, View,
+    ViewMember,
 };
-use crate::names;
+use crate::names::{self, dsl_text as quoted};
 
 /// The longest line into which the members of a block are drawn together.
 const LINE_CHARS_MAX: usize = 100;
@@ -100,6 +101,7 @@ impl Printer {
                 self.indent -= 1;
                 self.line(&format!("}}{}", behind(&table.margin)));
             }
+            Item::View(view) => self.view(view),
             Item::RetiredTable(table) => {
                 self.remarks(&table.margin.lead, Blank::Dropped);
                 self.line(&format!(
@@ -137,6 +139,77 @@ impl Printer {
                 );
             }
             Item::Enum(enumeration) => self.enumeration(enumeration),
+        }
+    }
+
+    fn view(&mut self, view: &View) {
+        self.remarks(&view.margin.lead, Blank::Dropped);
+        self.line(&format!(
+            "view {} of {} {{",
+            qualified(&view.name),
+            name(&view.base)
+        ));
+        self.indent += 1;
+        let is_column = |member: &ViewMember| matches!(member, ViewMember::Column(_));
+        for run in view
+            .block
+            .members
+            .chunk_by(|a, b| is_column(a) && is_column(b))
+        {
+            let mut rows = Vec::new();
+            for member in run {
+                match member {
+                    ViewMember::Where(margin, text) => rows.push(Row {
+                        margin,
+                        cells: vec!["where".to_owned(), quoted(&text.text)],
+                    }),
+                    ViewMember::Options(options) => {
+                        self.settings("options", &options.margin, &options.block)
+                    }
+                    ViewMember::Column(column) => rows.push(Row {
+                        margin: &column.margin,
+                        cells: vec![
+                            column.role.keyword().to_owned(),
+                            name(&column.name),
+                            order_text(column.order.map(|(order, _)| order)),
+                        ],
+                    }),
+                }
+            }
+            self.rows(&rows);
+        }
+        self.remarks(&view.block.tail, Blank::Kept);
+        self.indent -= 1;
+        self.line(&format!("}}{}", behind(&view.margin)));
+    }
+
+    /// A member that ends in a block of settings.
+    fn settings(&mut self, head: &str, margin: &Margin, block: &Block<Setting>) {
+        if margin.blank_before {
+            self.blank();
+        }
+        self.block(head, margin, block, setting_row, Blank::Dropped);
+    }
+
+    fn index(&mut self, index: &Index, name_width: usize) {
+        let column = name(&index.column);
+        let target = match &index.part {
+            Some(part) => format!("{}({column})", name(part)),
+            None => column,
+        };
+        let mut head = format!("index {:name_width$} on {target}", name(&index.name));
+        if index.local.is_some() {
+            head.push_str(" local");
+        }
+        if let Some(class) = &index.class {
+            head.push_str(&format!(" using {}", name(class)));
+        }
+        match &index.options {
+            Some(block) => self.settings(&head, &index.margin, block),
+            None => {
+                self.before(&index.margin);
+                self.line(&format!("{head}{}", behind(&index.margin)));
+            }
         }
     }
 
@@ -242,7 +315,7 @@ impl Printer {
             .map(|member| match member {
                 Member::Property(property) => property.kind.keyword().len(),
                 Member::Options(_) => "options".len(),
-                Member::Column(_) => 0,
+                Member::Column(_) | Member::Index(_) => 0,
             })
             .max()
             .unwrap_or(0);
@@ -251,7 +324,7 @@ impl Printer {
             .iter()
             .filter_map(|member| match member {
                 Member::Column(column) => Some(column),
-                Member::Property(_) | Member::Options(_) => None,
+                Member::Property(_) | Member::Options(_) | Member::Index(_) => None,
             })
             .collect();
         let mut layout = Self {
@@ -275,14 +348,16 @@ impl Printer {
             .collect();
         layout.rows(&rows);
         let mut lines = layout.text.lines();
+        let index_width = members.iter().filter_map(|member| match member {
+            Member::Index(index) => Some(name(&index.name).chars().count()),
+            Member::Property(_) | Member::Options(_) | Member::Column(_) => None,
+        });
+        let index_width = index_width.max().unwrap_or(0);
         for member in members {
             match member {
                 Member::Property(property) => {
                     self.before(&property.margin);
-                    let value = match (property.value.quoted, property.value.text.as_str()) {
-                        (true, text) => quoted(text),
-                        (false, text) => text.to_owned(),
-                    };
+                    let value = as_written(&property.value);
                     let keyword = property.kind.keyword();
                     self.line(&format!(
                         "{keyword:keyword_width$} {value}{}",
@@ -290,18 +365,10 @@ impl Printer {
                     ));
                 }
                 Member::Options(options) => {
-                    if options.margin.blank_before {
-                        self.blank();
-                    }
                     let head = format!("{:keyword_width$}", "options");
-                    self.block(
-                        &head,
-                        &options.margin,
-                        &options.block,
-                        setting_row,
-                        Blank::Dropped,
-                    );
+                    self.settings(&head, &options.margin, &options.block);
                 }
+                Member::Index(index) => self.index(index, index_width),
                 Member::Column(column) => {
                     self.before(&column.margin);
                     self.text.push_str(lines.next().unwrap_or(""));
@@ -328,8 +395,12 @@ fn behind(margin: &Margin) -> String {
         .unwrap_or_default()
 }
 
-fn quoted(text: &str) -> String {
-    format!("\"{}\"", text.replace('"', "\"\""))
+fn as_written(name: &Name) -> String {
+    if name.quoted {
+        quoted(&name.text)
+    } else {
+        name.text.clone()
+    }
 }
 
 fn name(name: &Name) -> String {
@@ -357,26 +428,29 @@ fn attributes(attributes: &[Attribute]) -> String {
     attributes
         .iter()
         .map(|attribute| {
-            let argument = attribute
-                .argument
-                .as_ref()
-                .map(|argument| format!("({})", argument.text));
-            format!(" @{}{}", attribute.name.text, argument.unwrap_or_default())
+            let arguments: Vec<String> = attribute.arguments.iter().map(as_written).collect();
+            match arguments.as_slice() {
+                [] => format!(" @{}", name(&attribute.name)),
+                some => format!(" @{}({})", name(&attribute.name), some.join(", ")),
+            }
         })
         .collect()
 }
 
+fn order_text(order: Option<Order>) -> String {
+    match order {
+        Some(Order::Ascending) => "asc".to_owned(),
+        Some(Order::Descending) => "desc".to_owned(),
+        None => String::new(),
+    }
+}
+
 fn column_cells(column: &Column) -> Vec<String> {
-    let order = match column.order {
-        Some((Order::Ascending, _)) => "asc",
-        Some((Order::Descending, _)) => "desc",
-        None => "",
-    };
     vec![
         column.role.keyword().to_owned(),
         name(&column.name),
         type_text(&column.ty),
-        order.to_owned(),
+        order_text(column.order.map(|(order, _)| order)),
         attributes(&column.attributes).trim_start().to_owned(),
     ]
 }
@@ -404,7 +478,7 @@ fn setting_row(setting: &Setting) -> Row<'_> {
     Row {
         margin: &setting.margin,
         cells: vec![
-            setting.name.text.clone(),
+            name(&setting.name),
             format!("= {}", value_text(&setting.value)),
         ],
     }

@@ -2,6 +2,7 @@
 //!
 //! CQL has no foreign keys; two things are taken for a reference: a declared type that a column uses, and a column
 //! named as the whole partition key of another table of the same keyspace, with the same type (`table_id`).
+//! Views and indexes point to their table.
 
 use std::collections::BTreeSet;
 
@@ -31,6 +32,22 @@ pub fn dot(model: &Model) -> String {
         out.push_str(&format!("    \"{}\" [shape = ellipse];\n", fields.name));
     }
     let mut edges = BTreeSet::new();
+    for view in &model.views {
+        let name = view.full_name();
+        out.push_str(&format!("    \"{name}\" [style = dashed];\n"));
+        edges.insert((
+            name,
+            format!("{}.{}", view.keyspace, view.base),
+            "view of".to_owned(),
+        ));
+    }
+    for table in &model.tables {
+        for index in &table.indexes {
+            let name = format!("index {}.{}", table.keyspace, index.name);
+            out.push_str(&format!("    \"{name}\" [style = dotted];\n"));
+            edges.insert((name, table.full_name(), index.target()));
+        }
+    }
     for table in &model.tables {
         for column in &table.columns {
             if column.role == Role::Retired {
@@ -58,6 +75,7 @@ pub fn dot(model: &Model) -> String {
         }
     }
     for (from, to, label) in edges {
+        let label = label.replace('\\', "\\\\").replace('"', "\\\"");
         out.push_str(&format!(
             "    \"{from}\" -> \"{to}\" [label = \"{label}\"];\n"
         ));

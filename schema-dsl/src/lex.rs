@@ -7,7 +7,7 @@ use cql_text::Lookalike;
 use nom::branch::alt;
 use nom::bytes::complete::{tag, take_while, take_while_m_n, take_while1};
 use nom::character::complete::{char, digit1, one_of};
-use nom::combinator::{map, opt, recognize, value};
+use nom::combinator::{map, map_opt, opt, recognize, value};
 use nom::sequence::{delimited, pair, preceded};
 use nom::{IResult, Parser};
 
@@ -26,7 +26,7 @@ pub enum Kind {
     Uuid(String),
     /// A name or text between quotes, without them.
     Quoted(String),
-    /// One of `{ } ( ) < > , = ? : . @`.
+    /// One of `{ } ( ) < > , = ? : . @ *`.
     Punct(char),
     /// `/// text`, without the slashes and one blank.
     Doc(String),
@@ -176,10 +176,13 @@ fn token(input: &str) -> IResult<&str, Kind> {
         comment,
         map(uuid, |text: &str| Kind::Uuid(text.to_owned())),
         number,
+        map_opt(preceded(char('e'), quoted('"')), |text| {
+            unescape(&text).map(Kind::Quoted)
+        }),
         map(word, |text: &str| Kind::Word(text.to_owned())),
         map(quoted('"'), Kind::Quoted),
         map(quoted('\''), Kind::Quoted),
-        map(one_of("{}()<>,=?:.@"), Kind::Punct),
+        map(one_of("{}()<>,=?:.@*"), Kind::Punct),
     ))
     .parse(input)
 }
@@ -240,4 +243,24 @@ fn quoted<'a>(
         all
     });
     delimited(char(quote), pieces, char(quote))
+}
+
+/// The text of `e"..."`, which has the escapes `\n`, `\\` and `\u{1b}`.
+fn unescape(mut text: &str) -> Option<String> {
+    let mut out = String::new();
+    while let Some((before, after)) = text.split_once('\\') {
+        out.push_str(before);
+        let (c, rest) = match after.split_at_checked(1)? {
+            ("n", rest) => ('\n', rest),
+            ("\\", rest) => ('\\', rest),
+            ("u", rest) => {
+                let (digits, rest) = rest.strip_prefix('{')?.split_once('}')?;
+                (char::from_u32(u32::from_str_radix(digits, 16).ok()?)?, rest)
+            }
+            _ => return None,
+        };
+        out.push(c);
+        text = rest;
+    }
+    Some(out + text)
 }

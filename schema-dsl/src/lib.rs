@@ -45,6 +45,10 @@ pub mod options;
 
 pub mod check;
 
+mod clause;
+
+pub mod definition;
+
 pub mod cql;
 
 pub mod doc;

@@ -1,5 +1,6 @@
 //! The semantic model of the files: tables, types and keyspaces with all names resolved and all numbers given.
 
+mod derived;
 mod types;
 
 use std::collections::BTreeMap;
@@ -12,6 +13,7 @@ use crate::names;
 use crate::options::Options;
 use crate::source::Span;
 
+pub use derived::{Condition, Index, IndexPart, Mask, View, ViewColumn};
 pub use types::{Form, Native, Type};
 
 /// Everything that the files of a run declare, in the order in which they declare it.
@@ -27,6 +29,8 @@ pub struct Model {
     pub enums: Vec<Enum>,
     /// Tables.
     pub tables: Vec<Table>,
+    /// Materialized views.
+    pub views: Vec<View>,
     /// Tables that once were.
     pub retired_tables: Vec<RetiredTable>,
 }
@@ -42,8 +46,25 @@ pub struct Keyspace {
     pub replication: BTreeMap<String, String>,
     /// Are its writes logged?
     pub durable_writes: bool,
+    /// CQL's `tablets` map, with `enabled` and `initial`; empty if it is not written.
+    pub tablets: BTreeMap<String, String>,
+    /// Is its `consistency` `global`?
+    pub is_strongly_consistent: bool,
     /// Its name in the text.
     pub span: Span,
+}
+
+impl Keyspace {
+    /// Are its tablets switched off?
+    pub fn uses_vnodes(&self) -> bool {
+        self.tablets.get("enabled").is_some_and(|on| on == "false")
+    }
+
+    /// Could an application create it? Only nodes have keyspaces that are not replicated.
+    pub fn is_application(&self) -> bool {
+        let class = self.replication.get("class");
+        class.is_none_or(|class| names::short_class(class) != "LocalStrategy")
+    }
 }
 
 /// Where a table lives, which decides who may write it.
@@ -162,12 +183,16 @@ pub struct Table {
     pub id: TableId,
     /// Where it lives.
     pub home: Home,
+    /// Does the cluster choose its id, since the text has neither `home` nor `id`?
+    pub cluster_chooses_id: bool,
     /// The number under which a node stores it, where its home has such numbers.
     pub space: Option<u32>,
     /// The version that introduced it, from 1.
     pub since: u32,
     /// All columns in the order of the text, retired ones included.
     pub columns: Vec<Column>,
+    /// Its secondary indexes.
+    pub indexes: Vec<Index>,
     /// Properties other than the comment.
     pub options: Options,
     /// How its keys become tokens.
@@ -194,6 +219,14 @@ impl Table {
         self.with_role(role).next().is_some()
     }
 
+    /// Is it a table of counters?
+    pub fn has_counters(&self) -> bool {
+        let is_counter = |column: &Column| column.ty == Type::Native(Native::Counter);
+        self.columns
+            .iter()
+            .any(|column| column.role != Role::Retired && is_counter(column))
+    }
+
     /// The column of that name, unless it is retired.
     pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns
@@ -217,6 +250,8 @@ pub struct Column {
     pub order: Order,
     /// Are its values left out of what a node keeps in memory?
     pub on_disk: bool,
+    /// What hides its values from roles without `UNMASK`.
+    pub mask: Option<Mask>,
     /// The version that introduced it.
     pub since: u32,
     /// Under which number values are stored; columns of the key have none.
@@ -251,6 +286,8 @@ pub struct Field {
     pub name: String,
     /// The type of its values.
     pub ty: Type,
+    /// Is it a collection that CQL declares without `frozen`? Its values are stored whole all the same.
+    pub is_unfrozen: bool,
     /// May its value be absent?
     pub optional: bool,
     /// Its documentation.
@@ -319,6 +356,18 @@ pub struct RetiredTable {
 }
 
 impl Model {
+    /// The keyspace of that name.
+    pub fn keyspace(&self, name: &str) -> Option<&Keyspace> {
+        self.keyspaces.iter().find(|keyspace| keyspace.name == name)
+    }
+
+    /// The table of that name.
+    pub fn table(&self, keyspace: &str, name: &str) -> Option<&Table> {
+        self.tables
+            .iter()
+            .find(|table| table.keyspace == keyspace && table.name == name)
+    }
+
     /// The tuple of that name.
     pub fn tuple(&self, name: &str) -> Option<&Fields> {
         self.tuples.iter().find(|tuple| tuple.name == name)

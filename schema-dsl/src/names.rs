@@ -3,6 +3,9 @@
 /// The longest name of a keyspace or table.
 pub const NAME_BYTES_MAX: usize = 48;
 
+/// The longest name of a table, view, index or type in an application's keyspace.
+pub const APPLICATION_NAME_BYTES_MAX: usize = 222;
+
 /// Words that CQL takes for its own unless they are quoted, sorted.
 const CQL_RESERVED: [&str; 64] = [
     "add",
@@ -101,7 +104,44 @@ pub fn dsl(name: &str) -> String {
     if is_plain(name) {
         name.to_owned()
     } else {
-        format!("\"{}\"", name.replace('"', "\"\""))
+        dsl_text(name)
+    }
+}
+
+/// A text as a string of the language; as `e"..."` if it has line breaks or other control characters.
+pub fn dsl_text(text: &str) -> String {
+    let text = text.replace('"', "\"\"");
+    if text.contains(is_unprintable) {
+        let text = text.replace('\\', "\\\\").replace('\n', "\\n");
+        format!("e\"{}\"", printable(&text))
+    } else {
+        format!("\"{text}\"")
+    }
+}
+
+/// Would the character act on a terminal or an editor instead of being shown?
+pub fn is_unprintable(c: char) -> bool {
+    (c.is_control() && c != '\t') || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// The text with control characters other than tabs and line feeds as `\u{1b}`.
+pub fn printable(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_unprintable(c) && c != '\n' {
+            out.extend(c.escape_unicode());
+        } else {
+            out.push(c);
+        }
+    }
+    out
+}
+
+/// A class of Cassandra without its package; any other class as it is.
+pub fn short_class(class: &str) -> &str {
+    match class.rsplit_once('.') {
+        Some((package, name)) if package.starts_with("org.apache.cassandra.") => name,
+        Some(_) | None => class,
     }
 }
 

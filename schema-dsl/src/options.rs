@@ -1,121 +1,30 @@
 //! The properties of a table: what they are called here and in CQL, and what values they take.
 
+mod normal;
+mod rules;
+mod spec;
+
 use cql_suggest::did_you_mean;
 
 use crate::ast::{Setting, Value};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 
-/// The type of an option's value.
+pub use normal::{effective, is_same, without_defaults};
+pub(crate) use rules::{BOOLEAN, Rule, check_entry};
+pub use spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
+
+/// What an `options` block belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OptionKind {
-    /// A time with its unit, kept in seconds.
-    Seconds,
-    /// A time with its unit, kept in milliseconds.
-    Milliseconds,
-    /// A number.
-    Number,
-    /// A text.
-    Text,
-    /// `all`, `keys`, `rows`, `none` or a map.
-    Caching,
-    /// A map from text to text.
-    Map,
-}
-
-/// An option.
-#[derive(Debug)]
-pub struct OptionSpec {
-    /// Its name in the language.
-    pub name: &'static str,
-    /// Its name in CQL.
-    pub cql: &'static str,
-    /// The type of its value.
-    pub kind: OptionKind,
-}
-
-const fn spec(name: &'static str, cql: &'static str, kind: OptionKind) -> OptionSpec {
-    OptionSpec { name, cql, kind }
-}
-
-/// All options, in the order in which CQL's DESCRIBE lists them.
-pub static OPTIONS: [OptionSpec; 12] = [
-    spec(
-        "bloom_filter_fp_chance",
-        "bloom_filter_fp_chance",
-        OptionKind::Number,
-    ),
-    spec("caching", "caching", OptionKind::Caching),
-    spec("comment", "comment", OptionKind::Text),
-    spec("compaction", "compaction", OptionKind::Map),
-    spec("compression", "compression", OptionKind::Map),
-    spec("crc_check_chance", "crc_check_chance", OptionKind::Number),
-    spec("default_ttl", "default_time_to_live", OptionKind::Seconds),
-    spec("gc_grace", "gc_grace_seconds", OptionKind::Seconds),
-    spec(
-        "max_index_interval",
-        "max_index_interval",
-        OptionKind::Number,
-    ),
-    spec(
-        "memtable_flush_period",
-        "memtable_flush_period_in_ms",
-        OptionKind::Milliseconds,
-    ),
-    spec(
-        "min_index_interval",
-        "min_index_interval",
-        OptionKind::Number,
-    ),
-    spec("speculative_retry", "speculative_retry", OptionKind::Text),
-];
-
-/// The value of an option.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OptionValue {
-    /// A number as written, without unit.
-    Number(String),
-    /// A text.
-    Text(String),
-    /// Keys and values, in the order written.
-    Map(Vec<(String, String)>),
-}
-
-/// The options that a table sets.
-#[derive(Clone, Debug, Default)]
-pub struct Options {
-    /// With their values, in the order of [`OPTIONS`].
-    pub set: Vec<(&'static OptionSpec, OptionValue)>,
-}
-
-impl Options {
-    /// The value of an option by its name in the language.
-    pub fn get(&self, name: &str) -> Option<&OptionValue> {
-        self.set
-            .iter()
-            .find(|(spec, _)| spec.name == name)
-            .map(|(_, value)| value)
-    }
-
-    /// A time in its unit.
-    pub fn number(&self, name: &str) -> Option<u64> {
-        match self.get(name)? {
-            OptionValue::Number(number) => number.parse().ok(),
-            OptionValue::Text(_) | OptionValue::Map(_) => None,
-        }
-    }
-
-    /// A text.
-    pub fn text(&self, name: &str) -> Option<&str> {
-        match self.get(name)? {
-            OptionValue::Text(text) => Some(text),
-            OptionValue::Number(_) | OptionValue::Map(_) => None,
-        }
-    }
+pub enum Owner {
+    /// A table.
+    Table,
+    /// A materialized view.
+    View,
 }
 
 /// Gives the settings of an `options` block their meaning.
-pub fn check(settings: &[Setting], diagnostics: &mut Vec<Diagnostic>) -> Options {
+pub fn check(settings: &[Setting], owner: Owner, diagnostics: &mut Vec<Diagnostic>) -> Options {
     let mut options = Options::default();
     let mut seen: Vec<&Setting> = Vec::new();
     for setting in settings {
@@ -156,8 +65,27 @@ pub fn check(settings: &[Setting], diagnostics: &mut Vec<Diagnostic>) -> Options
             continue;
         }
         seen.push(setting);
+        let misplaced = match (name, owner) {
+            ("synchronous_updates", Owner::Table) => {
+                Some("`synchronous_updates` is an option of views")
+            }
+            ("default_ttl", Owner::View) => {
+                Some("the rows of a view expire with those of its table")
+            }
+            _ => None,
+        };
+        if let Some(message) = misplaced {
+            diagnostics.push(
+                Diagnostic::error(codes::S0207, setting.name.span, message)
+                    .help("remove the option"),
+            );
+            continue;
+        }
         match value(spec, &setting.value) {
-            Ok(value) => options.set.push((spec, value)),
+            Ok(value) => {
+                rules::check(setting, &value, diagnostics);
+                options.set.push((spec, value));
+            }
             Err(expected) => {
                 let message = format!("invalid value for `{name}`");
                 diagnostics.push(
@@ -180,6 +108,7 @@ fn value(spec: &OptionSpec, value: &Value) -> Result<OptionValue, &'static str> 
         }
         (OptionKind::Milliseconds, Value::Number(number)) => seconds(&number.text)
             .and_then(|seconds| seconds.checked_mul(1000))
+            .or_else(|| number.text.strip_suffix("ms")?.parse().ok())
             .map(|milliseconds| OptionValue::Number(milliseconds.to_string()))
             .ok_or("a duration with a unit, such as `1h` or `0s`"),
         (OptionKind::Seconds | OptionKind::Milliseconds, _) => Err("a duration with a unit, such as `30d` or `0s`"),
@@ -188,6 +117,11 @@ fn value(spec: &OptionSpec, value: &Value) -> Result<OptionValue, &'static str> 
         }
         (OptionKind::Number, _) => Err("a number without a unit"),
         (OptionKind::Text, Value::Text(text)) => Ok(OptionValue::Text(text.text.clone())),
+        (OptionKind::Text, Value::Word(text) | Value::Number(text)) if spec.name != "comment" => {
+            Ok(OptionValue::Text(text.text.clone()))
+        }
+        (OptionKind::Boolean, Value::Word(word)) => word.text.parse().map(OptionValue::Boolean).or(Err("`true` or `false`")),
+        (OptionKind::Boolean, _) => Err("`true` or `false`"),
         (OptionKind::Text, _) => Err("a quoted string"),
         (OptionKind::Caching, Value::Word(word)) => {
             let (keys, rows) = match word.text.as_str() {

@@ -219,7 +219,7 @@ fn describe_output_becomes_tables() {
     assert_eq!(outcome, Outcome::Fine, "{problems}");
     let expected = data("import/describe.tables");
     assert_eq!(out, std::fs::read_to_string(expected).unwrap());
-    for left_out in ["CREATE INDEX", "read_repair", "CREATE FUNCTION"] {
+    for left_out in ["read_repair_chance", "CREATE FUNCTION"] {
         let word = left_out.split(' ').next_back().unwrap().to_lowercase();
         assert!(
             problems.to_lowercase().contains(&word),

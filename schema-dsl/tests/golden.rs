@@ -88,7 +88,7 @@ fn layout() {
 /// Layout changes nothing else: not the meaning, not a comment, and not what is in layout already.
 #[test]
 fn layout_keeps_everything() {
-    let folders = ["fmt", "generate", "check"];
+    let folders = ["fmt", "generate", "check", "keyspace"];
     for path in folders.iter().flat_map(|folder| files(folder, "tables")) {
         let (name, text) = read(&path);
         let mut sources = Sources::new();
@@ -144,6 +144,31 @@ fn generated() {
         let (code, found) = codegen::generate(&model);
         assert!(found.is_empty(), "{}", render(&sources, &found));
         golden(&path.with_extension("rs.txt"), &code);
+    }
+}
+
+/// An application's keyspace in every form, and back from CQL to the same CQL.
+#[test]
+fn keyspaces() {
+    for path in files("keyspace", "tables") {
+        let (name, text) = read(&path);
+        let mut sources = Sources::new();
+        sources.add(&name, text);
+        let (model, found) = compile(&sources);
+        assert!(found.is_empty(), "{}", render(&sources, &found));
+        let statements = cql::statements(&model);
+        golden(&path.with_extension("cql"), &statements);
+        golden(&path.with_extension("md"), &doc::markdown(&model));
+        golden(&path.with_extension("dot"), &graph::dot(&model));
+
+        let (imported, found) = import::import(sources.add("cql", &statements), &statements);
+        assert!(found.is_empty(), "{}", render(&sources, &found));
+        golden(&path.with_extension("imported"), &imported);
+        let mut back = Sources::new();
+        back.add(name, imported);
+        let (model, found) = compile(&back);
+        assert!(found.is_empty(), "{}", render(&back, &found));
+        assert_eq!(cql::statements(&model), statements);
     }
 }
 

@@ -26,7 +26,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B201,
                     Some(retired.span),
                     Some(before.span),
-                    format!("the table `{full}` is not a valid longer available"),
+                    format!("the table `{full}` is no longer available"),
                 );
             }
             (None, None) => {
@@ -99,7 +99,7 @@ impl Pair<'_> {
         table(
             codes::B401,
             undocumented,
-            format!("`{full}` is not a valid longer documented"),
+            format!("`{full}` is no longer documented"),
         );
 
         self.key(findings);
@@ -182,7 +182,11 @@ impl Pair<'_> {
                 codes::B101,
                 format!("the type of {name} changed from `{was}` to `{is}`"),
             );
-        } else if before.number != now.number && !before.role.is_key() && !now.role.is_key() {
+        } else if before.number != now.number
+            && !self.now.cluster_chooses_id
+            && !before.role.is_key()
+            && !now.role.is_key()
+        {
             let number = |column: &Column| {
                 column
                     .number
@@ -228,6 +232,9 @@ impl Pair<'_> {
                     ),
                 );
             }
+        }
+        if before.mask != now.mask {
+            add(codes::B208, format!("the mask of {name} changed"));
         }
         if now.on_disk && !before.on_disk {
             add(codes::B205, format!("{name} is no longer kept in memory"));

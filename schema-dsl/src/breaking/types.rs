@@ -11,7 +11,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
             Some(now) => fields(old, new, before, now, findings),
             None => {
                 let message = format!(
-                    "the type `{keyspace}.{}` is not a valid longer available",
+                    "the type `{keyspace}.{}` is no longer available",
                     before.name
                 );
                 findings.add(codes::B204, None, Some(before.span), message);
@@ -26,10 +26,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B304,
                     None,
                     Some(before.span),
-                    format!(
-                        "the tuple `{}` is not a valid longer available",
-                        before.name
-                    ),
+                    format!("the tuple `{}` is no longer available", before.name),
                 );
             }
             None => {}
@@ -43,7 +40,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B304,
                     None,
                     Some(before.span),
-                    format!("the enum `{}` is not a valid longer available", before.name),
+                    format!("the enum `{}` is no longer available", before.name),
                 );
             }
             None => {}

@@ -7,7 +7,7 @@ use cql_suggest::did_you_mean;
 use crate::ast::{Margin, Name};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
-use crate::model::Model;
+use crate::model::{Keyspace, Model};
 use crate::names;
 use crate::source::Span;
 
@@ -72,12 +72,29 @@ impl Checker {
     }
 
     pub(super) fn short_name(&mut self, name: &Name, what: &str) {
+        self.bounded_name(name, what, names::NAME_BYTES_MAX);
+    }
+
+    /// Is the keyspace declared, and one that an application could create?
+    pub(super) fn is_application(&self, keyspace: &str) -> bool {
+        self.model
+            .keyspace(keyspace)
+            .is_some_and(Keyspace::is_application)
+    }
+
+    /// The name of something in a keyspace.
+    pub(super) fn member_name(&mut self, keyspace: &str, name: &Name, what: &str) {
+        if self.is_application(keyspace) {
+            self.bounded_name(name, what, names::APPLICATION_NAME_BYTES_MAX);
+        } else {
+            self.short_name(name, what);
+        }
+    }
+
+    fn bounded_name(&mut self, name: &Name, what: &str, bytes_max: usize) {
         self.cql_name(name, what);
-        if name.text.len() > names::NAME_BYTES_MAX {
-            let message = format!(
-                "the name of {what} is longer than {} bytes",
-                names::NAME_BYTES_MAX
-            );
+        if name.text.len() > bytes_max {
+            let message = format!("the name of {what} is longer than {bytes_max} bytes");
             self.report(Diagnostic::error(codes::S0112, name.span, message).help("shorten it"));
         }
     }
@@ -142,9 +159,16 @@ impl Checker {
         self.report(diagnostic);
     }
 
-    pub(super) fn doc(&mut self, margin: &Margin, span: Span, what: &str) -> String {
+    /// The documentation, which only an application's keyspace may lack.
+    pub(super) fn doc(
+        &mut self,
+        keyspace: Option<&str>,
+        margin: &Margin,
+        span: Span,
+        what: &str,
+    ) -> String {
         let doc = margin.doc();
-        if doc.trim().is_empty() {
+        if doc.trim().is_empty() && !keyspace.is_some_and(|name| self.is_application(name)) {
             let diagnostic =
                 Diagnostic::warning(codes::S0214, span, format!("{what} has no documentation"))
                     .help(

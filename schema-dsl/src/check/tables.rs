@@ -3,14 +3,14 @@
 use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
-use super::partitioner;
 use super::resolve::Outer;
-use crate::ast::{self, Attribute, Member, Name, Order, PropertyKind, Role};
+use super::{indexes, masks, partitioner};
+use crate::ast::{self, Attribute, Member, Name, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::model::{Column, Home, Native, Table, TableId, Type};
 use crate::names;
-use crate::options::{self, OptionKind, Options};
+use crate::options::{self, OptionKind, Owner};
 use crate::source::Span;
 
 /// Numbers of columns are kept in 16 bits.
@@ -18,36 +18,29 @@ const NUMBERED_COLUMNS_MAX: usize = 65_535;
 
 /// The attributes of a table or a column, each with its place.
 #[derive(Clone, Copy, Default)]
-struct Attributes {
+struct Attributes<'a> {
     /// The version in `@since(n)`.
     since: Option<(u32, Span)>,
     on_disk: Option<Span>,
+    mask: Option<&'a Attribute>,
 }
 
 impl Checker {
     pub(super) fn table(&mut self, table: &ast::Table) {
         let name = &table.name;
         self.short_name(&name.keyspace, "a keyspace");
-        self.short_name(&name.name, "a table");
+        self.member_name(&name.keyspace.text, &name.name, "a table");
         self.known_keyspace(&name.keyspace);
         let doc = self.doc(
+            Some(&name.keyspace.text),
             &table.margin,
             name.span(),
             &format!("the table `{}`", name.name.text),
         );
-        let Attributes { since, on_disk } = self.attributes(&table.attributes);
-        let since = since.map_or(1, |(version, _)| version);
-        if let Some(mark) = on_disk {
-            let diagnostic = Diagnostic::error(
-                codes::S0217,
-                mark,
-                "`@on_disk` applies to columns, not to tables",
-            )
-            .help("put it after the columns with large values");
-            self.report(diagnostic);
-        }
+        let since = self.table_attributes(&table.attributes);
 
         let mut columns = Vec::new();
+        let mut written_indexes = Vec::new();
         let mut properties: Vec<&ast::Property> = Vec::new();
         let mut blocks: Vec<&ast::Options> = Vec::new();
         for member in &table.block.members {
@@ -66,6 +59,7 @@ impl Checker {
                     None => blocks.push(options),
                 },
                 Member::Column(column) => columns.push(column),
+                Member::Index(index) => written_indexes.push(index),
             }
         }
         let property = |kind| {
@@ -75,6 +69,7 @@ impl Checker {
                 .map(|property| &property.value)
         };
         let home = match property(PropertyKind::Home) {
+            None if self.is_application(&name.keyspace.text) => Home::Distributed,
             // What could not be understood may have been the home.
             None if table.block.is_torn => Home::Local,
             written => self.home(written, name.span()),
@@ -88,30 +83,61 @@ impl Checker {
             .first()
             .map(|options| options.block.members.as_slice())
             .unwrap_or_default();
-        let options = options::check(settings, &mut self.diagnostics);
+        let options = options::check(settings, Owner::Table, &mut self.diagnostics);
         if home == Home::Virtual {
             self.reject_storage_options(settings);
         }
 
         let columns = self.columns(&name.keyspace.text, home, &columns, since);
         let is_torn = table.block.is_torn;
-        let table = Table {
+        let mut table = Table {
             keyspace: name.keyspace.text.clone(),
             name: name.name.text.clone(),
             doc,
             id,
             home,
+            cluster_chooses_id: property(PropertyKind::Home)
+                .or(property(PropertyKind::Id))
+                .is_none(),
+            indexes: Vec::new(),
             space,
             since,
             columns,
-            options: Options { set: options.set },
+            options,
             partitioner,
             span: name.span(),
         };
         if !is_torn {
             self.table_shape(&table);
+            table.indexes = indexes::check(self, &table, &written_indexes);
         }
         self.check_table_conflicts(table);
+    }
+
+    /// The version that introduced a table.
+    fn table_attributes(&mut self, written: &[Attribute]) -> u32 {
+        let Attributes {
+            since,
+            on_disk,
+            mask,
+        } = self.attributes(written);
+        if let Some(mark) = on_disk {
+            let diagnostic = Diagnostic::error(
+                codes::S0217,
+                mark,
+                "`@on_disk` applies to columns, not to tables",
+            )
+            .help("put it after the columns with large values");
+            self.report(diagnostic);
+        }
+        if let Some(mask) = mask {
+            let message = "a mask applies to a column, not to a table";
+            self.report(
+                Diagnostic::error(codes::S0220, mask.span, message)
+                    .help("put it after the type of a column"),
+            );
+        }
+        since.map_or(1, |(version, _)| version)
     }
 
     fn report_duplicate(&mut self, what: &str, first: Span, again: Span) {
@@ -211,7 +237,7 @@ impl Checker {
     }
 
     /// What a table or column says behind `@`.
-    fn attributes(&mut self, written: &[Attribute]) -> Attributes {
+    fn attributes<'a>(&mut self, written: &'a [Attribute]) -> Attributes<'a> {
         let mut found = Attributes::default();
         for attribute in written {
             match attribute.name.text.as_str() {
@@ -222,7 +248,7 @@ impl Checker {
                     (Some(version), None) => found.since = Some((version, attribute.span)),
                     (None, _) => {}
                 },
-                "on_disk" => match (&attribute.argument, found.on_disk) {
+                "on_disk" => match (attribute.arguments.first(), found.on_disk) {
                     (Some(argument), _) => {
                         let message = "`@on_disk` takes no value";
                         let diagnostic = Diagnostic::error(codes::S0003, argument.span, message);
@@ -231,11 +257,16 @@ impl Checker {
                     (None, Some(first)) => self.report_duplicate("@on_disk", first, attribute.span),
                     (None, None) => found.on_disk = Some(attribute.span),
                 },
+                name if masks::FUNCTIONS.contains(&name) => match found.mask {
+                    Some(first) => self.report_duplicate("@mask", first.span, attribute.span),
+                    None => found.mask = Some(attribute),
+                },
                 unknown => {
+                    let known = ["since", "on_disk"].into_iter().chain(masks::FUNCTIONS);
                     let message = format!("unknown attribute `@{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0402, attribute.span, message)
-                        .did_you_mean(did_you_mean(unknown, ["since", "on_disk"]))
-                        .help("valid attributes are `@since(n)` and `@on_disk`");
+                        .did_you_mean(did_you_mean(unknown, known))
+                        .help("valid attributes are `@since(n)`, `@on_disk` and masks such as `@mask_default`");
                     self.report(diagnostic);
                 }
             }
@@ -245,7 +276,10 @@ impl Checker {
 
     /// The version in `@since(n)`.
     fn version(&mut self, attribute: &Attribute) -> Option<u32> {
-        let written = attribute.argument.as_ref();
+        let written = attribute
+            .arguments
+            .first()
+            .filter(|_| attribute.arguments.len() == 1);
         let version = written.and_then(|argument| argument.text.parse::<u32>().ok());
         let version = version.filter(|version| *version > 0);
         if version.is_none() {
@@ -298,7 +332,14 @@ impl Checker {
         for column in columns {
             self.cql_name(&column.name, "a column");
             let ty = self.resolve(Some(keyspace), &column.ty, Outer::Column);
-            let Attributes { since, on_disk } = self.attributes(&column.attributes);
+            let Attributes {
+                since,
+                on_disk,
+                mask,
+            } = self.attributes(&column.attributes);
+            let mask = mask.and_then(|mask| {
+                masks::check(mask, &self.model.cql_type(&ty), &mut self.diagnostics)
+            });
             self.column_rules(column, &ty, since, table_since);
             if let Some(mark) = on_disk {
                 self.on_disk_rules(column, home, mark);
@@ -310,6 +351,7 @@ impl Checker {
                 optional: column.ty.optional.is_some(),
                 order: column.order.map(|(order, _)| order).unwrap_or_default(),
                 on_disk: on_disk.is_some(),
+                mask,
                 since: since.map_or(table_since, |(version, _)| version),
                 number: None,
                 doc: column.margin.doc(),
@@ -438,6 +480,17 @@ impl Checker {
                 .help("move the counters to a separate table");
             self.report(diagnostic);
         }
+        if let Some(counter) = counters.first()
+            && table
+                .options
+                .number("default_ttl")
+                .is_some_and(|ttl| ttl > 0)
+        {
+            let message = "counters cannot expire, but the table has a `default_ttl`";
+            self.report(
+                Diagnostic::error(codes::S0208, counter.span, message).help("remove the option"),
+            );
+        }
         let numbered = table
             .columns
             .iter()
@@ -539,13 +592,5 @@ fn number(columns: &mut [Column]) {
     numbered.sort_by_key(|column| column.since);
     for (column, number) in numbered.into_iter().zip(0_u16..) {
         column.number = Some(number);
-    }
-}
-
-/// The words for a direction.
-pub(crate) fn order_word(order: Order) -> &'static str {
-    match order {
-        Order::Ascending => "ASC",
-        Order::Descending => "DESC",
     }
 }

@@ -6,7 +6,7 @@ use cql_suggest::did_you_mean;
 
 use super::checker::{Checker, TypeKind, TypeName};
 use super::resolve::{CONSTRUCTORS, Outer};
-use crate::ast::{self, Item, Name, Value};
+use crate::ast::{self, Item, Name, TypeArgument, TypeExpr, Value};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::model::{Enum, EnumValue, Field, Fields, Native, Stored, Type};
@@ -20,7 +20,9 @@ impl Checker {
                 Item::Tuple(fields) => (TypeKind::Tuple, None, &fields.name),
                 Item::Enum(enumeration) => (TypeKind::Enum, None, &enumeration.name),
                 Item::Type(fields) => (TypeKind::User, fields.keyspace.as_ref(), &fields.name),
-                Item::Keyspace(_) | Item::Table(_) | Item::RetiredTable(_) => continue,
+                Item::Keyspace(_) | Item::Table(_) | Item::View(_) | Item::RetiredTable(_) => {
+                    continue;
+                }
             };
             let builtin =
                 Native::of_name(&name.text).is_some() || CONSTRUCTORS.contains(&name.text.as_str());
@@ -29,8 +31,8 @@ impl Checker {
                 self.report(
                     Diagnostic::error(codes::S0110, name.span, message).help("choose another name"),
                 );
-            } else if kind == TypeKind::User {
-                self.short_name(name, "a type");
+            } else if let Some(keyspace) = keyspace {
+                self.member_name(&keyspace.text, name, "a type");
             } else if !names::is_camel(&name.text) {
                 let message = format!(
                     "the name of a{} must be in CamelCase, without `_`",
@@ -82,7 +84,7 @@ impl Checker {
                     self.model.user_types.push(fields);
                 }
                 Item::Enum(_) | Item::Tuple(_) | Item::Type(_) => {}
-                Item::Keyspace(_) | Item::Table(_) | Item::RetiredTable(_) => {}
+                Item::Keyspace(_) | Item::Table(_) | Item::View(_) | Item::RetiredTable(_) => {}
             }
         }
         self.reject_recursion();
@@ -120,16 +122,19 @@ impl Checker {
         let mut checked = Vec::new();
         for field in &fields.block.members {
             self.cql_name(&field.name, "a field");
-            let ty = self.resolve(keyspace, &field.ty, Outer::Frozen);
+            let unfrozen = keyspace.and(unfrozen_collection(&field.ty));
+            let ty = self.resolve(keyspace, unfrozen.unwrap_or(&field.ty), Outer::Frozen);
             checked.push(Field {
                 name: field.name.text.clone(),
                 ty,
+                is_unfrozen: unfrozen.is_some(),
                 optional: field.ty.optional.is_some(),
                 doc: field.margin.doc(),
                 span: field.name.span,
             });
         }
         let doc = self.doc(
+            keyspace,
             &fields.margin,
             fields.name.span,
             &format!("{what} `{}`", fields.name.text),
@@ -220,6 +225,7 @@ impl Checker {
             );
         }
         let doc = self.doc(
+            None,
             &enumeration.margin,
             enumeration.name.span,
             &format!("the enum `{}`", enumeration.name.text),
@@ -339,6 +345,15 @@ impl Checker {
                 .copied()
         });
     }
+}
+
+/// The collection in `unfrozen<list<int>>`.
+fn unfrozen_collection(ty: &TypeExpr) -> Option<&TypeExpr> {
+    let [TypeArgument::Type(inner)] = ty.arguments.as_slice() else {
+        return None;
+    };
+    let is_collection = matches!(inner.name.text.as_str(), "list" | "set" | "map");
+    (ty.name.text == "unfrozen" && is_collection && inner.optional.is_none()).then_some(inner)
 }
 
 /// Values of an enum with one name in Rust. Equal names were reported as equal values, unless what they store differs.

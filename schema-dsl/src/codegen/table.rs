@@ -91,7 +91,8 @@ impl TableCode<'_> {
                     .collect();
                 format!("&[{}]", entries.join(", "))
             }
-            Some(OptionValue::Number(_) | OptionValue::Text(_)) | None => "&[]".to_owned(),
+            Some(OptionValue::Number(_) | OptionValue::Text(_) | OptionValue::Boolean(_))
+            | None => "&[]".to_owned(),
         };
         out.line(&format!("caching: {caching},"));
         out.line(&format!("space: {:?},", table.space));

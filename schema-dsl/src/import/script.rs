@@ -1,153 +1,300 @@
-//! The text of imported items; its layout is made by the formatter.
+//! The text of an imported schema; its layout is made by the formatter.
 
-use super::statements::{Column, Item, Table, Type, Value};
-use crate::ast::Role;
-use crate::model::TableId;
-use crate::names::{dsl, is_plain};
+use std::collections::BTreeMap;
 
-pub(super) fn write(items: &[Item]) -> String {
-    items.iter().map(item).collect()
-}
+use crate::ast::{Order, Role};
+use crate::clause;
+use crate::definition::{Column, Schema, Table, Type, UserType};
+use crate::model::{Condition, Index, IndexPart, Keyspace, Mask, TableId, View};
+use crate::names::{dsl, dsl_text, is_plain, is_unprintable, short_class};
+use crate::options::{OptionKind, OptionValue, Options};
 
-fn item(item: &Item) -> String {
-    match item {
-        Item::Keyspace {
-            name,
-            replication,
-            durable_writes,
-        } => {
-            let durable = if *durable_writes {
-                ""
-            } else {
-                ", durable_writes = false"
-            };
-            format!(
-                "keyspace {} {{ replication = {}{durable} }}\n",
-                dsl(name),
-                value(replication)
-            )
-        }
-        Item::Type {
-            keyspace,
-            name,
-            fields,
-        } => {
-            let fields: String = fields
-                .iter()
-                .map(|(name, ty)| format!("    {} {}?\n", dsl(name), type_text(ty)))
-                .collect();
-            format!("type {}.{} {{\n{fields}}}\n", dsl(keyspace), dsl(name))
-        }
-        Item::Table(table) => table_text(table),
-    }
-}
-
-fn table_text(table: &Table) -> String {
-    let mut out = String::new();
-    for line in table.comment.lines() {
-        out.push_str(&format!("/// {line}\n"));
-    }
-    out.push_str(&format!(
-        "table {}.{} {{\n    home distributed\n",
-        dsl(&table.keyspace),
-        dsl(&table.name)
-    ));
-    let rule = TableId::of(&table.keyspace, &table.name).to_string();
-    if let Some(id) = table.id.as_ref().filter(|id| **id != rule) {
-        out.push_str(&format!("    id {id}\n"));
-    }
-    if !table.options.is_empty() {
-        let options: Vec<String> = table
-            .options
-            .iter()
-            .map(|(name, option)| format!("{name} = {}", value(option)))
-            .collect();
-        out.push_str(&format!("    options {{ {} }}\n", options.join(", ")));
-    }
-    out.push('\n');
-    let named = |name: &String| table.columns.iter().find(|column| column.name == *name);
-    for (names, role) in [
-        (&table.partition, Role::Partition),
-        (&table.clustering, Role::Clustering),
-    ] {
-        for column in names.iter().filter_map(named) {
-            let descending =
-                role == Role::Clustering && table.descending.get(&column.name) == Some(&true);
-            out.push_str(&column_text(
-                column,
-                role,
-                if descending { " desc" } else { "" },
-            ));
-        }
-    }
-    let is_key = |column: &&Column| {
-        table.partition.contains(&column.name) || table.clustering.contains(&column.name)
-    };
-    for column in table.columns.iter().filter(|column| !is_key(column)) {
-        let role = match (column.is_dropped, column.is_static) {
-            (true, _) => Role::Retired,
-            (false, true) => Role::Static,
-            (false, false) => Role::Regular,
-        };
-        // Cells of a collection are never absent; counters and collections count as empty.
-        let is_cells = matches!(column.ty.name.as_str(), "list" | "set" | "map");
-        let mark = if is_cells || role == Role::Retired {
-            ""
-        } else {
-            "?"
-        };
-        out.push_str(&column_text(column, role, mark));
-    }
-    out.push_str("}\n");
+pub(super) fn write(schema: &Schema) -> String {
+    let mut out: String = schema.keyspaces.iter().map(keyspace).collect();
+    out.extend(schema.types.iter().map(user_type));
+    out.extend(schema.tables.iter().map(|one| {
+        let mut keyspaces = schema.keyspaces.iter();
+        table(
+            one,
+            !keyspaces.any(|known| known.name == one.keyspace && known.is_application()),
+        )
+    }));
+    out.extend(schema.views.iter().map(view));
     out
 }
 
-fn column_text(column: &Column, role: Role, end: &str) -> String {
+fn keyspace(keyspace: &Keyspace) -> String {
+    let class = keyspace.replication.get("class");
+    let replication = match class.map(|class| short_class(class)) {
+        Some("LocalStrategy") | None => "local".to_owned(),
+        Some("EverywhereStrategy") => "everywhere".to_owned(),
+        Some(_) => sorted_map(&keyspace.replication),
+    };
+    let mut settings = vec![format!("replication = {replication}")];
+    if !keyspace.durable_writes {
+        settings.push("durable_writes = false".to_owned());
+    }
+    if !keyspace.tablets.is_empty() {
+        settings.push(format!("tablets = {}", sorted_map(&keyspace.tablets)));
+    }
+    if keyspace.is_strongly_consistent {
+        settings.push("consistency = global".to_owned());
+    }
     format!(
-        "    {} {} {}{end}\n",
-        role.keyword(),
-        dsl(&column.name),
-        type_text(&column.ty)
+        "keyspace {} {{ {} }}\n",
+        dsl(&keyspace.name),
+        settings.join(", ")
     )
 }
 
-fn type_text(ty: &Type) -> String {
-    let name = if ty.quoted {
-        dsl(&ty.name)
-    } else {
-        ty.name.clone()
-    };
-    match ty.arguments.as_slice() {
-        [] => name,
-        // The language says of itself that tuples and vectors are frozen.
-        [tuple] if name == "frozen" && matches!(tuple.name.as_str(), "tuple" | "vector") => {
-            type_text(tuple)
+fn user_type(ty: &UserType) -> String {
+    let fields = ty.fields.iter().map(|(name, ty)| {
+        let text = type_text(ty);
+        if ty.is_bare_collection() {
+            format!("{} unfrozen<{text}>?\n", dsl(name))
+        } else {
+            format!("{} {text}?\n", dsl(name))
         }
-        arguments => {
-            let arguments: Vec<String> = arguments.iter().map(type_text).collect();
-            format!("{name}<{}>", arguments.join(", "))
+    });
+    format!(
+        "type {}.{} {{\n{}}}\n",
+        dsl(&ty.keyspace),
+        dsl(&ty.name),
+        String::from_iter(fields)
+    )
+}
+
+/// The comment as documentation, and the `options` line, which takes a comment that documentation would change.
+fn comment_and_options(comment: &str, options: &Options) -> (String, String) {
+    let is_kept = |line: &str| line.trim_end() == line && !line.contains(is_unprintable);
+    let mut settings = Vec::new();
+    let mut doc = String::new();
+    if !comment.split('\n').all(is_kept) {
+        settings.push(format!("comment = {}", dsl_text(comment)));
+    } else if !comment.is_empty() {
+        doc.extend(comment.split('\n').map(|line| format!("/// {line}\n")));
+    }
+    settings.extend(
+        options
+            .set
+            .iter()
+            .map(|(spec, value)| format!("{} = {}", spec.name, option(spec.kind, value))),
+    );
+    if settings.is_empty() {
+        return (doc, String::new());
+    }
+    (doc, format!("options {{ {} }}\n", settings.join(", ")))
+}
+
+fn table(table: &Table, needs_home: bool) -> String {
+    let (mut out, options) = comment_and_options(&table.comment, &table.options);
+    out.push_str(&format!(
+        "table {}.{} {{\n",
+        dsl(&table.keyspace),
+        dsl(&table.name)
+    ));
+    if needs_home {
+        out.push_str("home distributed\n");
+    }
+    let rule = TableId::of(&table.keyspace, &table.name).to_string();
+    if let Some(id) = table.id.as_ref().filter(|id| !needs_home || **id != rule) {
+        out.push_str(&format!("id {id}\n"));
+    }
+    out.push_str(&options);
+    out.push('\n');
+    out.extend(table.columns.iter().map(column));
+    out.push('\n');
+    out.extend(table.indexes.iter().map(index));
+    out + "}\n"
+}
+
+fn column(column: &Column) -> String {
+    let is_user_type =
+        matches!(&column.ty, Type::Named(name) if crate::model::Native::of_name(name).is_none());
+    // What is stored as cells is never absent, only empty.
+    let is_cells = column.ty.is_bare_collection() || is_user_type;
+    let end = match column.role {
+        Role::Clustering if column.order == Order::Descending => " desc",
+        Role::Static | Role::Regular if !is_cells => "?",
+        Role::Partition | Role::Clustering | Role::Static | Role::Regular | Role::Retired => "",
+    };
+    let masked = column.mask.as_ref().map(|one| mask(one, &column.ty));
+    format!(
+        "{} {} {}{end}{}\n",
+        column.role.keyword(),
+        dsl(&column.name),
+        type_text(&column.ty),
+        masked.unwrap_or_default()
+    )
+}
+
+fn mask(mask: &Mask, column: &Type) -> String {
+    let takes_strings =
+        mask.function != "mask_replace" || clause::has_string_literals(&column.to_string());
+    let arguments = mask.arguments.iter().map(|literal| {
+        let string = literal
+            .strip_prefix('\'')
+            .and_then(|rest| rest.strip_suffix('\''));
+        match string {
+            Some(string) if takes_strings => dsl_text(&string.replace("''", "'")),
+            _ if literal == "NULL" => "null".to_owned(),
+            _ => scalar(literal),
+        }
+    });
+    format!(
+        " @{}({})",
+        dsl(&mask.function),
+        Vec::from_iter(arguments).join(", ")
+    )
+}
+
+fn index(index: &Index) -> String {
+    let column = dsl(&index.column);
+    let mut out = match index.part {
+        None | Some(IndexPart::Values) => format!("index {} on {column}", dsl(&index.name)),
+        Some(part) => format!("index {} on {}({column})", dsl(&index.name), part.keyword()),
+    };
+    if index.is_local {
+        out.push_str(" local");
+    }
+    match index.class.as_deref() {
+        Some(Index::SASI) => out.push_str(" using sasi"),
+        Some(class) => out.push_str(&format!(" using {}", dsl(class))),
+        None => {}
+    }
+    if !index.options.is_empty() {
+        out.push_str(&format!(" {}", sorted_map(&index.options)));
+    }
+    out + "\n"
+}
+
+fn view(view: &View) -> String {
+    let (mut out, options) = comment_and_options(&view.doc, &view.options);
+    out.push_str(&format!(
+        "view {}.{} of {} {{\n",
+        dsl(&view.keyspace),
+        dsl(&view.name),
+        dsl(&view.base)
+    ));
+    let implied = Vec::from_iter(view.key().map(|column| Condition::not_null(&column.name)));
+    if view.conditions != implied {
+        out.push_str(&format!(
+            "where {}\n",
+            dsl_text(&clause::joined(&view.conditions))
+        ));
+    }
+    out.push_str(&options);
+    out.push('\n');
+    for column in view.key().chain(view.with_role(Role::Regular)) {
+        let order = if column.order == Order::Descending {
+            " desc"
+        } else {
+            ""
+        };
+        out.push_str(&format!(
+            "{} {}{order}\n",
+            column.role.keyword(),
+            dsl(&column.name)
+        ));
+    }
+    if view.has_all_columns {
+        out.push_str("column *\n");
+    }
+    out + "}\n"
+}
+
+fn type_text(ty: &Type) -> String {
+    match (ty, ty.thawed()) {
+        (Type::Named(name), _) => dsl(name),
+        (Type::Literal(text), _) => scalar(text),
+        // The language says of itself that tuples and vectors are frozen.
+        (_, inner @ Type::Composed(name, _))
+            if inner != ty && matches!(name.as_str(), "tuple" | "vector") =>
+        {
+            type_text(inner)
+        }
+        (Type::Composed(name, arguments), _) => {
+            format!(
+                "{}<{}>",
+                dsl(name),
+                Vec::from_iter(arguments.iter().map(type_text)).join(", ")
+            )
         }
     }
 }
 
-fn value(value: &Value) -> String {
-    let quoted = |text: &String| format!("\"{}\"", text.replace('"', "\"\"").replace('\n', " "));
-    match value {
-        Value::Word(word) => word.clone(),
-        Value::Text(text) => quoted(text),
-        Value::Map(entries) => {
-            let key = |text: &String| {
-                if is_plain(text) {
-                    text.clone()
-                } else {
-                    quoted(text)
-                }
+/// The value as the language writes it: times get the unit that CQL leaves out.
+fn option(kind: OptionKind, value: &OptionValue) -> String {
+    match (kind, value) {
+        (OptionKind::Seconds, OptionValue::Number(number)) => readable(number.parse().unwrap_or(0)),
+        (OptionKind::Milliseconds, OptionValue::Number(number)) => {
+            match number.parse::<u64>().unwrap_or(0) {
+                whole if whole % 1000 == 0 => readable(whole / 1000),
+                milliseconds => format!("{milliseconds}ms"),
+            }
+        }
+        (_, OptionValue::Number(number)) if is_number(number) => number.clone(),
+        // The language has no exponents.
+        (_, OptionValue::Number(number)) => scalar(
+            &number
+                .parse::<f64>()
+                .map_or(number.clone(), |number| number.to_string()),
+        ),
+        (_, OptionValue::Boolean(on)) => on.to_string(),
+        (_, OptionValue::Text(text)) => dsl_text(text),
+        (_, OptionValue::Map(entries)) => {
+            let of = |name: &str| {
+                entries
+                    .iter()
+                    .find(|(key, _)| key == name)
+                    .map(|(_, value)| value.as_str())
             };
-            let entries: Vec<String> = entries
-                .iter()
-                .map(|(name, value)| format!("{} = {}", key(name), quoted(value)))
-                .collect();
-            format!("{{ {} }}", entries.join(", "))
+            match (entries.len(), of("keys"), of("rows_per_partition")) {
+                (2, Some("ALL"), Some("ALL")) => "all".to_owned(),
+                (2, Some("ALL"), Some("NONE")) => "keys".to_owned(),
+                (2, Some("NONE"), Some("ALL")) => "rows".to_owned(),
+                (2, Some("NONE"), Some("NONE")) => "none".to_owned(),
+                _ => map(entries.iter().map(|(key, value)| (key, value))),
+            }
         }
     }
+}
+
+/// Seconds in the largest unit that gives a whole number.
+fn readable(seconds: u64) -> String {
+    let unit = [(86_400, "d"), (3_600, "h"), (60, "m")]
+        .into_iter()
+        .find(|(factor, _)| seconds > 0 && seconds.is_multiple_of(*factor));
+    match unit {
+        Some((factor, unit)) => format!("{}{unit}", seconds / factor),
+        None => format!("{seconds}s"),
+    }
+}
+
+/// A map with its class first.
+fn sorted_map(entries: &BTreeMap<String, String>) -> String {
+    let (class, rest): (Vec<_>, Vec<_>) = entries.iter().partition(|(key, _)| *key == "class");
+    map(class.into_iter().chain(rest))
+}
+
+fn map<'a>(entries: impl Iterator<Item = (&'a String, &'a String)>) -> String {
+    let entries =
+        Vec::from_iter(entries.map(|(key, value)| format!("{} = {}", dsl(key), scalar(value))));
+    format!("{{ {} }}", entries.join(", "))
+}
+
+/// A number or word as it is, anything else between quotes.
+fn scalar(text: &str) -> String {
+    if is_number(text) || is_plain(text) {
+        text.to_owned()
+    } else {
+        dsl_text(text)
+    }
+}
+
+fn is_number(text: &str) -> bool {
+    let unsigned = text.strip_prefix('-').unwrap_or(text);
+    unsigned
+        .splitn(2, '.')
+        .all(|part| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit()))
 }

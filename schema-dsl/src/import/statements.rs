@@ -2,513 +2,434 @@
 
 use std::collections::BTreeMap;
 
+use super::reader::{Parsed, Reader, Value};
 use super::tokens::{Kind, Token};
+use crate::ast::{Order, Role};
+use crate::clause;
 use crate::codes;
+use crate::definition::{Column, Schema, Table, UserType};
 use crate::diagnostic::Diagnostic;
-use crate::options::{OPTIONS, OptionKind};
-use crate::parse::DEPTH_MAX;
-use crate::source::Span;
+use crate::model::{Index, IndexPart, Keyspace, Mask, TableId, View, ViewColumn};
+use crate::options::{OPTIONS, OptionKind, OptionValue, Options};
 
-/// Something that the script creates.
-#[derive(Debug)]
-pub(super) enum Item {
-    Keyspace {
-        name: String,
-        replication: Value,
-        durable_writes: bool,
-    },
-    Type {
-        keyspace: String,
-        name: String,
-        fields: Vec<(String, Type)>,
-    },
-    Table(Table),
-}
-
-/// A table under construction.
-#[derive(Debug, Default)]
-pub(super) struct Table {
-    pub(super) keyspace: String,
-    pub(super) name: String,
-    pub(super) columns: Vec<Column>,
-    pub(super) partition: Vec<String>,
-    pub(super) clustering: Vec<String>,
-    pub(super) descending: BTreeMap<String, bool>,
-    pub(super) comment: String,
-    pub(super) id: Option<String>,
-    pub(super) options: Vec<(&'static str, Value)>,
-}
-
-#[derive(Debug)]
-pub(super) struct Column {
-    pub(super) name: String,
-    pub(super) ty: Type,
-    pub(super) is_static: bool,
-    pub(super) is_dropped: bool,
-}
-
-/// A type as CQL writes it.
-#[derive(Clone, Debug)]
-pub(super) struct Type {
-    pub(super) name: String,
-    pub(super) quoted: bool,
-    pub(super) arguments: Vec<Type>,
-}
-
-/// The value of a property.
-#[derive(Clone, Debug)]
-pub(super) enum Value {
-    Word(String),
-    Text(String),
-    Map(Vec<(String, String)>),
-}
-
-/// The rest of this statement cannot be read; it has been reported.
-struct Skip;
-
-type Parsed<T> = Result<T, Skip>;
-
-pub(super) fn read(tokens: &[Token]) -> (Vec<Item>, Vec<Diagnostic>) {
-    let mut reader = Reader {
-        tokens,
-        at: 0,
-        items: Vec::new(),
-        keyspace: None,
-        diagnostics: Vec::new(),
-    };
+pub(super) fn read(tokens: &[Token]) -> (Schema, Vec<Diagnostic>) {
+    let mut reader = Reader::new(tokens);
+    let mut schema = Schema::default();
     while reader.peek() != &Kind::End {
-        if reader.statement().is_err() {
-            reader.skip();
-        }
+        let _reported = statement(&mut reader, &mut schema);
+        reader.skip();
     }
-    (reader.items, reader.diagnostics)
+    (schema, reader.diagnostics)
 }
 
-struct Reader<'a> {
-    tokens: &'a [Token],
-    at: usize,
-    items: Vec<Item>,
-    /// The keyspace of USE, or the last one created.
-    keyspace: Option<String>,
-    diagnostics: Vec<Diagnostic>,
-}
-
-impl Reader<'_> {
-    fn peek(&self) -> &Kind {
-        self.tokens
-            .get(self.at)
-            .map_or(&Kind::End, |token| &token.kind)
+fn statement(reader: &mut Reader<'_>, schema: &mut Schema) -> Parsed<()> {
+    if reader.peek() == &Kind::Punct(';') {
+        return Ok(());
     }
-
-    fn span(&self) -> Span {
-        let last = self.tokens.last().map(|token| token.span);
-        let span = self.tokens.get(self.at).map(|token| token.span).or(last);
-        // There is always the token of the end.
-        span.unwrap_or_else(|| unreachable!("the script has no tokens"))
-    }
-
-    fn bump(&mut self) -> Kind {
-        let kind = self.peek().clone();
-        if kind != Kind::End {
-            self.at += 1;
-        }
-        kind
-    }
-
-    fn eat(&mut self, punct: char) -> bool {
-        let found = self.peek() == &Kind::Punct(punct);
-        if found {
-            self.bump();
-        }
-        found
-    }
-
-    fn eat_word(&mut self, word: &str) -> bool {
-        let found = matches!(self.peek(), Kind::Word(found) if found == word);
-        if found {
-            self.bump();
-        }
-        found
-    }
-
-    fn expect(&mut self, punct: char) -> Parsed<()> {
-        if self.eat(punct) {
-            Ok(())
-        } else {
-            self.fail(&format!("expected `{punct}`"))
-        }
-    }
-
-    fn fail<T>(&mut self, message: &str) -> Parsed<T> {
-        let diagnostic = Diagnostic::error(codes::S0003, self.span(), message)
-            .help("provide the output of DESCRIBE; this statement is skipped");
-        self.diagnostics.push(diagnostic);
-        Err(Skip)
-    }
-
-    /// To the end of the statement.
-    fn skip(&mut self) {
-        while !matches!(self.bump(), Kind::End | Kind::Punct(';')) {}
-    }
-
-    fn statement(&mut self) -> Parsed<()> {
-        let start = self.span();
-        if self.eat(';') {
-            return Ok(());
-        }
-        if self.eat_word("use") {
-            self.keyspace = Some(self.name()?);
-            return self.end();
-        }
-        let (create, alter) = (self.eat_word("create"), self.eat_word("alter"));
-        if create && self.eat_word("keyspace") {
-            return self.keyspace();
-        }
-        if create && self.eat_word("type") {
-            return self.user_type();
-        }
-        if create && (self.eat_word("table") || self.eat_word("columnfamily")) {
-            return self.table();
-        }
-        if alter && self.eat_word("table") {
-            return self.dropped_column();
-        }
+    if reader.eat_words("use") {
+        reader.keyspace = Some(reader.name()?);
+        reader.end()?;
+    } else if reader.eat_words("create keyspace") {
+        schema.keyspaces.push(keyspace(reader)?);
+    } else if reader.eat_words("create type") {
+        schema.types.push(user_type(reader)?);
+    } else if reader.eat_words("create table") || reader.eat_words("create columnfamily") {
+        schema.tables.push(table(reader)?);
+    } else if reader.eat_words("create index") || reader.eat_words("create custom index") {
+        index(reader, schema)?;
+    } else if reader.eat_words("create materialized view") {
+        let view = view(reader, schema)?;
+        schema.views.push(view);
+    } else if reader.eat_words("alter table") {
+        alter_table(reader, schema)?;
+    } else {
         let message = "this statement has no equivalent in the schema DSL";
-        let warning = Diagnostic::warning(codes::S0004, start, message)
-            .help("keyspaces, types and tables are imported; anything else is skipped");
-        self.diagnostics.push(warning);
-        self.skip();
-        Ok(())
+        let help =
+            "keyspaces, types, tables, indexes and views are imported; anything else is skipped";
+        reader.warn(codes::S0004, reader.span(), message, help);
     }
+    Ok(())
+}
 
-    fn end(&mut self) -> Parsed<()> {
-        match self.peek() {
-            Kind::End => Ok(()),
-            _ => self.expect(';'),
-        }
-    }
-
-    fn name(&mut self) -> Parsed<String> {
-        match self.peek().clone() {
-            Kind::Word(text) | Kind::Name(text) => {
-                self.bump();
-                Ok(text)
+fn keyspace(reader: &mut Reader<'_>) -> Parsed<Keyspace> {
+    reader.eat_words("if not exists");
+    let mut keyspace = Keyspace {
+        span: reader.span(),
+        name: reader.name()?,
+        doc: String::new(),
+        replication: BTreeMap::from([("class".to_owned(), "LocalStrategy".to_owned())]),
+        durable_writes: true,
+        tablets: BTreeMap::new(),
+        is_strongly_consistent: false,
+    };
+    while reader.eat_words("with") || reader.eat_words("and") {
+        let (place, property) = (reader.span(), reader.name()?);
+        reader.expect('=')?;
+        match (property.as_str(), reader.value()?) {
+            ("replication", Value::Map(entries)) => {
+                keyspace.replication = entries.into_iter().collect()
             }
-            Kind::Text(_) | Kind::Punct(_) | Kind::End => self.fail("expected a name"),
-        }
-    }
-
-    fn if_not_exists(&mut self) {
-        let _optional = self.eat_word("if") && self.eat_word("not") && self.eat_word("exists");
-    }
-
-    fn qualified_name(&mut self) -> Parsed<(String, String)> {
-        self.if_not_exists();
-        let first = self.name()?;
-        if self.eat('.') {
-            return Ok((first, self.name()?));
-        }
-        match self.keyspace.clone() {
-            Some(keyspace) => Ok((keyspace, first)),
-            None => self.fail(&format!(
-                "`{first}` has no keyspace, and there is no USE before it"
-            )),
-        }
-    }
-
-    fn keyspace(&mut self) -> Parsed<()> {
-        self.if_not_exists();
-        let name = self.name()?;
-        let mut replication = Value::Word("local".to_owned());
-        let mut durable_writes = true;
-        if self.eat_word("with") {
-            loop {
-                let property = self.name()?;
-                self.expect('=')?;
-                let value = self.value()?;
-                match (property.as_str(), value) {
-                    ("replication", Value::Map(entries)) => replication = strategy(entries),
-                    ("durable_writes", Value::Word(word)) => durable_writes = word != "false",
-                    // Tablets and the like are decided by the cluster.
-                    (_, Value::Map(_) | Value::Word(_) | Value::Text(_)) => {}
-                }
-                if !self.eat_word("and") {
-                    break;
-                }
+            ("tablets", Value::Map(entries)) => keyspace.tablets = entries.into_iter().collect(),
+            ("durable_writes", Value::Scalar(word)) => keyspace.durable_writes = word != "false",
+            ("consistency", Value::Scalar(word)) => {
+                keyspace.is_strongly_consistent = word == "global"
             }
-        }
-        self.end()?;
-        self.keyspace = Some(name.clone());
-        self.items.push(Item::Keyspace {
-            name,
-            replication,
-            durable_writes,
-        });
-        Ok(())
-    }
-
-    fn user_type(&mut self) -> Parsed<()> {
-        let (keyspace, name) = self.qualified_name()?;
-        self.expect('(')?;
-        let mut fields = Vec::new();
-        while !self.eat(')') {
-            fields.push((self.name()?, self.ty(0)?));
-            if !self.eat(',') && self.peek() != &Kind::Punct(')') {
-                return self.fail("expected `,` or `)`");
-            }
-        }
-        self.end()?;
-        self.items.push(Item::Type {
-            keyspace,
-            name,
-            fields,
-        });
-        Ok(())
-    }
-
-    fn table(&mut self) -> Parsed<()> {
-        let (keyspace, name) = self.qualified_name()?;
-        let mut table = Table {
-            keyspace,
-            name,
-            ..Table::default()
-        };
-        self.expect('(')?;
-        while !self.eat(')') {
-            if self.eat_word("primary") {
-                self.primary_key(&mut table)?;
-            } else {
-                self.column(&mut table)?;
-            }
-            if !self.eat(',') && self.peek() != &Kind::Punct(')') {
-                return self.fail("expected `,` or `)`");
-            }
-        }
-        if self.eat_word("with") {
-            loop {
-                self.property(&mut table)?;
-                if !self.eat_word("and") {
-                    break;
-                }
-            }
-        }
-        self.end()?;
-        self.items.push(Item::Table(table));
-        Ok(())
-    }
-
-    fn column(&mut self, table: &mut Table) -> Parsed<()> {
-        let name = self.name()?;
-        let ty = self.ty(0)?;
-        let is_static = self.eat_word("static");
-        if self.eat_word("primary") {
-            if !self.eat_word("key") {
-                return self.fail("expected KEY");
-            }
-            table.partition.push(name.clone());
-        }
-        table.columns.push(Column {
-            name,
-            ty,
-            is_static,
-            is_dropped: false,
-        });
-        Ok(())
-    }
-
-    fn primary_key(&mut self, table: &mut Table) -> Parsed<()> {
-        if !self.eat_word("key") {
-            return self.fail("expected KEY");
-        }
-        self.expect('(')?;
-        if self.eat('(') {
-            loop {
-                table.partition.push(self.name()?);
-                if !self.eat(',') {
-                    break;
-                }
-            }
-            self.expect(')')?;
-        } else {
-            table.partition.push(self.name()?);
-        }
-        while self.eat(',') {
-            table.clustering.push(self.name()?);
-        }
-        self.expect(')')
-    }
-
-    fn property(&mut self, table: &mut Table) -> Parsed<()> {
-        let place = self.span();
-        let name = self.name()?;
-        match name.as_str() {
-            "clustering" => {
-                let _order_by = self.eat_word("order") && self.eat_word("by");
-                self.expect('(')?;
-                loop {
-                    let column = self.name()?;
-                    let descending = self.eat_word("desc");
-                    let _ascending = self.eat_word("asc");
-                    table.descending.insert(column, descending);
-                    if !self.eat(',') {
-                        return self.expect(')');
-                    }
-                }
-            }
-            // Old tables without rows of cells cannot be described.
-            "compact" => return self.fail("compact storage has no equivalent in the schema DSL"),
-            _ => {}
-        }
-        self.expect('=')?;
-        let value = self.value()?;
-        let spec = OPTIONS.iter().find(|spec| spec.cql == name);
-        match (name.as_str(), value, spec) {
-            ("comment", Value::Text(comment), _) => table.comment = comment,
-            ("id", Value::Word(id), _) => table.id = Some(id),
-            (_, value, Some(spec)) => table
-                .options
-                .push((spec.name, in_language(spec.kind, value))),
-            (_, _, None) => {
+            (name, Value::Map(_) | Value::Scalar(_)) => {
                 let message = format!("the property `{name}` has no equivalent in the schema DSL");
-                let warning =
-                    Diagnostic::warning(codes::S0207, place, message).help("it is skipped");
-                self.diagnostics.push(warning);
-            }
-        }
-        Ok(())
-    }
-
-    fn value(&mut self) -> Parsed<Value> {
-        match self.bump() {
-            Kind::Word(word) => Ok(Value::Word(word)),
-            Kind::Text(text) => Ok(Value::Text(text)),
-            Kind::Punct('{') => {
-                let mut entries = Vec::new();
-                while !self.eat('}') {
-                    let key = self.scalar()?;
-                    self.expect(':')?;
-                    entries.push((key, self.scalar()?));
-                    if !self.eat(',') && self.peek() != &Kind::Punct('}') {
-                        return self.fail("expected `,` or `}`");
-                    }
-                }
-                Ok(Value::Map(entries))
-            }
-            Kind::Name(_) | Kind::Punct(_) | Kind::End => self.fail("expected a value"),
-        }
-    }
-
-    fn scalar(&mut self) -> Parsed<String> {
-        match self.peek().clone() {
-            Kind::Word(text) | Kind::Text(text) => {
-                self.bump();
-                Ok(text)
-            }
-            Kind::Name(_) | Kind::Punct(_) | Kind::End => {
-                self.fail("expected a string or a number")
+                reader.warn(codes::S0207, place, &message, "it is skipped");
             }
         }
     }
+    reader.end()?;
+    reader.keyspace = Some(keyspace.name.clone());
+    Ok(keyspace)
+}
 
-    fn ty(&mut self, depth: usize) -> Parsed<Type> {
-        if depth >= DEPTH_MAX {
-            return self.fail("the type is nested too deeply");
-        }
-        let quoted = matches!(self.peek(), Kind::Name(_));
-        let name = self.name()?;
-        let mut arguments = Vec::new();
-        if self.eat('<') {
-            loop {
-                arguments.push(self.ty(depth + 1)?);
-                if !self.eat(',') {
-                    break;
-                }
-            }
-            self.expect('>')?;
-        }
-        Ok(Type {
-            name,
-            quoted,
-            arguments,
-        })
-    }
+fn user_type(reader: &mut Reader<'_>) -> Parsed<UserType> {
+    let (keyspace, name) = reader.qualified_name()?;
+    reader.expect('(')?;
+    let fields = reader.list(')', |reader| Ok((reader.name()?, reader.ty(0)?)))?;
+    reader.end()?;
+    Ok(UserType {
+        keyspace,
+        name,
+        fields,
+    })
+}
 
-    /// `ALTER TABLE t DROP c USING TIMESTAMP n` behind a table that still has `c`.
-    fn dropped_column(&mut self) -> Parsed<()> {
-        let place = self.span();
-        let (keyspace, name) = self.qualified_name()?;
-        if !self.eat_word("drop") {
-            let message = "only ALTER TABLE ... DROP is imported";
-            let help = "it is skipped";
-            self.diagnostics
-                .push(Diagnostic::warning(codes::S0004, place, message).help(help));
-            self.skip();
+fn table(reader: &mut Reader<'_>) -> Parsed<Table> {
+    let (keyspace, name) = reader.qualified_name()?;
+    let (mut rest, mut key) = (Vec::new(), Vec::new());
+    reader.expect('(')?;
+    reader.list(')', |reader| {
+        if reader.eat_words("primary key") {
+            key = primary_key(reader)?;
             return Ok(());
         }
-        let column = self.name()?;
-        let table = self.items.iter_mut().find_map(|item| match item {
-            Item::Table(table) if table.keyspace == keyspace && table.name == name => Some(table),
-            Item::Table(_) | Item::Keyspace { .. } | Item::Type { .. } => None,
-        });
-        let found =
-            table.and_then(|table| table.columns.iter_mut().find(|known| known.name == column));
-        match found {
-            Some(column) => column.is_dropped = true,
-            None => return self.fail(&format!("`{keyspace}.{name}` has no column `{column}`")),
+        let column = column(reader)?;
+        if reader.eat_words("primary key") {
+            key = vec![(column.name.clone(), Role::Partition)];
         }
-        self.skip();
+        rest.push(column);
         Ok(())
+    })?;
+    let With {
+        orders,
+        comment,
+        id,
+        options,
+    } = with(reader)?;
+    let mut columns = Vec::new();
+    for (name, role) in key {
+        let Some(place) = rest.iter().position(|column| column.name == name) else {
+            return reader.fail(&format!(
+                "the primary key names `{name}`, which is no column"
+            ));
+        };
+        let order = orders.get(&name).copied().unwrap_or_default();
+        columns.push(Column {
+            role,
+            order,
+            ..rest.remove(place)
+        });
     }
+    columns.append(&mut rest);
+    Ok(Table {
+        keyspace,
+        name,
+        columns,
+        comment,
+        id,
+        options,
+        indexes: Vec::new(),
+    })
 }
 
-/// The short forms of the two strategies without options.
-fn strategy(entries: Vec<(String, String)>) -> Value {
-    let class = entries
-        .iter()
-        .find(|(key, _)| key == "class")
-        .map(|(_, class)| class.as_str());
-    match class.map(|class| class.rsplit('.').next().unwrap_or(class)) {
-        Some("LocalStrategy") => Value::Word("local".to_owned()),
-        Some("EverywhereStrategy") => Value::Word("everywhere".to_owned()),
-        Some(_) | None => Value::Map(entries),
-    }
+fn column(reader: &mut Reader<'_>) -> Parsed<Column> {
+    Ok(Column {
+        name: reader.name()?,
+        ty: reader.ty(0)?,
+        role: if reader.eat_words("static") {
+            Role::Static
+        } else {
+            Role::Regular
+        },
+        order: Order::Ascending,
+        mask: if reader.eat_words("masked with") {
+            Some(mask(reader)?)
+        } else {
+            None
+        },
+    })
 }
 
-/// The value as the language writes it: times get the unit that CQL leaves out.
-fn in_language(kind: OptionKind, value: Value) -> Value {
-    match (kind, value) {
-        (OptionKind::Seconds, Value::Word(number)) => Value::Word(readable(&number)),
-        (OptionKind::Milliseconds, Value::Word(number)) => {
-            let seconds = number.parse::<u64>().unwrap_or(0) / 1000;
-            Value::Word(readable(&seconds.to_string()))
+fn mask(reader: &mut Reader<'_>) -> Parsed<Mask> {
+    if reader.eat_words("default") {
+        return Ok(Mask {
+            function: "mask_default".to_owned(),
+            arguments: Vec::new(),
+        });
+    }
+    let mut function = reader.name()?;
+    if reader.eat('.') {
+        function = reader.name()?;
+    }
+    reader.expect('(')?;
+    let arguments = reader.list(')', |reader| {
+        Ok(clause::text(
+            &reader.until(|kind| matches!(kind, Kind::Punct(',' | ')'))),
+        ))
+    })?;
+    Ok(Mask {
+        function,
+        arguments,
+    })
+}
+
+fn primary_key(reader: &mut Reader<'_>) -> Parsed<Vec<(String, Role)>> {
+    reader.expect('(')?;
+    let partition = if reader.eat('(') {
+        reader.list(')', Reader::name)?
+    } else {
+        vec![reader.name()?]
+    };
+    reader.eat(',');
+    let clustering = reader.list(')', Reader::name)?;
+    let partition = partition.into_iter().map(|name| (name, Role::Partition));
+    Ok(partition
+        .chain(clustering.into_iter().map(|name| (name, Role::Clustering)))
+        .collect())
+}
+
+/// The WITH clause of a table or view.
+#[derive(Default)]
+struct With {
+    orders: BTreeMap<String, Order>,
+    comment: String,
+    id: Option<String>,
+    options: Options,
+}
+
+/// Reads to the end of the statement.
+fn with(reader: &mut Reader<'_>) -> Parsed<With> {
+    let mut with = With::default();
+    while reader.eat_words("with") || reader.eat_words("and") {
+        if reader.eat_words("clustering order by") {
+            reader.expect('(')?;
+            with.orders.extend(reader.list(')', |reader| {
+                let name = reader.name()?;
+                reader.eat_words("asc");
+                Ok((
+                    name,
+                    if reader.eat_words("desc") {
+                        Order::Descending
+                    } else {
+                        Order::Ascending
+                    },
+                ))
+            })?);
+        } else if reader.eat_words("compact storage") {
+            return reader.fail("compact storage has no equivalent in the schema DSL");
+        } else {
+            property(reader, &mut with)?;
         }
-        (OptionKind::Caching, Value::Map(entries)) => {
-            let of = |name: &str| {
-                entries
-                    .iter()
-                    .find(|(key, _)| key == name)
-                    .map(|(_, value)| value.as_str())
+    }
+    reader.end()?;
+    Ok(with)
+}
+
+fn property(reader: &mut Reader<'_>, with: &mut With) -> Parsed<()> {
+    let (place, name) = (reader.span(), reader.name()?);
+    reader.expect('=')?;
+    let spec = OPTIONS.iter().find(|spec| spec.cql == name);
+    match (name.as_str(), reader.value()?, spec) {
+        ("comment", Value::Scalar(comment), _) => with.comment = comment,
+        ("id", Value::Scalar(id), _) if TableId::parse(&id).is_some() => with.id = Some(id),
+        ("extensions", Value::Map(entries), _) if entries.is_empty() => {}
+        (_, Value::Map(entries), Some(spec))
+            if matches!(spec.kind, OptionKind::Map | OptionKind::Caching) =>
+        {
+            with.options.set.push((spec, OptionValue::Map(entries)));
+        }
+        (_, Value::Scalar(text), Some(spec)) => {
+            let value = match spec.kind {
+                OptionKind::Boolean => OptionValue::Boolean(text.eq_ignore_ascii_case("true")),
+                OptionKind::Seconds | OptionKind::Milliseconds | OptionKind::Number => {
+                    OptionValue::Number(text)
+                }
+                OptionKind::Text | OptionKind::Caching | OptionKind::Map => OptionValue::Text(text),
             };
-            match (entries.len(), of("keys"), of("rows_per_partition")) {
-                (2, Some("ALL"), Some("ALL")) => Value::Word("all".to_owned()),
-                (2, Some("ALL"), Some("NONE")) => Value::Word("keys".to_owned()),
-                (2, Some("NONE"), Some("ALL")) => Value::Word("rows".to_owned()),
-                (2, Some("NONE"), Some("NONE")) => Value::Word("none".to_owned()),
-                _ => Value::Map(entries),
-            }
+            with.options.set.push((spec, value));
         }
-        (_, value) => value,
+        _ => {
+            let message = format!("the property `{name}` has no equivalent in the schema DSL");
+            reader.warn(codes::S0207, place, &message, "it is skipped");
+        }
+    }
+    Ok(())
+}
+
+/// The table that a statement names, which an earlier one has created.
+fn known_table<'a>(reader: &mut Reader<'_>, schema: &'a mut Schema) -> Parsed<&'a mut Table> {
+    let (keyspace, name) = reader.qualified_name()?;
+    let mut tables = schema.tables.iter_mut();
+    match tables.rfind(|table| table.keyspace == keyspace && table.name == name) {
+        Some(table) => Ok(table),
+        None => reader.fail(&format!(
+            "the table `{keyspace}.{name}` is not created before this statement"
+        )),
     }
 }
 
-/// Seconds in the largest unit that gives a whole number.
-fn readable(seconds: &str) -> String {
-    let seconds = seconds.parse::<u64>().unwrap_or(0);
-    let unit = [(86_400, "d"), (3_600, "h"), (60, "m")]
-        .into_iter()
-        .find(|(factor, _)| seconds > 0 && seconds % factor == 0);
-    match unit {
-        Some((factor, unit)) => format!("{}{unit}", seconds / factor),
-        None => format!("{seconds}s"),
+fn index(reader: &mut Reader<'_>, schema: &mut Schema) -> Parsed<()> {
+    reader.eat_words("if not exists");
+    let (span, mut name) = (reader.span(), None);
+    if !reader.eat_words("on") {
+        name = Some(reader.name()?);
+        reader.expect_words("on")?;
     }
+    let table = known_table(reader, schema)?;
+    reader.expect('(')?;
+    let is_local = reader.eat('(');
+    if is_local {
+        reader.list(')', Reader::name)?;
+        reader.expect(',')?;
+    }
+    let mut column = reader.name()?;
+    let part = IndexPart::of_keyword(&column).filter(|_| reader.eat('('));
+    if part.is_some() {
+        column = reader.name()?;
+        reader.expect(')')?;
+    }
+    reader.expect(')')?;
+    let class = if reader.eat_words("using") {
+        Some(reader.scalar()?)
+    } else {
+        None
+    };
+    let mut options = BTreeMap::new();
+    if reader.eat_words("with options") {
+        reader.expect('=')?;
+        match reader.value()? {
+            Value::Map(entries) => options.extend(entries),
+            Value::Scalar(_) => return reader.fail("expected a map"),
+        }
+    }
+    reader.end()?;
+    let name = name.unwrap_or_else(|| {
+        let mut stem = format!("{}_{column}_idx", table.name);
+        stem.retain(|c| c.is_ascii_alphanumeric() || c == '_');
+        match table
+            .indexes
+            .iter()
+            .filter(|other| other.name.starts_with(&stem))
+            .count()
+        {
+            0 => stem,
+            taken => format!("{stem}_{taken}"),
+        }
+    });
+    table.indexes.push(Index {
+        name,
+        column,
+        part,
+        is_local,
+        class,
+        options,
+        doc: String::new(),
+        span,
+    });
+    Ok(())
+}
+
+fn view(reader: &mut Reader<'_>, schema: &mut Schema) -> Parsed<View> {
+    let span = reader.span();
+    let (keyspace, name) = reader.qualified_name()?;
+    reader.expect_words("as select")?;
+    let has_all_columns = reader.eat('*');
+    let mut selected = Vec::new();
+    while !has_all_columns && (selected.is_empty() || reader.eat(',')) {
+        selected.push(reader.name()?);
+    }
+    reader.expect_words("from")?;
+    let (_, base) = reader.qualified_name()?;
+    reader.expect_words("where")?;
+    let clause = reader.until(|kind| matches!(kind, Kind::Word(word) if word == "primary"));
+    let Some(conditions) = clause::conditions(&clause) else {
+        return reader.fail("expected conditions before this");
+    };
+    reader.expect_words("primary key")?;
+    let mut columns = primary_key(reader)?;
+    selected.retain(|name| columns.iter().all(|(key, _)| key != name));
+    columns.extend(selected.into_iter().map(|name| (name, Role::Regular)));
+    let With {
+        orders,
+        comment,
+        mut options,
+        ..
+    } = with(reader)?;
+    // Some versions print it, though a view cannot set it.
+    options.set.retain(|(spec, _)| spec.name != "default_ttl");
+    let table = schema
+        .tables
+        .iter()
+        .find(|table| table.keyspace == keyspace && table.name == base);
+    let columns = columns.into_iter().map(|(name, role)| {
+        // Without a CLUSTERING ORDER, a column keeps the order that it has in the table.
+        let inherited =
+            table.and_then(|table| table.columns.iter().find(|column| column.name == name));
+        let inherited = inherited
+            .filter(|_| role == Role::Clustering)
+            .map(|column| column.order);
+        let order = orders.get(&name).copied().or(inherited).unwrap_or_default();
+        ViewColumn { name, role, order }
+    });
+    let columns = columns.collect();
+    Ok(View {
+        keyspace,
+        name,
+        base,
+        doc: comment,
+        columns,
+        has_all_columns,
+        conditions,
+        options,
+        span,
+    })
+}
+
+/// `ALTER TABLE t DROP c USING TIMESTAMP n`, and `ALTER TABLE t ADD c type`.
+fn alter_table(reader: &mut Reader<'_>, schema: &mut Schema) -> Parsed<()> {
+    let place = reader.span();
+    let table = known_table(reader, schema)?;
+    if reader.eat_words("add") {
+        reader.eat_words("if not exists");
+        let added = if reader.eat('(') {
+            reader.list(')', column)?
+        } else {
+            vec![column(reader)?]
+        };
+        reader.end()?;
+        table
+            .columns
+            .retain(|old| added.iter().all(|new| old.name != new.name));
+        table.columns.extend(added);
+    } else if reader.eat_words("drop") {
+        let name = reader.name()?;
+        let Some(column) = table.columns.iter_mut().find(|known| known.name == name) else {
+            return reader.fail(&format!(
+                "`{}.{}` has no column `{name}`",
+                table.keyspace, table.name
+            ));
+        };
+        (column.role, column.mask) = (Role::Retired, None);
+    } else {
+        reader.warn(
+            codes::S0004,
+            place,
+            "only ALTER TABLE ... ADD and DROP are imported",
+            "it is skipped",
+        );
+    }
+    Ok(())
 }

@@ -15,7 +15,7 @@ use crate::source::{FileId, Span};
 
 /// The kind of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// A bare word in small letters, a number, a uuid.
     Word(String),
     /// A name between double quotes, without them.
@@ -30,13 +30,13 @@ pub(super) enum Kind {
 
 /// A token with its place.
 #[derive(Clone, Debug)]
-pub(super) struct Token {
-    pub(super) kind: Kind,
-    pub(super) span: Span,
+pub(crate) struct Token {
+    pub(crate) kind: Kind,
+    pub(crate) span: Span,
 }
 
 /// All tokens, the last of them [`Kind::End`].
-pub(super) fn lex(file: FileId, text: &str) -> (Vec<Token>, Vec<Diagnostic>) {
+pub(crate) fn lex(file: FileId, text: &str) -> (Vec<Token>, Vec<Diagnostic>) {
     let mut tokens = Vec::new();
     let mut diagnostics = Vec::new();
     let mut rest = skip_blanks(text);
@@ -110,6 +110,10 @@ fn token(input: &str) -> IResult<&str, Kind> {
         }),
         map(quoted('"', "\"\""), Kind::Name),
         map(quoted('\'', "''"), Kind::Text),
+        map(
+            delimited(tag("$$"), take_until("$$"), tag("$$")),
+            |text: &str| Kind::Text(text.to_owned()),
+        ),
         map(anychar, Kind::Punct),
     ))
     .parse(input)

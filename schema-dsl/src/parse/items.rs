@@ -5,7 +5,7 @@ use cql_suggest::did_you_mean;
 use super::parser::{ITEM_KEYWORDS, Parsed, Parser, Skip};
 use crate::ast::{
     Block, Enum, EnumValue, Field, Fields, File, Item, Keyspace, Margin, Name, QualifiedName,
-    RemarkKind, RetiredTable, Setting, Table, Value,
+    RemarkKind, RetiredTable, Setting, Table, Value, View,
 };
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -56,11 +56,12 @@ impl Parser {
                     self.report(Diagnostic::error(codes::S0006, token.span, message).help("remove it"));
                     Err(Skip)
                 }
-                _ => self.fail("expected an item", "items begin with `table`, `tuple`, `enum`, `type`, `keyspace` or `retired table`"),
+                _ => self.fail("expected an item", "items begin with `table`, `view`, `tuple`, `enum`, `type`, `keyspace` or `retired table`"),
             };
         };
         let mut item = match keyword.as_str() {
             "table" => Item::Table(self.table()?),
+            "view" => Item::View(self.view()?),
             "retired" => Item::RetiredTable(self.retired_table()?),
             "keyspace" => Item::Keyspace(self.keyspace()?),
             "type" => Item::Type(self.user_type()?),
@@ -71,7 +72,7 @@ impl Parser {
                 self.report(
                     Diagnostic::error(codes::S0004, token.span, message)
                         .did_you_mean(did_you_mean(unknown, ITEM_KEYWORDS))
-                        .help("items are `table`, `tuple`, `enum`, `type`, `keyspace` and `retired table`"),
+                        .help("items are `table`, `view`, `tuple`, `enum`, `type`, `keyspace` and `retired table`"),
                 );
                 return Err(Skip);
             }
@@ -79,6 +80,7 @@ impl Parser {
         self.close(&mut margin);
         let place = match &mut item {
             Item::Table(table) => &mut table.margin,
+            Item::View(view) => &mut view.margin,
             Item::RetiredTable(table) => &mut table.margin,
             Item::Keyspace(keyspace) => &mut keyspace.margin,
             Item::Type(fields) | Item::Tuple(fields) => &mut fields.margin,
@@ -117,6 +119,27 @@ impl Parser {
             margin: Margin::default(),
             name,
             attributes,
+            block,
+        })
+    }
+
+    fn view(&mut self) -> Parsed<View> {
+        self.bump();
+        let name = self.qualified_name("a view")?;
+        let hint = "write `view keyspace.name of table`; the table is in the view's keyspace";
+        if !self.is_word("of") {
+            return self.fail("expected `of` and the base table", hint);
+        }
+        self.bump();
+        let base = self.name("the name of the base table")?;
+        if self.is_punct('.') {
+            return self.fail("expected `{`", hint);
+        }
+        let block = self.block(&name.name, Separator::Line, Self::view_member)?;
+        Ok(View {
+            margin: Margin::default(),
+            name,
+            base,
             block,
         })
     }

@@ -1,19 +1,20 @@
-//! The lines of a table, and types.
+//! The lines of a table or view, and types.
 
 use cql_suggest::did_you_mean;
 
 use super::items::{HasMargin, Separator};
 use super::parser::{DEPTH_MAX, Parsed, Parser, Skip};
 use crate::ast::{
-    Attribute, Column, Margin, Member, Name, Options, Order, Property, PropertyKind, Role,
-    TypeArgument, TypeExpr,
+    Attribute, Column, Index, Margin, Member, Name, Options, Order, Property, PropertyKind, Role,
+    TypeArgument, TypeExpr, ViewColumn, ViewMember,
 };
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::lex::Kind;
+use crate::source::Span;
 
 /// The words that open a line of a table.
-const MEMBER_KEYWORDS: [&str; 10] = [
+const MEMBER_KEYWORDS: [&str; 11] = [
     "home",
     "space",
     "id",
@@ -24,12 +25,27 @@ const MEMBER_KEYWORDS: [&str; 10] = [
     "static",
     "column",
     "retired",
+    "index",
 ];
+
+/// The words that open a line of a view.
+const VIEW_KEYWORDS: [&str; 5] = ["where", "options", "partition", "clustering", "column"];
 
 impl HasMargin for Member {
     fn margin_mut(&mut self) -> &mut Margin {
         match self {
             Self::Property(property) => &mut property.margin,
+            Self::Options(options) => &mut options.margin,
+            Self::Column(column) => &mut column.margin,
+            Self::Index(index) => &mut index.margin,
+        }
+    }
+}
+
+impl HasMargin for ViewMember {
+    fn margin_mut(&mut self) -> &mut Margin {
+        match self {
+            Self::Where(margin, _) => margin,
             Self::Options(options) => &mut options.margin,
             Self::Column(column) => &mut column.margin,
         }
@@ -50,7 +66,8 @@ impl Parser {
             "space" => self.property(margin, PropertyKind::Space),
             "id" => self.property(margin, PropertyKind::Id),
             "partitioner" => self.property(margin, PropertyKind::Partitioner),
-            "options" => self.options(margin),
+            "options" => self.options(margin).map(Member::Options),
+            "index" => self.index(margin).map(Member::Index),
             word => match Role::ALL.into_iter().find(|role| role.keyword() == word) {
                 Some(role) => self.column(margin, role),
                 None => {
@@ -119,7 +136,7 @@ impl Parser {
         )
     }
 
-    fn options(&mut self, margin: Margin) -> Parsed<Member> {
+    fn options(&mut self, margin: Margin) -> Parsed<Options> {
         let token = self.bump();
         let owner = Name {
             text: "options".to_owned(),
@@ -127,10 +144,116 @@ impl Parser {
             span: token.span,
         };
         let block = self.block(&owner, Separator::Comma, Self::setting)?;
-        Ok(Member::Options(Options {
+        Ok(Options {
             margin,
             keyword: token.span,
             block,
+        })
+    }
+
+    /// Consumes a word if it continues the line.
+    fn eat_in_line(&mut self, word: &str) -> Option<Span> {
+        (self.is_word(word) && !self.peek().first_on_line).then(|| self.bump().span)
+    }
+
+    /// A name that continues the line.
+    fn name_in_line(&mut self, what: &str, hint: &str) -> Parsed<Name> {
+        if self.peek().first_on_line {
+            return self.fail(&format!("expected {what}"), hint);
+        }
+        self.name(what)
+    }
+
+    fn index(&mut self, margin: Margin) -> Parsed<Index> {
+        let hint = "write `index name on column`, optionally with `using sai`";
+        self.bump();
+        let name = self.name_in_line("the name of an index", hint)?;
+        if self.eat_in_line("on").is_none() {
+            return self.fail("expected `on` after the name of the index", hint);
+        }
+        let mut column = self.name_in_line("the name of a column", hint)?;
+        let mut part = None;
+        if self.eat('(').is_some() {
+            let inner = self.name_in_line("the name of a column", hint)?;
+            part = Some(std::mem::replace(&mut column, inner));
+            self.expect(')', "", "an index covers one column: `keys(column)`")?;
+        }
+        let local = self.eat_in_line("local");
+        let class = match self.eat_in_line("using") {
+            Some(_) => Some(self.name_in_line("the class of the index", hint)?),
+            None => None,
+        };
+        let mut options = None;
+        if self.is_punct('{') {
+            options = Some(self.block(&name, Separator::Comma, Self::setting)?);
+        }
+        Ok(Index {
+            margin,
+            name,
+            part,
+            column,
+            local,
+            class,
+            options,
+        })
+    }
+
+    pub(super) fn view_member(&mut self, margin: Margin) -> Parsed<ViewMember> {
+        let hint =
+            "view members start with `where`, `options`, `partition`, `clustering` or `column`";
+        let token = self.peek().clone();
+        let Kind::Word(keyword) = &token.kind else {
+            return self.fail("expected a column or a property", hint);
+        };
+        let role = match keyword.as_str() {
+            "options" => return self.options(margin).map(ViewMember::Options),
+            "where" => {
+                self.bump();
+                let hint = "write CQL conditions in a string: `where \"day > '2026-01-01'\"`";
+                if !matches!(self.peek().kind, Kind::Quoted(_)) {
+                    return self.fail("expected a string", hint);
+                }
+                return Ok(ViewMember::Where(
+                    margin,
+                    self.name_in_line("a string", hint)?,
+                ));
+            }
+            "partition" => Role::Partition,
+            "clustering" => Role::Clustering,
+            "column" => Role::Regular,
+            unknown => {
+                let message = format!("unknown view member `{unknown}`");
+                let diagnostic = Diagnostic::error(codes::S0005, token.span, message);
+                self.report(
+                    diagnostic
+                        .did_you_mean(did_you_mean(unknown, VIEW_KEYWORDS))
+                        .help(hint),
+                );
+                return Err(Skip);
+            }
+        };
+        self.bump();
+        let hint = "name a column of the base table, without its type";
+        let name = if role == Role::Regular && self.is_punct('*') {
+            Name {
+                text: "*".to_owned(),
+                quoted: false,
+                span: self.bump().span,
+            }
+        } else {
+            self.name_in_line("the name of a column", hint)?
+        };
+        let order = [("asc", Order::Ascending), ("desc", Order::Descending)]
+            .into_iter()
+            .find_map(|(word, order)| Some((order, self.eat_in_line(word)?)));
+        if matches!(self.peek().kind, Kind::Word(_)) && !self.peek().first_on_line {
+            return self.fail("expected the end of the line", hint);
+        }
+        Ok(ViewMember::Column(ViewColumn {
+            margin,
+            role,
+            name,
+            order,
         }))
     }
 
@@ -191,30 +314,29 @@ impl Parser {
             let at = self.bump().span;
             let name = self.name("an attribute such as `since`")?;
             let mut span = at.to(name.span);
-            let mut argument = None;
+            let mut arguments = Vec::new();
             if self.eat('(').is_some() {
-                let token = self.bump();
-                argument = match token.kind {
-                    Kind::Number(text) | Kind::Word(text) => Some(Name {
-                        text,
-                        quoted: false,
-                        span: token.span,
-                    }),
-                    Kind::Uuid(_)
-                    | Kind::Quoted(_)
-                    | Kind::Punct(_)
-                    | Kind::Doc(_)
-                    | Kind::Comment(_)
-                    | Kind::End => {
-                        self.at = self.at.saturating_sub(1);
-                        return self.fail("expected a number", "write `@since(2)`");
-                    }
+                let (expected, hint) = if name.text.starts_with("mask") {
+                    ("expected a value", "write `@mask_inner(1, null)`")
+                } else {
+                    ("expected a number", "write `@since(2)`")
                 };
-                span = span.to(self.expect(')', "", "write `@since(2)`")?);
+                while !self.is_punct(')') && (arguments.is_empty() || self.eat(',').is_some()) {
+                    let (text, quoted) = match self.peek().kind.clone() {
+                        Kind::Number(text) | Kind::Word(text) | Kind::Uuid(text) => (text, false),
+                        Kind::Quoted(text) => (text, true),
+                        Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
+                            return self.fail(expected, hint);
+                        }
+                    };
+                    let span = self.bump().span;
+                    arguments.push(Name { text, quoted, span });
+                }
+                span = span.to(self.expect(')', "", hint)?);
             }
             attributes.push(Attribute {
                 name,
-                argument,
+                arguments,
                 span,
             });
         }

@@ -10,7 +10,9 @@ use crate::source::{FileId, Span};
 pub const DEPTH_MAX: usize = 16;
 
 /// The words that open an item.
-pub const ITEM_KEYWORDS: [&str; 6] = ["table", "tuple", "enum", "type", "keyspace", "retired"];
+pub const ITEM_KEYWORDS: [&str; 7] = [
+    "table", "view", "tuple", "enum", "type", "keyspace", "retired",
+];
 
 /// The rest of this member or item cannot be understood; it has been reported.
 pub(super) struct Skip;

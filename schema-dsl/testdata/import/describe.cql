@@ -34,6 +34,7 @@ CREATE TABLE shop.orders (
     AND max_index_interval = 2048
     AND memtable_flush_period_in_ms = 0
     AND min_index_interval = 128
+    AND read_repair_chance = 0.1
     AND read_repair = 'BLOCKING'
     AND speculative_retry = '99p';
 ALTER TABLE shop.orders DROP coupon USING TIMESTAMP 1700000000000000;

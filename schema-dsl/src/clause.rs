@@ -1,0 +1,114 @@
+//! Pieces of CQL that the language carries in strings: the conditions of a view, and literals.
+//!
+//! They are rebuilt from their tokens, so that equal pieces are equal text, and none can end its statement.
+
+use crate::import::tokens::{Kind, lex};
+use crate::model::Condition;
+use crate::names;
+use crate::source::FileId;
+
+const KEYWORDS: [&str; 8] = [
+    "and", "between", "contains", "in", "is", "like", "not", "null",
+];
+
+/// The tokens of a piece, or none if its quotes or brackets do not match or it has a semicolon.
+pub(crate) fn tokens(file: FileId, text: &str) -> Option<Vec<Kind>> {
+    let (tokens, diagnostics) = lex(file, text);
+    let kinds: Vec<Kind> = tokens
+        .into_iter()
+        .map(|token| token.kind)
+        .filter(|kind| *kind != Kind::End)
+        .collect();
+    let depth = kinds.iter().try_fold(0_usize, |depth, kind| {
+        depth.checked_add_signed(nesting(kind))
+    });
+    let is_whole = depth == Some(0) && !kinds.is_empty() && !kinds.contains(&Kind::Punct(';'));
+    (is_whole && diagnostics.is_empty()).then_some(kinds)
+}
+
+/// By how much a token changes the depth of brackets.
+pub(crate) fn nesting(kind: &Kind) -> isize {
+    match kind {
+        Kind::Punct('(' | '[' | '{') => 1,
+        Kind::Punct(')' | ']' | '}') => -1,
+        Kind::Punct(_) | Kind::Word(_) | Kind::Name(_) | Kind::Text(_) | Kind::End => 0,
+    }
+}
+
+/// Tokens as CQL.
+pub(crate) fn text(kinds: &[Kind]) -> String {
+    let mut out = String::new();
+    let mut before = &Kind::Punct('(');
+    for kind in kinds {
+        let is_joined = match (before, kind) {
+            (Kind::Punct('(' | '[' | '{'), _)
+            | (_, Kind::Punct(')' | ']' | '}' | ',' | ':'))
+            | (Kind::Punct('<' | '>' | '!'), Kind::Punct('=')) => true,
+            (Kind::Word(word), Kind::Punct('(')) => !KEYWORDS.contains(&word.as_str()),
+            _ => false,
+        };
+        if !is_joined {
+            out.push(' ');
+        }
+        match kind {
+            Kind::Word(word) if KEYWORDS.contains(&word.as_str()) => {
+                out.push_str(&word.to_uppercase())
+            }
+            Kind::Word(word) => out.push_str(word),
+            Kind::Name(name) => out.push_str(&names::cql(name)),
+            Kind::Text(text) => out.push_str(&names::cql_text(text)),
+            Kind::Punct(punct) => out.push(*punct),
+            Kind::End => {}
+        }
+        before = kind;
+    }
+    out
+}
+
+/// The conditions of a WHERE clause; none if one of them is not a column, an operator and an operand.
+pub(crate) fn conditions(kinds: &[Kind]) -> Option<Vec<Condition>> {
+    let mut in_between = false;
+    let is_separator = |kind: &Kind| match kind {
+        Kind::Word(word) if word == "between" => {
+            in_between = true;
+            false
+        }
+        Kind::Word(word) if word == "and" => !std::mem::take(&mut in_between),
+        _ => false,
+    };
+    kinds.split(is_separator).map(condition).collect()
+}
+
+fn condition(kinds: &[Kind]) -> Option<Condition> {
+    let operator = kinds.iter().position(|kind| match kind {
+        Kind::Punct(punct) => matches!(punct, '=' | '<' | '>' | '!'),
+        Kind::Word(word) => KEYWORDS.contains(&word.as_str()),
+        Kind::Name(_) | Kind::Text(_) | Kind::End => false,
+    })?;
+    let (left, right) = kinds.split_at_checked(operator)?;
+    let columns: Vec<String> = left
+        .iter()
+        .filter_map(|kind| match kind {
+            Kind::Word(name) | Kind::Name(name) => Some(name.clone()),
+            Kind::Text(_) | Kind::Punct(_) | Kind::End => None,
+        })
+        .collect();
+    (!columns.is_empty() && right.len() > 1).then(|| Condition {
+        text: text(kinds),
+        columns,
+    })
+}
+
+/// Conditions as one clause.
+pub(crate) fn joined(conditions: &[Condition]) -> String {
+    let texts: Vec<&str> = conditions.iter().map(|one| one.text.as_str()).collect();
+    texts.join(" AND ")
+}
+
+/// Does CQL write the literals of this type between quotes?
+pub(crate) fn has_string_literals(cql_type: &str) -> bool {
+    matches!(
+        cql_type,
+        "text" | "varchar" | "ascii" | "date" | "time" | "timestamp" | "inet"
+    )
+}

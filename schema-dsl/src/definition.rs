@@ -1,0 +1,210 @@
+//! A schema as CQL knows it, without enums, named tuples and history.
+//!
+//! It is read from CREATE statements or made of a [`Model`], so that a cluster and the files can be compared.
+
+use std::fmt;
+
+use crate::ast::{Order, Role};
+use crate::model::{self, Form, Index, Keyspace, Mask, Model, View};
+use crate::names;
+use crate::options::Options;
+
+/// Keyspaces and what they hold.
+#[derive(Clone, Debug, Default)]
+pub struct Schema {
+    pub(crate) keyspaces: Vec<Keyspace>,
+    /// Each behind those that it uses.
+    pub(crate) types: Vec<UserType>,
+    pub(crate) tables: Vec<Table>,
+    /// The comment of a view is its `doc`, never an option.
+    pub(crate) views: Vec<View>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct UserType {
+    pub(crate) keyspace: String,
+    pub(crate) name: String,
+    pub(crate) fields: Vec<(String, Type)>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Table {
+    pub(crate) keyspace: String,
+    pub(crate) name: String,
+    /// Key columns are in the order of their key; dropped ones are retired.
+    pub(crate) columns: Vec<Column>,
+    pub(crate) comment: String,
+    pub(crate) id: Option<String>,
+    /// Without the comment.
+    pub(crate) options: Options,
+    pub(crate) indexes: Vec<Index>,
+}
+
+impl Table {
+    pub(crate) fn with_role(&self, role: Role) -> impl Iterator<Item = &Column> {
+        self.columns
+            .iter()
+            .filter(move |column| column.role == role)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Column {
+    pub(crate) name: String,
+    pub(crate) ty: Type,
+    pub(crate) role: Role,
+    pub(crate) order: Order,
+    pub(crate) mask: Option<Mask>,
+}
+
+/// A type as CQL writes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Type {
+    /// A native or user-defined type, by its name without quotes.
+    Named(String),
+    /// `frozen`, a collection, `tuple` or `vector`, with what stands in angle brackets.
+    Composed(String, Vec<Type>),
+    /// The dimensions of a vector, or the quoted class of a custom type.
+    Literal(String),
+}
+
+impl Type {
+    /// Is it a list, set or map without `frozen` around it?
+    pub(crate) fn is_bare_collection(&self) -> bool {
+        matches!(self, Self::Composed(name, _) if matches!(name.as_str(), "list" | "set" | "map"))
+    }
+
+    fn of(model: &Model, ty: &model::Type) -> Self {
+        let of = |ty| Self::of(model, ty);
+        let composed = |name: &str, arguments| Self::Composed(name.to_owned(), arguments);
+        let (inner, form) = match ty {
+            model::Type::List(element, form) => (composed("list", vec![of(element)]), *form),
+            model::Type::Set(element, form) => (composed("set", vec![of(element)]), *form),
+            model::Type::Map(key, value, form) => {
+                (composed("map", vec![of(key), of(value)]), *form)
+            }
+            model::Type::Tuple(elements) => (
+                composed("tuple", elements.iter().map(of).collect()),
+                Form::Frozen,
+            ),
+            model::Type::Record(name) => {
+                let fields = model
+                    .tuple(name)
+                    .into_iter()
+                    .flat_map(|tuple| &tuple.fields);
+                (
+                    composed("tuple", fields.map(|field| of(&field.ty)).collect()),
+                    Form::Frozen,
+                )
+            }
+            model::Type::Vector(element, dimensions) => {
+                return composed(
+                    "vector",
+                    vec![of(element), Self::Literal(dimensions.to_string())],
+                );
+            }
+            model::Type::User { name, form, .. } => (Self::Named(name.clone()), *form),
+            model::Type::Native(_) | model::Type::Enum(_) | model::Type::Unknown => {
+                return Self::Named(model.cql_type(ty));
+            }
+        };
+        match form {
+            Form::Frozen => composed("frozen", vec![inner]),
+            Form::Cells => inner,
+        }
+    }
+
+    /// What `frozen` stands around, or the type itself.
+    pub(crate) fn thawed(&self) -> &Self {
+        match self {
+            Self::Composed(name, arguments) if name == "frozen" => {
+                arguments.first().map_or(self, Self::thawed)
+            }
+            Self::Composed(..) | Self::Named(_) | Self::Literal(_) => self,
+        }
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Named(name) => f.write_str(&names::cql(name)),
+            Self::Literal(text) => f.write_str(text),
+            Self::Composed(name, arguments) => {
+                let arguments: Vec<String> = arguments.iter().map(Self::to_string).collect();
+                write!(f, "{name}<{}>", arguments.join(", "))
+            }
+        }
+    }
+}
+
+impl Schema {
+    /// What a model without errors declares.
+    pub fn of(model: &Model) -> Self {
+        let views = model.views.iter().map(|view| {
+            let (doc, options) = split_comment(&view.doc, &view.options);
+            View {
+                doc,
+                options,
+                ..view.clone()
+            }
+        });
+        Self {
+            keyspaces: model.keyspaces.clone(),
+            types: model
+                .user_types
+                .iter()
+                .map(|ty| user_type(model, ty))
+                .collect(),
+            tables: model
+                .tables
+                .iter()
+                .map(|described| table(model, described))
+                .collect(),
+            views: views.collect(),
+        }
+    }
+}
+
+fn split_comment(doc: &str, options: &Options) -> (String, Options) {
+    let mut rest = options.clone();
+    rest.set.retain(|(spec, _)| spec.name != "comment");
+    (options.text("comment").unwrap_or(doc).to_owned(), rest)
+}
+
+fn user_type(model: &Model, ty: &model::Fields) -> UserType {
+    let fields = ty.fields.iter().map(|field| {
+        let frozen = Type::of(model, &field.ty);
+        let ty = if field.is_unfrozen {
+            frozen.thawed().clone()
+        } else {
+            frozen
+        };
+        (field.name.clone(), ty)
+    });
+    UserType {
+        keyspace: ty.keyspace.clone().unwrap_or_default(),
+        name: ty.name.clone(),
+        fields: fields.collect(),
+    }
+}
+
+fn table(model: &Model, table: &model::Table) -> Table {
+    let columns = table.columns.iter().map(|column| Column {
+        name: column.name.clone(),
+        ty: Type::of(model, &column.ty),
+        role: column.role,
+        order: column.order,
+        mask: column.mask.clone(),
+    });
+    let (comment, options) = split_comment(&table.doc, &table.options);
+    Table {
+        keyspace: table.keyspace.clone(),
+        name: table.name.clone(),
+        columns: columns.collect(),
+        comment,
+        id: (!table.cluster_chooses_id).then(|| table.id.to_string()),
+        options,
+        indexes: table.indexes.clone(),
+    }
+}

@@ -1,0 +1,159 @@
+//! The normal form of options: a cluster shows them with packages, defaults and spellings of its own.
+
+use std::collections::BTreeMap;
+
+use super::spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
+use crate::names::short_class;
+
+type Map = BTreeMap<String, String>;
+
+/// The value that a table has for an option, whether it sets it or not.
+pub fn effective(options: &Options, spec: &OptionSpec) -> OptionValue {
+    match options.get(spec.name) {
+        Some(value) => value.clone(),
+        None => default(options, spec),
+    }
+}
+
+/// Do two values of an option mean the same?
+pub fn is_same(spec: &OptionSpec, a: &OptionValue, b: &OptionValue) -> bool {
+    normal(spec, a) == normal(spec, b)
+}
+
+/// The options that differ from their defaults, in their shortest form.
+pub fn without_defaults(options: &Options) -> Options {
+    let set = OPTIONS.iter().filter_map(|spec| {
+        let value = options.get(spec.name)?;
+        (!is_same(spec, value, &default(options, spec))).then(|| (spec, normal(spec, value)))
+    });
+    Options { set: set.collect() }
+}
+
+fn default(options: &Options, spec: &OptionSpec) -> OptionValue {
+    let map = |entries: &[(&str, &str)]| {
+        let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
+        OptionValue::Map(entries.iter().map(owned).collect())
+    };
+    let is_leveled = matches!(options.get("compaction"), Some(OptionValue::Map(entries))
+        if entries.iter().any(|(_, value)| short_class(value) == "LeveledCompactionStrategy"));
+    match spec.kind {
+        OptionKind::Number if spec.name == "bloom_filter_fp_chance" && is_leveled => {
+            OptionValue::Number("0.1".to_owned())
+        }
+        OptionKind::Seconds | OptionKind::Milliseconds | OptionKind::Number => {
+            OptionValue::Number(spec.default.to_owned())
+        }
+        OptionKind::Boolean => OptionValue::Boolean(spec.default == "true"),
+        OptionKind::Text => OptionValue::Text(spec.default.to_owned()),
+        OptionKind::Caching => map(&[("keys", "ALL"), ("rows_per_partition", "NONE")]),
+        OptionKind::Map if spec.default.is_empty() => map(&[]),
+        OptionKind::Map => map(&[("class", spec.default)]),
+    }
+}
+
+fn normal(spec: &OptionSpec, value: &OptionValue) -> OptionValue {
+    match value {
+        OptionValue::Number(text) => OptionValue::Number(number(text)),
+        OptionValue::Boolean(_) => value.clone(),
+        OptionValue::Text(text) => OptionValue::Text(match spec.name {
+            "speculative_retry" | "additional_write_policy" => {
+                speculation(text).unwrap_or_else(|| text.clone())
+            }
+            "read_repair" => text.to_uppercase(),
+            _ => text.clone(),
+        }),
+        OptionValue::Map(entries) => {
+            let mut entries = Vec::from_iter(map(spec.name, entries.iter().cloned().collect()));
+            entries.sort_by_key(|(key, _)| key != "class");
+            OptionValue::Map(entries)
+        }
+    }
+}
+
+fn number(text: &str) -> String {
+    text.trim()
+        .parse::<f64>()
+        .map_or_else(|_| text.to_owned(), |number| number.to_string())
+}
+
+fn map(option: &str, mut map: Map) -> Map {
+    let mut defaults: &[(&str, &str)] = &[];
+    match option {
+        "caching" => return caching(&map),
+        "compaction" => defaults = &[("min_threshold", "4"), ("max_threshold", "32")],
+        "compression" => {
+            for (old, new) in [
+                ("sstable_compression", "class"),
+                ("chunk_length_kb", "chunk_length_in_kb"),
+            ] {
+                if let Some(value) = map.remove(old) {
+                    map.insert(new.to_owned(), value);
+                }
+            }
+            let is_off = map
+                .remove("enabled")
+                .is_some_and(|on| on.eq_ignore_ascii_case("false"));
+            if is_off || map.get("class").is_none_or(String::is_empty) {
+                return Map::from([("enabled".to_owned(), "false".to_owned())]);
+            }
+            defaults = &[("chunk_length_in_kb", "16")];
+        }
+        "tombstone_gc" => defaults = &[("propagation_delay_in_seconds", "3600")],
+        "tablets" => map.retain(|_, value| number(value) != "0"),
+        _ => {}
+    }
+    for (key, value) in &mut map {
+        match key.as_str() {
+            "class" => *value = short_class(value).to_owned(),
+            "min_per_shard_tablet_count" => *value = number(value),
+            _ => {}
+        }
+    }
+    map.retain(|key, value| !defaults.contains(&(key, value)));
+    map
+}
+
+fn caching(map: &Map) -> Map {
+    let of = |key: &str| {
+        map.get(key)
+            .map_or("NONE".to_owned(), |value| value.to_uppercase())
+    };
+    let (mut keys, mut rows) = (of("keys"), of("rows_per_partition"));
+    if rows == "0" {
+        rows = "NONE".to_owned();
+    }
+    match of("enabled").as_str() {
+        "FALSE" => (keys, rows) = ("NONE".to_owned(), "NONE".to_owned()),
+        "TRUE" if rows == "NONE" => keys = "ALL".to_owned(),
+        _ => {}
+    }
+    Map::from([
+        ("keys".to_owned(), keys),
+        ("rows_per_partition".to_owned(), rows),
+    ])
+}
+
+/// `ALWAYS`, `NEVER`, `99p`, `50ms` or `MIN(99p,50ms)`; none if it is no spelling of these.
+pub(super) fn speculation(text: &str) -> Option<String> {
+    let threshold = |text: &str| {
+        let digits = text.trim_end_matches(char::is_alphabetic);
+        let unit = match text.get(digits.len()..)? {
+            "P" | "PERCENTILE" => "p",
+            "MS" => "ms",
+            _ => return None,
+        };
+        Some(format!("{}{unit}", digits.parse::<f64>().ok()?))
+    };
+    let text = text.to_uppercase().replace(' ', "");
+    match (text.as_str(), text.split_once('(')) {
+        ("ALWAYS", _) => Some(text),
+        ("NEVER" | "NONE", _) => Some("NEVER".to_owned()),
+        (_, Some((function @ ("MIN" | "MAX"), arguments))) => {
+            let (a, b) = arguments.strip_suffix(')')?.split_once(',')?;
+            let mut both = [threshold(a)?, threshold(b)?];
+            both.sort_by_key(|one| one.ends_with("ms"));
+            Some(format!("{function}({})", both.join(",")))
+        }
+        (single, _) => threshold(single),
+    }
+}

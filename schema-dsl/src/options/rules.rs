@@ -1,0 +1,183 @@
+//! Values of options that a cluster would refuse or ignore, found before anything is applied.
+
+use cql_suggest::did_you_mean;
+
+use super::normal::speculation;
+use super::spec::OptionValue;
+use crate::ast::{Setting, Value};
+use crate::codes;
+use crate::diagnostic::Diagnostic;
+use crate::names::short_class;
+
+/// Twenty years.
+const TTL_SECONDS_MAX: f64 = 630_720_000.0;
+
+const STRATEGIES: &[&str] = &[
+    "SizeTieredCompactionStrategy",
+    "LeveledCompactionStrategy",
+    "TimeWindowCompactionStrategy",
+    "UnifiedCompactionStrategy",
+    "IncrementalCompactionStrategy",
+];
+
+const COMPRESSORS: &[&str] = &[
+    "DeflateCompressor",
+    "LZ4Compressor",
+    "LZ4WithDictsCompressor",
+    "NoopCompressor",
+    "SnappyCompressor",
+    "ZstdCompressor",
+    "ZstdWithDictsCompressor",
+];
+
+/// The values that a key of a map takes.
+#[derive(Clone, Copy)]
+pub(crate) enum Rule {
+    Any,
+    Whole,
+    Number,
+    /// One of these words, in any case.
+    Word(&'static [&'static str]),
+}
+
+pub(crate) const BOOLEAN: Rule = Rule::Word(&["true", "false"]);
+
+pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Vec<Diagnostic>) {
+    let name = setting.name.text.as_str();
+    let within = |text: &str, min: f64, max: f64| {
+        text.parse()
+            .is_ok_and(|number| (min..=max).contains(&number))
+    };
+    let expected = match (name, value) {
+        ("bloom_filter_fp_chance" | "crc_check_chance", OptionValue::Number(text))
+            if !within(text, 0.0, 1.0) =>
+        {
+            "a number from 0 to 1"
+        }
+        ("default_ttl", OptionValue::Number(text)) if !within(text, 0.0, TTL_SECONDS_MAX) => {
+            "at most 20 years, `7300d`"
+        }
+        ("min_index_interval" | "max_index_interval", OptionValue::Number(text))
+            if text.parse::<std::num::NonZeroU32>().is_err() =>
+        {
+            "a whole number from 1"
+        }
+        ("speculative_retry" | "additional_write_policy", OptionValue::Text(text))
+            if speculation(text).is_none() =>
+        {
+            "`ALWAYS`, `NEVER`, a percentile such as `99p`, or a time such as `50ms`"
+        }
+        ("read_repair", OptionValue::Text(text))
+            if !["BLOCKING", "NONE"].contains(&text.to_uppercase().as_str()) =>
+        {
+            "`BLOCKING` or `NONE`"
+        }
+        ("compaction", OptionValue::Map(entries))
+            if entries.iter().all(|(key, _)| key != "class") =>
+        {
+            "a map with a `class`"
+        }
+        _ => return map(name, &setting.value, diagnostics),
+    };
+    let message = format!("invalid value for `{name}`");
+    diagnostics.push(
+        Diagnostic::error(codes::S0208, setting.value.span(), message)
+            .help(format!("write {expected}")),
+    );
+}
+
+fn map(name: &str, value: &Value, diagnostics: &mut Vec<Diagnostic>) {
+    let Value::Map(entries, _) = value else {
+        return;
+    };
+    let keys: &[(&str, Rule)] = match name {
+        "caching" => &[
+            ("keys", Rule::Word(&["ALL", "NONE"])),
+            ("rows_per_partition", Rule::Any),
+            ("enabled", BOOLEAN),
+        ],
+        "per_partition_rate_limit" => &[
+            ("max_reads_per_second", Rule::Whole),
+            ("max_writes_per_second", Rule::Whole),
+        ],
+        "tablets" => &[
+            ("min_tablet_count", Rule::Whole),
+            ("min_per_shard_tablet_count", Rule::Number),
+            ("expected_data_size_in_gb", Rule::Whole),
+        ],
+        "tombstone_gc" => &[
+            (
+                "mode",
+                Rule::Word(&["timeout", "repair", "immediate", "disabled"]),
+            ),
+            ("propagation_delay_in_seconds", Rule::Whole),
+        ],
+        _ => {
+            let classes = if name == "compaction" {
+                STRATEGIES
+            } else {
+                COMPRESSORS
+            };
+            let class = entries.iter().find(|(key, _)| key.text == "class");
+            return diagnostics.extend(class.and_then(|(_, class)| unknown_class(class, classes)));
+        }
+    };
+    diagnostics.extend(
+        entries
+            .iter()
+            .filter_map(|(key, value)| check_entry(name, key, value, keys)),
+    );
+}
+
+/// A class with a package of its own may be a plugin of Cassandra; any other must be known.
+fn unknown_class(class: &Value, known: &[&str]) -> Option<Diagnostic> {
+    let short = short_class(class.text()?);
+    (!short.contains('.') && !known.contains(&short)).then(|| {
+        Diagnostic::warning(
+            codes::S0208,
+            class.span(),
+            format!("unknown class `{short}`"),
+        )
+        .did_you_mean(did_you_mean(short, known.iter().copied()))
+        .help(format!("known classes are `{}`", known.join("`, `")))
+    })
+}
+
+/// What is wrong with an entry of the map `owner`, which takes `keys`.
+pub(crate) fn check_entry(
+    owner: &str,
+    key: &crate::ast::Name,
+    value: &Value,
+    keys: &[(&str, Rule)],
+) -> Option<Diagnostic> {
+    let names = || keys.iter().map(|(name, _)| *name);
+    let Some((_, rule)) = keys.iter().find(|(name, _)| *name == key.text) else {
+        let message = format!("`{owner}` has no option `{}`", key.text);
+        return Some(
+            Diagnostic::error(codes::S0207, key.span, message)
+                .did_you_mean(did_you_mean(&key.text, names()))
+                .help(format!(
+                    "valid options are `{}`",
+                    Vec::from_iter(names()).join("`, `")
+                )),
+        );
+    };
+    let expected = match (rule, value.text()) {
+        (Rule::Any, Some(_)) => return None,
+        (Rule::Whole, Some(text)) if text.parse::<u32>().is_ok() => return None,
+        (Rule::Number, Some(text)) if text.parse::<f64>().is_ok_and(|number| number >= 0.0) => {
+            return None;
+        }
+        (Rule::Word(words), Some(text))
+            if words.iter().any(|word| word.eq_ignore_ascii_case(text)) =>
+        {
+            return None;
+        }
+        (Rule::Any, _) => "a word, a number or a string".to_owned(),
+        (Rule::Whole, _) => "a whole number".to_owned(),
+        (Rule::Number, _) => "a number".to_owned(),
+        (Rule::Word(words), _) => format!("one of `{}`", words.join("`, `")),
+    };
+    let message = format!("invalid value for `{}`", key.text);
+    Some(Diagnostic::error(codes::S0208, value.span(), message).help(format!("write {expected}")))
+}
