@@ -43,6 +43,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/api/",
             "node/backup/",
             "node/rpc/src/tcp.rs",
+            "cql/client/",
         ],
     ),
     (
@@ -56,6 +57,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/",
             "schema-dsl/",
             "system-tables/build.rs",
+            "cql/client/",
         ],
     ),
     (

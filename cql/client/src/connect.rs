@@ -1,0 +1,218 @@
+//! Opens a driver session, and explains why that fails.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use scylla::client::PoolSize;
+use scylla::client::execution_profile::ExecutionProfile;
+use scylla::client::session::Session;
+use scylla::client::session_builder::SessionBuilder;
+use scylla::errors::{
+    ConnectionError, ConnectionPoolError, ConnectionSetupRequestErrorKind, DbError, MetadataError,
+    NewSessionError,
+};
+use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use uuid::Uuid;
+
+use crate::error::{Error, describe_failure};
+use crate::options::Options;
+use crate::quote::escape_controls;
+use crate::routing::{AnyOneNode, Router};
+use crate::tunnel::Tunnels;
+
+/// A session with the driver's defaults: `LOCAL_QUORUM`, token-aware routing, schema metadata, and waiting for schema agreement.
+///
+/// # Errors
+/// [`Error`], whose text says what to do.
+pub async fn connect(options: &Options) -> Result<Session, Error> {
+    connect_with(options, |builder| builder).await
+}
+
+/// As [`connect`], after `adjust` has changed what else the command needs.
+///
+/// # Errors
+/// As [`connect`].
+pub async fn connect_with(
+    options: &Options,
+    adjust: impl FnOnce(SessionBuilder) -> SessionBuilder,
+) -> Result<Session, Error> {
+    let tls = options.tls.as_ref().map(|tls| tls.config(&options.host));
+    let tls = tls.transpose().map_err(Error::Options)?;
+    let contact_point = reach(options).await?;
+    let mut router = Router {
+        contact_point,
+        host_id: None,
+        tunnels: tls.map(|config| Arc::new(Tunnels::new(config, options, contact_point))),
+    };
+    let entrance = router.entrance(contact_point).await;
+    let mut builder = SessionBuilder::new()
+        .known_node_addr(entrance.map_err(|error| failure(options, &error.to_string()))?)
+        .connection_timeout(options.connect_timeout)
+        // It is seldom mapped together with the CQL port.
+        .disallow_shard_aware_port(true);
+    if let Some((role, password)) = &options.login {
+        builder = builder.user(role, password);
+    }
+    let host_id = identify(options, builder.clone(), &router).await?;
+    router.host_id = Some(host_id);
+    let mut profile = ExecutionProfile::builder().request_timeout(Some(options.request_timeout));
+    if options.single_coordinator {
+        let node = NodeIdentifier::HostId(host_id);
+        profile = profile.load_balancing_policy(SingleTargetLoadBalancingPolicy::new(node, None));
+    }
+    let builder = builder
+        .default_execution_profile_handle(profile.build().into_handle())
+        .address_translator(Arc::new(router.clone()));
+    let limit = options.connect_timeout + options.request_timeout;
+    match timeout(limit, adjust(builder).build()).await {
+        Ok(session) => session.map_err(|error| explain(options, &router, &error)),
+        Err(_) => Err(silence(options)),
+    }
+}
+
+fn failure(options: &Options, reason: &str) -> Error {
+    Error::Connect {
+        address: options.address(),
+        reason: escape_controls(reason).into_owned(),
+    }
+}
+
+fn silence(options: &Options) -> Error {
+    let reason = format!(
+        "no answer within {:?}; check the address and firewalls, or raise {}",
+        options.connect_timeout,
+        options.flag("connect-timeout")
+    );
+    failure(options, &reason)
+}
+
+/// The first address of the host that accepts a connection.
+async fn reach(options: &Options) -> Result<SocketAddr, Error> {
+    let lookup = lookup_host((options.host.as_str(), options.port));
+    let lookup = timeout(options.connect_timeout, lookup).await;
+    let mut error = failure(options, "the host name is unknown; check its spelling");
+    for address in lookup.map_err(|_| silence(options))?.into_iter().flatten() {
+        error = match timeout(options.connect_timeout, TcpStream::connect(address)).await {
+            Ok(Ok(_)) => return Ok(address),
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => failure(
+                options,
+                "connection refused; check that a node is running and serves CQL at this address and port",
+            ),
+            Ok(Err(error)) => failure(options, &error.to_string()),
+            Err(_) => silence(options),
+        };
+    }
+    Err(error)
+}
+
+/// The host ID of the contact point. The driver does not tell it, so a short session asks.
+async fn identify(
+    options: &Options,
+    builder: SessionBuilder,
+    router: &Router,
+) -> Result<Uuid, Error> {
+    let builder = builder
+        .fetch_schema_metadata(false)
+        .pool_size(PoolSize::PerHost(NonZeroUsize::MIN))
+        .host_filter(Arc::new(AnyOneNode::default()))
+        .address_translator(Arc::new(router.clone()));
+    let ask = async {
+        let session = builder
+            .build()
+            .await
+            .map_err(|error| explain(options, router, &error))?;
+        let query = "SELECT host_id FROM system.local WHERE key = 'local'";
+        let result = session.query_unpaged(query, ()).await;
+        let result = result.map_err(|error| failure(options, &describe_failure(&error)))?;
+        let row = result
+            .into_rows_result()
+            .ok()
+            .and_then(|rows| rows.first_row().ok());
+        row.map(|(id,)| id).ok_or_else(|| {
+            failure(
+                options,
+                "system.local has no host ID; wait until the node has started",
+            )
+        })
+    };
+    let answer = timeout(options.connect_timeout, ask).await;
+    answer.map_err(|_| silence(options))?
+}
+
+fn explain(options: &Options, router: &Router, error: &NewSessionError) -> Error {
+    let NewSessionError::MetadataError(MetadataError::ConnectionPoolError(
+        ConnectionPoolError::Broken {
+            last_connection_error: error,
+        },
+    )) = error
+    else {
+        return failure(options, &error.to_string());
+    };
+    let login = |reason: &str| Error::Login {
+        address: options.address(),
+        reason: escape_controls(reason).into_owned(),
+    };
+    match error {
+        ConnectionError::ConnectTimeout => return silence(options),
+        ConnectionError::ConnectionSetupRequestError(setup) => match &setup.error {
+            ConnectionSetupRequestErrorKind::MissingAuthentication => {
+                let flag = options.flag("username");
+                return login(&format!("the node requires a login; give {flag}"));
+            }
+            ConnectionSetupRequestErrorKind::DbError(DbError::AuthenticationError, message) => {
+                return login(message);
+            }
+            ConnectionSetupRequestErrorKind::DbError(_, message) => {
+                return failure(options, message);
+            }
+            _ => {}
+        },
+        _ => {}
+    }
+    let cause = router
+        .tunnels
+        .as_ref()
+        .and_then(|tunnels| tunnels.first_error());
+    failure(
+        options,
+        &explain_transport(options, cause.unwrap_or("the connection was closed")),
+    )
+}
+
+fn explain_transport(options: &Options, error: &str) -> String {
+    let flag = |name| options.flag(name);
+    let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+    if options.tls.is_none() {
+        format!(
+            "the node closed the connection or does not speak CQL on this port; if it requires TLS, give {}",
+            flag("ssl")
+        )
+    } else if has(&["UnknownIssuer", "CaUsedAsEndEntity", "BadSignature"]) {
+        format!(
+            "the node's certificate is not trusted; give it or its authority with {}",
+            flag("ssl-ca")
+        )
+    } else if has(&["not valid for name", "NotValidForName"]) {
+        format!(
+            "{error}; connect by a name in the certificate, or give {} ca",
+            flag("ssl-verify")
+        )
+    } else if has(&["invalid peer certificate"]) {
+        error.to_owned()
+    } else if let Some((_, alert)) = error.split_once("received fatal alert: ") {
+        format!(
+            "the node rejected the TLS handshake ({alert}); if it requires a client certificate, give one that it trusts with {} and {}",
+            flag("ssl-cert"),
+            flag("ssl-key")
+        )
+    } else {
+        format!(
+            "the TLS handshake failed ({error}); if the node does not use TLS on this port, leave out {}",
+            flag("ssl")
+        )
+    }
+}

@@ -1,0 +1,18 @@
+//! What the client commands share: connection flags, a driver session, and quoting.
+//!
+//! A command adds [`args`] to its own, reads them with [`Options::from_matches`], and calls [`connect`] in a Tokio runtime that has I/O and timers.
+//! One that needs two clusters uses [`prefixed_args`] and [`Options::from_prefixed_matches`].
+
+mod connect;
+mod error;
+mod options;
+mod quote;
+mod routing;
+mod tls;
+mod tunnel;
+
+pub use connect::{connect, connect_with};
+pub use error::{Error, describe_failure};
+pub use options::{Address, Options, args, prefixed_args};
+pub use quote::{escape_controls, quote_identifier, quote_literal, quote_table};
+pub use tls::{Tls, Verify};

@@ -1,0 +1,66 @@
+//! Which address stands for a node. Behind a mapped port or a tunnel, the advertised ones cannot be reached.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use scylla::cluster::metadata::Peer;
+use scylla::errors::TranslationError;
+use scylla::policies::address_translator::{AddressTranslator, UntranslatedPeer};
+use scylla::policies::host_filter::HostFilter;
+use tokio::net::TcpStream;
+use uuid::Uuid;
+
+use crate::tunnel::Tunnels;
+
+/// A node that takes longer to accept a connection is reached through the contact point.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Leads to the contact point in place of its own node and of those that do not answer. Any node coordinates any request.
+#[derive(Clone)]
+pub(crate) struct Router {
+    pub(crate) contact_point: SocketAddr,
+    /// While it is unknown, every node leads to the contact point.
+    pub(crate) host_id: Option<Uuid>,
+    pub(crate) tunnels: Option<Arc<Tunnels>>,
+}
+
+impl Router {
+    /// What the driver must dial to reach `node`.
+    pub(crate) async fn entrance(&self, node: SocketAddr) -> io::Result<SocketAddr> {
+        match &self.tunnels {
+            Some(tunnels) => tunnels.entrance(node).await,
+            None => Ok(node),
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl AddressTranslator for Router {
+    async fn translate_address(
+        &self,
+        peer: &UntranslatedPeer,
+    ) -> Result<SocketAddr, TranslationError> {
+        let mut node = self.contact_point;
+        if self.host_id.is_some_and(|id| id != peer.host_id()) {
+            let advertised = SocketAddr::new(peer.untranslated_address().ip(), node.port());
+            let probe = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(advertised));
+            if matches!(probe.await, Ok(Ok(_))) {
+                node = advertised;
+            }
+        }
+        let entrance = self.entrance(node).await;
+        entrance.map_err(|error| TranslationError::IoError(Arc::new(error)))
+    }
+}
+
+/// Opens a pool for one node, whichever it is.
+#[derive(Default)]
+pub(crate) struct AnyOneNode(OnceLock<Uuid>);
+
+impl HostFilter for AnyOneNode {
+    fn accept(&self, peer: &Peer) -> bool {
+        *self.0.get_or_init(|| peer.host_id) == peer.host_id
+    }
+}
