@@ -31,9 +31,12 @@ const BANNED_WORDS: &[(&str, &str)] = &[
 
 /// Calls that bypass a simulated interface, and the folders that implement it.
 const BANNED_CALLS: &[(&str, &[&str])] = &[
-    ("SystemTime::now", &["node/env/"]),
-    ("Instant::now", &["node/env/"]),
-    ("thread::spawn", &["node/env/", "node/server/", "backends/"]),
+    ("SystemTime::now", &["node/env/", "cql/transfer/"]),
+    ("Instant::now", &["node/env/", "cql/transfer/"]),
+    (
+        "thread::spawn",
+        &["node/env/", "node/server/", "backends/", "cql/transfer/"],
+    ),
     ("thread::sleep", &["backends/"]),
     ("std::net::Tcp", &["node/server/", "node/api/"]),
     (
@@ -54,6 +57,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/config/",
             "node/backup/",
             "node/snapshot/src/engine_files.rs",
+            "cql/transfer/",
             "backends/",
             "schema-dsl/",
             "system-tables/build.rs",

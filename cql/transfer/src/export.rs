@@ -1,0 +1,157 @@
+//! `COPY TO`: token ranges are read side by side, and other threads turn their pages into text.
+
+pub(crate) mod encode;
+mod output;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use scylla::client::session::Session;
+use scylla::response::query_result::QueryRowsResult;
+use scylla::statement::Consistency;
+use tokio::sync::Semaphore;
+
+use crate::error::Error;
+use crate::options::Options;
+use crate::progress::Progress;
+use crate::request::{RING, Retry, Scan, binds_tokens, each_row, prepare, split};
+use crate::statement::Statement;
+use crate::summary::Summary;
+use crate::table::{Column, Table, joined};
+use encode::Encoder;
+use output::Output;
+
+/// More ranges than requests, so that all end at about the same time.
+const RANGES_PER_REQUEST: usize = 8;
+
+struct Writer {
+    encoder: Encoder,
+    output: Mutex<Output>,
+    threads: Semaphore,
+    rows: AtomicU64,
+}
+
+impl Writer {
+    async fn write(self: &Arc<Self>, page: QueryRowsResult) -> Result<(), Error> {
+        let _thread = self.threads.acquire().await;
+        let this = Arc::clone(self);
+        let work = tokio::task::spawn_blocking(move || {
+            let mut text = String::with_capacity(page.rows_bytes_size() * 2);
+            each_row(&page, |row| {
+                this.encoder.row(row, &mut text);
+                Ok(())
+            })?;
+            this.output.lock().write(&text)?;
+            this.rows
+                .fetch_add(page.rows_num() as u64, Ordering::Relaxed);
+            Ok(())
+        });
+        work.await.map_err(|error| error.to_string())?
+    }
+}
+
+pub(crate) async fn run(
+    session: &Session,
+    consistency: Consistency,
+    statement: &Statement,
+    options: Options,
+    table: &Table,
+) -> Result<Summary, Error> {
+    let started = Instant::now();
+    let columns = table.select(&statement.columns)?;
+    let select = format!(
+        "SELECT {} FROM {}",
+        joined(&columns, ", ", Column::quoted),
+        table.quoted()
+    );
+    let mut whole = prepare(session, &select).await?;
+    let token = table.token();
+    let ranged = prepare(
+        session,
+        &format!("{select} WHERE {token} > ? AND {token} <= ?"),
+    )
+    .await;
+    let mut ranged = ranged.ok().filter(binds_tokens);
+    for prepared in ranged.iter_mut().chain([&mut whole]) {
+        prepared.set_consistency(consistency);
+        prepared.set_page_size(options.page_rows);
+        prepared.set_request_timeout(options.timeout);
+    }
+    let range = (
+        options.begin_token.unwrap_or(RING.0),
+        options.end_token.unwrap_or(RING.1),
+    );
+    if ranged.is_none() && range != RING {
+        return Err("BEGINTOKEN and ENDTOKEN need a table with Murmur3 tokens".into());
+    }
+
+    let mut output = Output::create(statement.file.as_deref())?;
+    let progress = if output.is_terminal() {
+        Progress::hidden()
+    } else {
+        let ranges = (options.requests * RANGES_PER_REQUEST) as u64;
+        Progress::new(&table.quoted(), ranged.as_ref().map(|_| ranges))
+    };
+    let encoder = Encoder::new(columns, &options);
+    output.write(&encoder.header())?;
+    let writer = Arc::new(Writer {
+        encoder,
+        output: Mutex::new(output),
+        threads: Semaphore::new(options.threads),
+        rows: AtomicU64::new(0),
+    });
+    let retry = Retry(options.attempts);
+    let scans = match &ranged {
+        None => vec![Scan::new(session, &whole, None, retry)],
+        // The server takes the lowest token as an end for the end of the ring.
+        Some(_) if range.0 >= range.1 => Vec::new(),
+        Some(ranged) => {
+            // A table that fits one page takes one request, and stays in order.
+            let mut first = Scan::new(session, ranged, Some(range), retry);
+            if let Some(page) = first.page().await?.filter(|_| first.is_finished()) {
+                writer.write(page).await?;
+                Vec::new()
+            } else {
+                let ranges = split(range, options.requests * RANGES_PER_REQUEST).into_iter();
+                ranges
+                    .map(|range| Scan::new(session, ranged, Some(range), retry))
+                    .collect()
+            }
+        }
+    };
+    let exports = stream::iter(scans).map(|scan| export(scan, &writer, &progress));
+    let result = exports
+        .buffer_unordered(options.requests)
+        .try_collect::<()>()
+        .await;
+    let mut output = writer.output.lock();
+    // A reader such as `head` has all that it wants.
+    if !output.is_closed() {
+        result?;
+        output.finish()?;
+    }
+    Ok(Summary {
+        is_import: false,
+        rows: writer.rows.load(Ordering::Relaxed),
+        elapsed: started.elapsed(),
+        notes: options.notes,
+    })
+}
+
+async fn export(
+    mut scan: Scan<'_>,
+    writer: &Arc<Writer>,
+    progress: &Progress,
+) -> Result<(), Error> {
+    while let Some(page) = scan.page().await? {
+        writer.write(page).await?;
+        progress.advance(
+            scan.is_finished().into(),
+            writer.rows.load(Ordering::Relaxed),
+        );
+    }
+    Ok(())
+}

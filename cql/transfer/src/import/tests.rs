@@ -1,0 +1,195 @@
+//! Files as people save them, read without a cluster.
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use rstest::rstest;
+
+use super::dry_run;
+use crate::export::encode::Encoder;
+use crate::fuzz::table;
+use crate::options::Options;
+use crate::request::values;
+use crate::statement::Statement;
+use crate::value::write;
+
+const COLUMNS: &str = "id int, first_day date, name text, price double";
+const ROWS: [&str; 3] = [
+    r#"1 "2026-03-04" "Zoë, \"Z\"" 1234.5"#,
+    r#"2 "2026-03-25" "two\nlines" 1.234"#,
+    "3 null null null",
+];
+const CLEAN: &str = "id,first_day,name,price\n1,2026-03-04,\"Zoë, \"\"Z\"\"\",1234.5\n2,2026-03-25,\"two\nlines\",1.234\n3,,,\n";
+
+/// Each row as JSON values, or why it is rejected; or else why the file is.
+fn read(columns: &str, rest: &str, file: impl AsRef<[u8]>) -> Vec<String> {
+    let table = table(columns);
+    let show = |row: Vec<u8>| {
+        let cells = table
+            .columns
+            .iter()
+            .zip(values(&row))
+            .map(|(column, value)| {
+                let mut out = String::new();
+                write::json(&column.ty, value, &mut out);
+                out
+            });
+        cells.collect::<Vec<_>>().join(" ")
+    };
+    match dry_run(&table, &format!("COPY t FROM STDIN {rest}"), file.as_ref()) {
+        Ok((rows, _)) => rows
+            .into_iter()
+            .map(|row| row.map_or_else(|why| why, show))
+            .collect(),
+        Err(error) => vec![error.to_string()],
+    }
+}
+
+#[test]
+fn saved_files_give_the_rows_of_the_clean_one() {
+    let body = CLEAN.split_once('\n').unwrap().1;
+    let texts = [
+        CLEAN.to_owned(),
+        body.to_owned(),
+        CLEAN.trim_end().to_owned(),
+        format!("\u{feff}{}\u{1a}", CLEAN.replace('\n', "\r\n")),
+        CLEAN.replace('\n', "\r"),
+        format!("Sales, first quarter\n,,,\nExported:,today,,\n\n{CLEAN},,,\n \n\u{feff}id,first_day,name,price\n"),
+        CLEAN.replace("id,first_day,name", " ID ,First Day,\"NAME\"").replace(",,,", ",NULL,NULL,NULL"),
+        "sep=;\nPrice;Name;Id;FirstDay;\n1.234,5;\"Zoë, \"\"Z\"\"\";1;04.03.2026;\n1,234;\"two\nlines\";2;25.03.2026;\n;;3;;\n".to_owned(),
+        "1\t3/4/2026\tZoë, \"Z\"\t1,234.50\n2\t3/25/2026\t\"two\nlines\"\t1.234\n3\t\t\t\n".to_owned(),
+        "1, 2026-03-04, \"Zoë, \"\"Z\"\"\", 1234.5\n2, 2026-03-25, \"two\nlines\", 1.234\n3, , , \n".to_owned(),
+        "\"1\",\"2026-03-04\",\"Zoë, \"\"Z\"\"\",\"1234.5\"\n\"2\",\"2026-03-25\",\"two\nlines\",\"1.234\"\n\"3\",\"\",\"\",\"\"\n\"\",\"\",\"\",\"\"\n".to_owned(),
+        "1,2026-03-04,\"Zoë, \\\"Z\\\"\",1234.5\r\n2,2026-03-25,two\\\\nlines,1.234\r\n3,,,\r\n".to_owned(),
+        "{\"ID\": 1, \"first_day\": \"3/4/2026\", \"name\": \"Zo\\u00eb, \\\"Z\\\"\", \"price\": \"1,234.5\"}\r\n\r\n{\"price\": 1.234, \"name\": \"two\\nlines\", \"id\": 2, \"first_day\": \"3/25/2026\"}\n{\"id\": 3, \"name\": null}".to_owned(),
+    ];
+    for text in texts {
+        assert_eq!(read(COLUMNS, "", &text), ROWS, "{text}");
+    }
+    let utf16: Vec<u8> = format!("\u{feff}{CLEAN}")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    assert_eq!(read(COLUMNS, "", utf16), ROWS);
+    let latin = encoding_rs::WINDOWS_1252.encode(CLEAN).0;
+    assert_eq!(read(COLUMNS, "WITH ENCODING = 'latin-1'", &latin), ROWS);
+    assert!(
+        read(COLUMNS, "", &latin)[0].starts_with("line 2, column 3 (name): the text is not valid")
+    );
+}
+
+#[rstest]
+#[case("1,03/04/2026,a,1\n", &["line 1, column 2 (first_day): '03/04/2026' is ambiguous: set DATEORDER"])]
+#[case("1,13/04/2026,,\n2,04/13/2026,,\n3,03/04/2026,,\n", &["1 ", "2 ", "line 3, column 2"])]
+#[case("1;;\"a\nb\";1\n2;;a;1.234\n", &["1 ", "line 3, column 4 (price): '1.234' is ambiguous: set DECIMALSEP"])]
+#[case("1,,\"open,1\n2,,b,2\n3,,\"c\",3\n", &["line 1: a quote is not closed", "2 ", "3 "])]
+#[case("1,,a,1\n2,,Smith, John,\n3,,c\n", &["1 ", "line 2: expected 4 fields, but found 5", "line 3: expected 4"])]
+#[case(",,a,1\n", &["line 1, column 1 (id): a column of the primary key has no value"])]
+#[case("1,,a,1\nid,first_day,name,price\n2,,b,2\n", &["line 1: a row above the header", "2 "])]
+#[case("id,nmae\n1,a\n", &["line 1: k.t has no column 'nmae' (did you mean name?)"])]
+#[case("id,name,Name\n1,a,b\n", &["line 1: the header has 'Name' twice"])]
+#[case(",id,name\n0,1,a\n", &["line 2, column 1: a value without a column; SKIPCOLS = '1'"])]
+#[case("{\"id\": 1, \"id\": 2}\n{\"id\": 1} {\"id\": 2}\n{\"id\": 1, \"x\": 2}", &["line 1: 'id' is given twice", "line 2, column 11: not a JSON", "line 3: there is no column 'x'"])]
+#[case("[\n{\"id\": 1}\n]", &["JSON Lines has one object on each line"])]
+#[case("PK\u{3}\u{4}", &["it is a workbook"])]
+fn what_is_not_certain_is_rejected_with_its_place(#[case] file: &str, #[case] starts: &[&str]) {
+    let rows = read(COLUMNS, "", file);
+    assert_eq!(rows.len(), starts.len(), "{rows:?}");
+    assert!(
+        rows.iter()
+            .zip(starts)
+            .all(|(row, start)| row.starts_with(start)),
+        "{rows:?}"
+    );
+}
+
+#[rstest]
+#[case("", "a,C:\\new\\dir\r\nb,\"x\\\"\r\n", &[r#""a" "C:\\new\\dir""#, r#""b" "x\\""#])]
+#[case("", "a,5\\\" C:\\\\\\\\new\\\\x01\r\n", &[r#""a" "5\" C:\\new\u0001""#])]
+#[case("", "a,\"5\\\" C:\\\\dir\"\n", &[r#""a" "5\" C:\\dir""#])]
+#[case("WITH ESCAPE = '\"'", "a,\\\\nas\r\n", &[r#""a" "\\\\nas""#])]
+#[case("WITH KEEPCR = true", "a,\"b\r\nc\"\r\n", &[r#""a" "b\r\nc""#])]
+#[case("WITH NULL = '-'", "a,-\nb,\"-\"\nc,\n", &[r#""a" null"#, r#""b" "-""#, r#""c" """#])]
+#[case("WITH HEADER = true", "Key,Text\na,b\n", &[r#""a" "b""#])]
+#[case("WITH HEADER = false", "k,v\n", &[r#""k" "v""#])]
+#[case("WITH SKIPCOLS = '2' AND SKIPROWS = 1 AND MAXROWS = 1", "a,x,b\nc,x,d\ne,x,f\n", &[r#""c" "d""#])]
+#[case("", "a;b,c\n", &["the delimiter could be ',' or ';': set DELIMITER"])]
+fn text_is_read_as_the_file_and_the_options_say(
+    #[case] with: &str,
+    #[case] file: &str,
+    #[case] rows: &[&str],
+) {
+    assert_eq!(read("k text, v text", with, file), rows);
+}
+
+#[test]
+fn records_and_escapes_beyond_the_sample_are_read() {
+    let rows = (0..3_000).map(|id| format!("{id},\"{}\n\"\r\n", "x".repeat(400 + id % 7)));
+    let rows = read(
+        "k int, v text",
+        "",
+        rows.collect::<String>() + "7,a\\\\tb\r\n?,\r\n",
+    );
+    assert_eq!(rows.len(), 3_002);
+    assert!(rows[..3_000].iter().all(|row| row.ends_with("x\\n\"")));
+    assert_eq!(rows[3_000], r#"7 "a\tb""#);
+    assert!(rows[3_001].starts_with("line 6002, column 1"));
+}
+
+const TRICKY: &str = "([,;|\t\r\n\"'\\\\ #={\u{feff}anxé]|NULL|\\\\\\\\n){0,5}";
+
+fn shown(rows: &[(Option<String>, Option<String>)]) -> Vec<String> {
+    let json = |text: &Option<String>| serde_json::to_string(text).unwrap();
+    rows.iter()
+        .enumerate()
+        .map(|(id, (a, b))| format!("{id} {} {}", json(a), json(b)))
+        .collect()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 1_000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn an_export_is_imported_exactly(
+        rows in prop::collection::vec((prop::option::of(TRICKY), prop::option::of(TRICKY)), 1..4),
+        with in prop::sample::select(vec![
+            "", "WITH HEADER = true", "WITH ESCAPEFORMULAS = true", "WITH ESCAPE = '\\'", "WITH NULL = 'a'",
+            "WITH DELIMITER = ' ' AND QUOTE = ''''", "WITH FORMAT = 'jsonl'",
+        ]),
+    ) {
+        let columns = "id int, one text, two text";
+        let options = Options::parse(&Statement::parse(&format!("COPY t TO STDOUT {with}")).unwrap()).unwrap();
+        let encoder = Encoder::new(table(columns).columns, &options);
+        let mut file = encoder.header();
+        for (id, (a, b)) in (0_i32..).zip(&rows) {
+            let [a, b] = [a, b].map(|text| text.as_deref().map(str::as_bytes));
+            encoder.row(&[Some(&id.to_be_bytes()), a, b], &mut file);
+        }
+        prop_assert_eq!(read(columns, with, &file), shown(&rows), "{:?}", file);
+        if with.is_empty() {
+            let mut other = csv::ReaderBuilder::new().has_headers(false).from_reader(file.as_bytes());
+            let firsts: Vec<String> = other.records().map(|record| record.unwrap()[1].to_owned()).collect();
+            prop_assert!(firsts.into_iter().eq(rows.into_iter().map(|row| row.0.unwrap_or_default())));
+        }
+    }
+
+    #[test]
+    fn what_another_writer_wrote_is_read(rows in prop::collection::vec((TRICKY, TRICKY), 1..4)) {
+        let mut writer = csv::Writer::from_writer(Vec::new());
+        writer.write_record(["id", "one", "two"]).unwrap();
+        for (id, (a, b)) in rows.iter().enumerate() {
+            writer.write_record([&id.to_string(), a, b]).unwrap();
+        }
+        let rows: Vec<_> = rows.into_iter().map(|(a, b)| (Some(a), Some(b))).collect();
+        let read = read("id int, one text, two text", "WITH ESCAPE = '\"' AND NULL = '?'", writer.into_inner().unwrap());
+        prop_assert_eq!(read, shown(&rows));
+    }
+
+    #[test]
+    fn no_input_panics(
+        text in "(COPY t FROM STDIN WITH |id|name|day|sep=|Mar|pm|2026|20260304T|é|\u{feff}|[0-9]{1,3}|[-+/.,:;eTZ \r\n\"'\\\\\\[\\]{}()=]){0,14}",
+        bytes in prop::collection::vec(any::<u8>(), 0..20),
+    ) {
+        crate::fuzz::copy(text.as_bytes());
+        crate::fuzz::copy(&bytes);
+    }
+}

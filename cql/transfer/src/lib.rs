@@ -1,0 +1,83 @@
+//! Rows into and out of a cluster: `COPY` with CSV and JSON Lines, and `messina copy`.
+//!
+//! Values stay the bytes of the native protocol from end to end; [`value`] turns them into text and back.
+//! Everything needs a Tokio runtime with timers. Dropping a future stops its transfer.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "a command-line tool is not simulated: it uses clocks, threads and files itself"
+)]
+
+mod error;
+mod export;
+pub mod fuzz;
+mod import;
+mod migrate;
+mod options;
+mod progress;
+mod request;
+mod statement;
+mod summary;
+mod table;
+pub mod value;
+
+use std::io::Read;
+
+use scylla::client::session::Session;
+use scylla::statement::Consistency;
+
+pub use error::Error;
+pub use migrate::{command, main};
+use options::Options;
+use statement::Statement;
+pub use summary::Summary;
+use table::Table;
+
+/// Runs cqlsh's `COPY table [(columns)] FROM|TO 'file'|STDIN|STDOUT [WITH options]`.
+///
+/// A progress bar is drawn if standard error is a terminal. `STDIN` is read up to a line `\.`.
+///
+/// # Errors
+/// Also if any row was rejected; the text then begins with the [`Summary`].
+pub async fn copy(
+    session: &Session,
+    keyspace: Option<&str>,
+    consistency: Consistency,
+    statement: &str,
+) -> Result<Summary, Error> {
+    copy_with_input(session, keyspace, consistency, statement, None).await
+}
+
+/// As [`copy`], with `input` in place of standard input, for rows that follow the statement in a script.
+///
+/// # Errors
+/// As [`copy`].
+pub async fn copy_with_input(
+    session: &Session,
+    keyspace: Option<&str>,
+    consistency: Consistency,
+    statement: &str,
+    input: Option<Box<dyn Read + Send>>,
+) -> Result<Summary, Error> {
+    let statement = Statement::parse(statement)?;
+    let options = Options::parse(&statement)?;
+    let keyspace = (statement.keyspace.as_deref().or(keyspace))
+        .ok_or("no keyspace is in use: write COPY keyspace.table, or run USE first")?;
+    let table = Table::load(session, keyspace, &statement.table).await?;
+    if statement.is_import {
+        import::run(session, consistency, &statement, options, &table, input).await
+    } else {
+        export::run(session, consistency, &statement, options, &table).await
+    }
+}
+
+/// Whether the text is a valid `COPY ... FROM STDIN`.
+#[must_use]
+pub fn reads_stdin(statement: &str) -> bool {
+    Statement::parse(statement).is_ok_and(|copy| copy.is_import && copy.file.is_none())
+}
+
+/// The options that `COPY` takes after `WITH`, for completion.
+pub fn option_names(is_import: bool) -> impl Iterator<Item = &'static str> {
+    options::names(is_import)
+}

@@ -1,0 +1,275 @@
+//! `messina copy`: keyspaces from one cluster to another, over CQL.
+//!
+//! Writing a row again changes nothing, so progress is saved only now and then, and a run may be killed at any moment.
+
+mod compare;
+mod rows;
+mod schema;
+mod source;
+mod state;
+mod writes;
+
+use std::collections::HashSet;
+use std::ffi::OsString;
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Arg, ArgMatches, Command, value_parser};
+use scylla::client::session::Session;
+use scylla::statement::Consistency;
+
+use crate::error::{Error, counted, say};
+use crate::table::Table;
+use source::{Cluster, Source};
+use state::State;
+
+/// The rows are equal, but the target refused a part of the schema.
+const SCHEMA_INCOMPLETE: u8 = 3;
+
+const LEVELS: [(&str, Consistency); 5] = [
+    ("LOCAL_QUORUM", Consistency::LocalQuorum),
+    ("QUORUM", Consistency::Quorum),
+    ("ALL", Consistency::All),
+    ("LOCAL_ONE", Consistency::LocalOne),
+    ("ONE", Consistency::One),
+];
+
+/// The command line of `messina copy`.
+#[must_use]
+pub fn command() -> Command {
+    let flag = |name: &'static str, value: &'static str, help: &'static str| {
+        Arg::new(name).long(name).value_name(value).help(help)
+    };
+    let level = |name, help| {
+        flag(name, "LEVEL", help)
+            .value_parser(LEVELS.map(|(name, _)| name))
+            .ignore_case(true)
+            .default_value("LOCAL_QUORUM")
+    };
+    Command::new("copy")
+        .bin_name("messina copy")
+        .about("Copy keyspaces from a running Cassandra, ScyllaDB or Messina cluster")
+        .after_help(
+            "Run the same command again to resume.\n\
+             Exit status: 0 if all is copied, 1 on a failure or a difference, 2 on a usage error, \
+             3 if the rows are copied but a part of the schema was refused.",
+        )
+        .args([
+            Arg::new("keyspaces")
+                .value_name("KEYSPACE")
+                .num_args(1..)
+                .help("The keyspaces to copy [default: all but the system's]"),
+            flag("only", "STEPS", "Run only these steps, between commas")
+                .value_delimiter(',')
+                .value_parser(["schema", "rows", "compare"]),
+            flag("replication", "MAP", "The replication of new keyspaces, as in CQL [default: the source's, fitted to the target]"),
+            flag("state", "FILE", "Where progress is saved")
+                .value_parser(value_parser!(PathBuf))
+                .default_value("messina-copy.json"),
+            flag("jobs", "N", "Token ranges to work on at once")
+                .value_parser(value_parser!(u16).range(1..=256))
+                .default_value("8"),
+            flag("page-size", "ROWS", "Rows to read with one request")
+                .value_parser(value_parser!(i32).range(1..=100_000))
+                .default_value("1000"),
+            level("from-consistency", "The consistency level on the source"),
+            level("to-consistency", "The consistency level on the target"),
+        ])
+        .args(cql_client::prefixed_args("from"))
+        .args(cql_client::prefixed_args("to"))
+        .mut_arg("from", |from| from.required(true).help("A node of the source"))
+        .mut_arg("to", |to| to.help("A node of the target [default: 127.0.0.1]"))
+}
+
+/// Runs `messina copy`. The first argument is the command's name.
+pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let matches = command().get_matches_from(args);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build();
+    let runtime = runtime.map_err(|error| Error::from(error.to_string()));
+    runtime
+        .and_then(|runtime| runtime.block_on(run(&matches)))
+        .unwrap_or_else(|error| {
+            let _ = writeln!(std::io::stderr(), "error: {error}");
+            ExitCode::FAILURE
+        })
+}
+
+async fn connect(matches: &ArgMatches, side: &str) -> Result<Cluster, Error> {
+    let options =
+        cql_client::Options::from_prefixed_matches(matches, side).map_err(|e| e.to_string())?;
+    let session = cql_client::connect(&options)
+        .await
+        .map_err(|e| e.to_string())?;
+    let level = matches.get_one::<String>(&format!("{side}-consistency"));
+    let level = LEVELS
+        .iter()
+        .find(|(name, _)| level.is_some_and(|l| l.eq_ignore_ascii_case(name)));
+    Ok(Cluster {
+        session,
+        name: if side == "from" { "source" } else { "target" },
+        consistency: level.expect("clap checks the level").1,
+        page_rows: *matches.get_one("page-size").expect("it has a default"),
+    })
+}
+
+struct Copy {
+    from: Cluster,
+    to: Cluster,
+    jobs: usize,
+    /// `None` unless rows are copied.
+    state: Option<State>,
+    compares: bool,
+}
+
+async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
+    let has = |step| {
+        matches
+            .get_many::<String>("only")
+            .is_none_or(|mut only| only.any(|s| s == step))
+    };
+    let replication = matches.get_one::<String>("replication");
+    if replication.is_some() && !has("schema") {
+        return Err("--replication needs the step `schema`".into());
+    }
+    let (from, to) = (
+        connect(matches, "from").await?,
+        connect(matches, "to").await?,
+    );
+    let hosts = |session: &Session| -> HashSet<_> {
+        session
+            .get_cluster_state()
+            .get_nodes_info()
+            .iter()
+            .map(|node| (node.host_id, node.address))
+            .collect()
+    };
+    if !hosts(&from.session).is_disjoint(&hosts(&to.session)) {
+        return Err("--from and --to are the same cluster; name the target with --to".into());
+    }
+    let named: Vec<&String> = matches
+        .get_many("keyspaces")
+        .into_iter()
+        .flatten()
+        .collect();
+    let keyspaces = schema::keyspaces(&from, &named).await?;
+    let path: &PathBuf = matches.get_one("state").expect("it has a default");
+    let state = has("rows").then(|| State::open(path)).transpose()?;
+    let mut refused = 0;
+    for keyspace in keyspaces.iter().filter(|_| has("schema")) {
+        refused += schema::copy(&from, &to, keyspace, replication.map(String::as_str)).await?;
+    }
+    let jobs = usize::from(*matches.get_one::<u16>("jobs").expect("it has a default"));
+    let copy = Copy {
+        from,
+        to,
+        jobs,
+        state,
+        compares: has("compare"),
+    };
+    let mut tables = Vec::new();
+    for keyspace in keyspaces.iter().filter(|_| has("rows") || has("compare")) {
+        let names = schema::tables(&copy.from, keyspace).await?;
+        tables.extend(names.into_iter().map(|name| (keyspace.as_str(), name)));
+    }
+    let (failed, different) = copy.tables(&tables).await?;
+    let mut problems = Vec::new();
+    if different > 0 {
+        problems.push(format!("{} with differences", counted(different, "table")));
+    }
+    if failed > 0 {
+        problems.push(format!(
+            "{} not finished; run the same command again to resume",
+            counted(failed, "table")
+        ));
+    }
+    if !problems.is_empty() {
+        return Err(problems.join("; ").into());
+    }
+    let equal = if copy.compares {
+        ", with no difference"
+    } else {
+        ""
+    };
+    match tables.len() {
+        0 => say("Done."),
+        count => say(&format!("Done: {}{equal}.", counted(count as u64, "table"))),
+    }
+    if refused > 0 {
+        say(&format!(
+            "The target refused {} of the schema; see above.",
+            counted(refused, "part")
+        ));
+        return Ok(SCHEMA_INCOMPLETE.into());
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+impl Copy {
+    /// Returns how many tables failed, and how many differ.
+    async fn tables(&self, tables: &[(&str, String)]) -> Result<(u64, u64), Error> {
+        let (mut copied, mut failed, mut different) = (Vec::new(), 0, 0);
+        for (keyspace, name) in tables {
+            match self.rows(keyspace, name).await {
+                Ok(sides) => copied.push(sides),
+                Err(error) => {
+                    say(&format!(
+                        "{}: FAILED: {error}",
+                        cql_client::quote_table(keyspace, name)
+                    ));
+                    failed += 1;
+                }
+            }
+        }
+        for (from, to, refused) in &copied {
+            let mut is_equal = *refused == 0;
+            if self.compares {
+                match compare::table(from, to, self.jobs).await {
+                    Ok(equal) => is_equal &= equal,
+                    Err(error) => {
+                        say(&format!(
+                            "{}: FAILED to compare: {error}",
+                            from.table.quoted()
+                        ));
+                        failed += 1;
+                    }
+                }
+            }
+            different += u64::from(!is_equal);
+            // The next run copies it again.
+            if let Some(state) = self.state.as_ref().filter(|_| !is_equal) {
+                state.forget(&from.table.quoted())?;
+            }
+        }
+        if let Some(state) = self.state.as_ref().filter(|_| failed == 0) {
+            for (from, ..) in &copied {
+                state.forget(&from.table.quoted())?;
+            }
+        }
+        Ok((failed, different))
+    }
+
+    /// Returns both sides of the table, and how many rows the target refused.
+    async fn rows(
+        &self,
+        keyspace: &str,
+        name: &str,
+    ) -> Result<(Source<'_>, Source<'_>, u64), Error> {
+        let table = Table::load(&self.from.session, keyspace, name)
+            .await
+            .map_err(|e| self.from.blame(&e))?;
+        let theirs = Table::load(&self.to.session, keyspace, name)
+            .await
+            .map_err(|e| self.to.blame(&e))?;
+        schema::check_fit(&table, &theirs)?;
+        let from = Source::new(&self.from, table.clone()).await?;
+        let to = Source::new(&self.to, table).await?;
+        let refused = match &self.state {
+            Some(state) => rows::copy(&from, &to, state, self.jobs).await?,
+            None => 0,
+        };
+        Ok((from, to, refused))
+    }
+}

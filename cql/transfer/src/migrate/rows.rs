@@ -1,0 +1,219 @@
+//! Copies the rows of a table, several token ranges at a time.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use cql_client::describe_failure;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use scylla::errors::ExecutionError;
+
+use super::schema;
+use super::source::{Row, Source};
+use super::state::State;
+use super::writes::{Write, Writes, is_list};
+use crate::error::{Error, counted, say};
+use crate::progress::{Progress, share};
+use crate::request::{BATCH_BYTES, Bound, Fate, RING, Retry, TokenRange, replicas, split, write};
+use crate::table::{Column, joined};
+
+const RANGES_PER_JOB: usize = 4;
+/// Requests of one job that are in flight.
+const REQUESTS: usize = 8;
+const BATCH_STATEMENTS: usize = 100;
+/// With more, the cause is the table and not its rows.
+const REFUSED_MAX: u64 = 20;
+
+struct Copy<'a> {
+    from: &'a Source<'a>,
+    to: &'a Source<'a>,
+    writes: Writes<'a>,
+    /// Whether writing a row twice would change it.
+    needs_old_rows: bool,
+    state: &'a State,
+    name: String,
+    progress: Progress,
+    rows: AtomicU64,
+    refused: AtomicU64,
+}
+
+/// Returns how many rows the target has refused.
+pub(super) async fn copy(
+    from: &Source<'_>,
+    to: &Source<'_>,
+    state: &State,
+    jobs: usize,
+) -> Result<u64, Error> {
+    let (table, name) = (&from.table, from.table.quoted());
+    let ids = [
+        schema::id(from.cluster, table).await?,
+        schema::id(to.cluster, table).await?,
+    ];
+    let (saved, is_resumed) = state.begin(&name, ids, split(RING, jobs * RANGES_PER_JOB))?;
+    let columns = table.columns.iter().zip(&from.has_times);
+    let untimed: Vec<&Column> = columns
+        .filter(|(c, has)| c.is_multi_cell && !**has)
+        .map(|(c, _)| c)
+        .collect();
+    if !untimed.is_empty() {
+        let columns = joined(untimed, ", ", Column::quoted);
+        say(&format!(
+            "{name}: the source does not tell the write times and TTLs of {columns}; they get those of their row"
+        ));
+    }
+    if !to.takes_times && !table.has_counters() {
+        say(&format!("{name}: the target assigns its own write times"));
+    }
+    let left = saved.ranges.iter().copied().map(share).sum();
+    let copy = Copy {
+        from,
+        to,
+        writes: Writes::new(to, saved.started).await?,
+        needs_old_rows: table.has_counters() || table.columns.iter().any(is_list),
+        state,
+        progress: Progress::new(&name, Some(left)),
+        name,
+        rows: AtomicU64::new(0),
+        refused: AtomicU64::new(0),
+    };
+    let ranges = saved
+        .ranges
+        .into_iter()
+        .enumerate()
+        .filter(|(_, (after, last))| after < last);
+    let copies = stream::iter(ranges).map(|(at, range)| copy.range(at, range));
+    let result = copies.buffer_unordered(jobs).try_collect::<()>().await;
+    state.save()?;
+    result?;
+    drop(copy.progress);
+    let refused = saved.refused + copy.refused.into_inner();
+    say(&format!(
+        "{}: copied {}{}{}",
+        copy.name,
+        counted(copy.rows.into_inner(), "row"),
+        if is_resumed { " after resuming" } else { "" },
+        if refused > 0 {
+            format!("; the target REFUSED {refused}")
+        } else {
+            String::new()
+        },
+    ));
+    Ok(refused)
+}
+
+impl Copy<'_> {
+    async fn range(&self, at: usize, range: TokenRange) -> Result<(), Error> {
+        let (mut rows, mut done) = (self.from.scan(range), range.0);
+        let mut is_blind = None;
+        while let Some(page) = rows.page().await? {
+            let Some(last) = page.last() else {
+                continue;
+            };
+            if is_blind.is_none() {
+                is_blind = Some(!self.needs_old_rows || self.to.is_empty(range).await?);
+            }
+            if is_blind == Some(true) {
+                let batches = stream::iter(self.batches(&page)).map(Ok);
+                batches
+                    .try_for_each_concurrent(REQUESTS, |batch| self.batch(batch))
+                    .await?;
+            } else {
+                stream::iter(&page)
+                    .map(Ok)
+                    .try_for_each_concurrent(REQUESTS, |row| self.row(row))
+                    .await?;
+            }
+            // The last partition may go on in the next page.
+            let after = last.token.saturating_sub(1).max(done);
+            self.state.advance(&self.name, at, after)?;
+            let count = page.iter().filter(|row| !row.is_static).count() as u64;
+            self.progress.advance(
+                share((done, after)),
+                self.rows.fetch_add(count, Ordering::Relaxed) + count,
+            );
+            done = after;
+        }
+        self.progress
+            .advance(share((done, range.1)), self.rows.load(Ordering::Relaxed));
+        self.state.advance(&self.name, at, range.1)
+    }
+
+    /// Rows that the target does not have, grouped by replica.
+    fn batches<'r>(&self, rows: &'r [Row]) -> Vec<(Vec<&'r Row>, Vec<Write<'_>>)> {
+        let (table, cluster) = (&self.to.table, self.to.cluster.session.get_cluster_state());
+        let most = if table.has_counters() || !self.to.takes_times {
+            1
+        } else {
+            BATCH_STATEMENTS
+        };
+        let (mut batches, mut open) = (Vec::new(), HashMap::new());
+        for row in rows {
+            let writes = self.writes.of(row, None);
+            let bytes: usize = writes.iter().map(|(_, values)| values.len()).sum();
+            let group = replicas(&cluster, &table.keyspace, &table.name, row.token);
+            let (batch, size): &mut ((Vec<_>, Vec<_>), usize) = open.entry(group).or_default();
+            if !batch.0.is_empty()
+                && (batch.1.len() + writes.len() > most || *size + bytes > BATCH_BYTES)
+            {
+                batches.push(std::mem::take(batch));
+                *size = 0;
+            }
+            batch.0.push(row);
+            batch.1.extend(writes);
+            *size += bytes;
+        }
+        batches.extend(open.into_values().map(|(batch, _)| batch));
+        batches
+    }
+
+    async fn batch(&self, (rows, writes): (Vec<&Row>, Vec<Write<'_>>)) -> Result<(), Error> {
+        if let Err(error) = self.send(&writes).await {
+            Retry::default().again(2, &error).await;
+            for row in rows {
+                self.row(row).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes one row, whatever part of it the target already has.
+    async fn row(&self, row: &Row) -> Result<(), Error> {
+        let mut attempt = 0;
+        loop {
+            let old = if self.needs_old_rows {
+                self.to.find(row).await?
+            } else {
+                None
+            };
+            let Err(error) = self.send(&self.writes.of(row, old.as_ref())).await else {
+                return Ok(());
+            };
+            if Retry::default().again(attempt, &error).await {
+                attempt += 1;
+                continue;
+            }
+            let why = describe_failure(&error);
+            if Fate::of(&error) != Fate::Refused
+                || self.refused.fetch_add(1, Ordering::Relaxed) >= REFUSED_MAX
+            {
+                return Err(self.to.cluster.blame(&why));
+            }
+            self.state.count_refused(&self.name);
+            let key = row.describe(&self.to.table);
+            self.progress
+                .suspend(|| say(&format!("{}: REFUSED the row {key}: {why}", self.name)));
+            return Ok(());
+        }
+    }
+
+    /// In order, since a list is appended to.
+    async fn send(&self, writes: &[Write<'_>]) -> Result<(), ExecutionError> {
+        for part in writes.chunks(BATCH_STATEMENTS) {
+            let part: Vec<_> = part
+                .iter()
+                .map(|(statement, values)| (*statement, Bound(values, None)))
+                .collect();
+            write(&self.to.cluster.session, &part).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,362 @@
+//! Creates on the target what `DESCRIBE` prints on the source. What exists already is left as it is.
+
+use std::collections::BTreeMap;
+
+use cql_client::{describe_failure, quote_identifier, quote_literal};
+use scylla::value::{CqlValue, Row};
+
+use super::source::Cluster;
+use crate::error::{Error, excerpt, say};
+use crate::request::{Fate, Retry};
+use crate::table::{Column, Table, joined};
+
+/// Those of Cassandra, ScyllaDB, DataStax Enterprise and Messina.
+const SYSTEM_KEYSPACES: &str = "system system_auth system_auth_v2 system_cluster_metadata system_distributed \
+    system_distributed_everywhere system_replicated_keys system_schema system_traces system_views system_virtual_schema \
+    system_accord system_backups audit dse_system dse_system_local dse_security dse_perf dse_leases dse_insights \
+    dse_insights_local dse_analytics solr_admin";
+/// How `DESCRIBE` sets the options of a table apart.
+const NEXT_OPTION: &str = "\n    AND ";
+
+type Replication = BTreeMap<String, String>;
+
+/// The named keyspaces as the source spells them, or all of its users'.
+pub(super) async fn keyspaces(from: &Cluster, named: &[&String]) -> Result<Vec<String>, Error> {
+    let all: Vec<(String,)> = from
+        .query("SELECT keyspace_name FROM system_schema.keyspaces", ())
+        .await?;
+    let mut all: Vec<String> = all.into_iter().map(|(name,)| name).collect();
+    all.sort();
+    let mut users = Vec::new();
+    for name in &all {
+        // Users may have a keyspace `audit` of their own.
+        let is_own = name == "audit" && tables(from, name).await? != ["audit_log"];
+        if is_own || !SYSTEM_KEYSPACES.split(' ').any(|system| system == name) {
+            users.push(name.clone());
+        }
+    }
+    if named.is_empty() {
+        let is_empty = users.is_empty();
+        return if is_empty {
+            Err("the source has only system keyspaces".into())
+        } else {
+            Ok(users)
+        };
+    }
+    let mut chosen = Vec::new();
+    for name in named {
+        let spellings = [name.trim_matches('"').to_owned(), name.to_lowercase()];
+        match spellings
+            .into_iter()
+            .find(|spelling| all.contains(spelling))
+        {
+            Some(found) if chosen.contains(&found) => {}
+            Some(found) if users.contains(&found) => chosen.push(found),
+            Some(found) => {
+                return Err(
+                    format!("{found} is a system keyspace; roles are migrated with COPY").into(),
+                );
+            }
+            None => {
+                let hint = cql_suggest::did_you_mean(name, users.iter().map(String::as_str))
+                    .map_or_else(String::new, |known| format!("; did you mean {known}?"));
+                return Err(format!("the source has no keyspace {}{hint}", excerpt(name)).into());
+            }
+        }
+    }
+    Ok(chosen)
+}
+
+/// The tables that hold a keyspace's data.
+pub(super) async fn tables(from: &Cluster, keyspace: &str) -> Result<Vec<String>, Error> {
+    let query = "SELECT table_name FROM system_schema.tables WHERE keyspace_name = ?";
+    let names: Vec<(String,)> = from.query(query, (keyspace,)).await?;
+    Ok(names
+        .into_iter()
+        .map(|(name,)| name)
+        .filter(|name| !is_internal(name))
+        .collect())
+}
+
+/// ScyllaDB keeps change logs and Paxos state beside their tables.
+fn is_internal(table: &str) -> bool {
+    let table = table.trim_matches('"');
+    table.ends_with("_scylla_cdc_log") || table.ends_with("$paxos")
+}
+
+pub(super) async fn id(cluster: &Cluster, table: &Table) -> Result<String, Error> {
+    let query = "SELECT id FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?";
+    let rows: Vec<Row> = cluster.query(query, (&table.keyspace, &table.name)).await?;
+    match rows.first().and_then(|row| row.columns.first()) {
+        Some(Some(CqlValue::Uuid(id))) => Ok(id.to_string()),
+        _ => Err(cluster.blame(&"it is not a table")),
+    }
+}
+
+/// Checks that the target's table can hold the source's rows. It may have more columns.
+pub(super) fn check_fit(from: &Table, to: &Table) -> Result<(), Error> {
+    let same = |a: &Column, b: &Column| {
+        (&a.name, &a.ty, a.kind, a.is_descending, a.is_multi_cell)
+            == (&b.name, &b.ty, b.kind, b.is_descending, b.is_multi_cell)
+    };
+    let mut columns = from
+        .columns
+        .iter()
+        .zip(to.columns.iter().map(Some).chain(std::iter::repeat(None)));
+    let misfit = columns.find_map(|(ours, theirs)| match theirs {
+        Some(theirs) if ours.is_key() || theirs.is_key() => (!same(ours, theirs)).then_some(ours),
+        _ => (!to.columns.iter().any(|theirs| same(ours, theirs))).then_some(ours),
+    });
+    let extra_key = to
+        .columns
+        .get(from.columns.len())
+        .filter(|column| column.is_key());
+    misfit.or(extra_key).map_or(Ok(()), |column| {
+        let name = column.quoted();
+        Err(format!("the target's table differs in the column {name}; alter or drop it").into())
+    })
+}
+
+/// Returns how many parts of the keyspace the target refused.
+pub(super) async fn copy(
+    from: &Cluster,
+    to: &Cluster,
+    keyspace: &str,
+    given: Option<&str>,
+) -> Result<u64, Error> {
+    let name = quote_identifier(keyspace);
+    let described = from.query(&format!("DESCRIBE KEYSPACE {name}"), ()).await;
+    let described: Vec<(Option<String>, String, String, Option<String>)> = described.map_err(|error| {
+        format!("cannot describe {name} {error}; if it is older than Cassandra 4.0 or ScyllaDB 5.2, create the schema from cqlsh's DESCRIBE and give --only rows,compare")
+    })?;
+    let query = "SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = ?";
+    let ours: Vec<(Replication,)> = from.query(query, (keyspace,)).await?;
+    let theirs: Vec<(Replication,)> = to.query(query, (keyspace,)).await?;
+    let mut nodes = BTreeMap::new();
+    for node in to.session.get_cluster_state().get_nodes_info() {
+        *nodes
+            .entry(node.datacenter.clone().unwrap_or_default())
+            .or_insert(0) += 1;
+    }
+    let (ours,) = ours.into_iter().next().unwrap_or_default();
+    let replication = given.map_or_else(|| literal(&fitted(&ours, &nodes)), str::to_owned);
+    let mut refused = 0;
+    let mut report = |what: String, why: String| {
+        say(&format!("{name}: REFUSED {what}: {why}"));
+        refused += 1;
+    };
+    if let Some((theirs,)) = theirs.first() {
+        say(&format!(
+            "{name}: exists on the target, and keeps its replication {}",
+            literal(theirs)
+        ));
+    } else {
+        let create =
+            format!("CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = {replication}");
+        let statement = described
+            .first()
+            .and_then(|row| row.3.as_deref())
+            .unwrap_or_default();
+        let options = statement
+            .split_once('}')
+            .map_or("", |(_, options)| options.trim());
+        if let Err(why) = execute(to, &format!("{create} {options}")).await? {
+            execute(to, &create)
+                .await?
+                .map_err(|why| to.blame(&format!("cannot create {name}: {why}")))?;
+            report(format!("the options {options}"), why);
+        }
+        say(&format!(
+            "{name}: created with the replication {replication}; the source has {}",
+            literal(&ours)
+        ));
+    }
+    for (_, kind, object, statement) in &described {
+        let Some(statement) = statement
+            .as_deref()
+            .filter(|_| kind != "keyspace" && !is_internal(object))
+        else {
+            continue;
+        };
+        if statement.contains(" MASKED WITH ") {
+            say(&format!(
+                "{name}.{object}: has masked columns; without the permission UNMASK on the source, the masks are copied in place of the values"
+            ));
+        }
+        let statement = if_not_exists(statement);
+        let Err(why) = execute(to, &statement).await? else {
+            continue;
+        };
+        // One option must not cost the table its rows.
+        match without_options(&statement).filter(|_| kind == "table") {
+            Some((bare, options)) if execute(to, &bare).await?.is_ok() => {
+                let table = cql_client::quote_table(keyspace, object.trim_matches('"'));
+                for option in options {
+                    if let Err(why) =
+                        execute(to, &format!("ALTER TABLE {table} WITH {option}")).await?
+                    {
+                        report(format!("the option {option} of the table {object}"), why);
+                    }
+                }
+            }
+            _ => report(format!("the {kind} {object}"), why),
+        }
+    }
+    Ok(refused)
+}
+
+/// The inner error is the reason for a refusal.
+async fn execute(to: &Cluster, statement: &str) -> Result<Result<(), String>, Error> {
+    match Retry::default()
+        .run(|| to.session.query_unpaged(statement, ()))
+        .await
+    {
+        Ok(_) => Ok(Ok(())),
+        Err(error) if Fate::of(&error) == Fate::Refused => Ok(Err(describe_failure(&error))),
+        Err(error) => Err(to.blame(&describe_failure(&error))),
+    }
+}
+
+fn if_not_exists(statement: &str) -> String {
+    let kinds = [
+        "TABLE",
+        "TYPE",
+        "INDEX",
+        "CUSTOM INDEX",
+        "MATERIALIZED VIEW",
+        "FUNCTION",
+        "AGGREGATE",
+        "TRIGGER",
+    ];
+    let changed = kinds.into_iter().find_map(|kind| {
+        let rest = statement
+            .trim_start()
+            .strip_prefix(&format!("CREATE {kind} "))?;
+        Some(format!(
+            "CREATE {kind} IF NOT EXISTS {}",
+            rest.trim_start_matches("IF NOT EXISTS ")
+        ))
+    });
+    changed.unwrap_or_else(|| statement.to_owned())
+}
+
+/// A `CREATE TABLE` with only what cannot be altered, and its other options.
+fn without_options(statement: &str) -> Option<(String, Vec<&str>)> {
+    let (columns, options) = statement
+        .trim_end()
+        .trim_end_matches(';')
+        .split_once("\n) WITH ")?;
+    let (mut parts, mut start) = (Vec::new(), 0);
+    for (at, _) in options.match_indices(NEXT_OPTION) {
+        let is_in_string = options[..at].matches('\'').count() % 2 == 1;
+        if !is_in_string {
+            parts.push(&options[start..at]);
+            start = at + NEXT_OPTION.len();
+        }
+    }
+    parts.push(&options[start..]);
+    let (order, others): (Vec<&str>, _) = parts
+        .into_iter()
+        .partition(|o| o.starts_with("CLUSTERING ORDER"));
+    let with = order
+        .first()
+        .map(|order| format!(" WITH {order}"))
+        .unwrap_or_default();
+    Some((format!("{columns}\n){with}"), others))
+}
+
+/// The source's replication for a target with so many nodes in each data center.
+fn fitted(source: &Replication, nodes: &BTreeMap<String, usize>) -> Replication {
+    let factor = |value: &String| match value.split('/').next().and_then(|full| full.parse().ok()) {
+        Some(factor) => factor,
+        // A list of racks.
+        None => value.split(',').count(),
+    };
+    let factors: BTreeMap<&String, usize> = source
+        .iter()
+        .filter(|(key, _)| *key != "class")
+        .map(|(key, value)| (key, factor(value)))
+        .collect();
+    let highest = factors.values().copied().max().unwrap_or(usize::MAX);
+    let entry = |key: &str, value: &dyn ToString| (key.to_owned(), value.to_string());
+    if source
+        .get("class")
+        .is_some_and(|class| class.ends_with("SimpleStrategy"))
+    {
+        let factor = highest.min(nodes.values().sum());
+        return [
+            entry("class", &"SimpleStrategy"),
+            entry("replication_factor", &factor),
+        ]
+        .into();
+    }
+    let has_same_names = nodes
+        .keys()
+        .any(|name| factors.get(name).is_some_and(|factor| *factor > 0));
+    let centers = nodes.iter().filter_map(|(name, nodes)| {
+        let wanted = if has_same_names {
+            *factors.get(name)?
+        } else {
+            highest
+        };
+        Some(entry(name, &wanted.min(*nodes)))
+    });
+    centers
+        .chain([entry("class", &"NetworkTopologyStrategy")])
+        .collect()
+}
+
+fn literal(replication: &Replication) -> String {
+    let mut entries: Vec<_> = replication.iter().collect();
+    entries.sort_by_key(|(key, _)| *key != "class");
+    let entry = |(key, value): (&String, &String)| {
+        let value = value.trim_start_matches("org.apache.cassandra.locator.");
+        format!("{}: {}", quote_literal(key), quote_literal(value))
+    };
+    format!("{{{}}}", joined(entries, ", ", entry))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case(
+        "class=SimpleStrategy replication_factor=5",
+        "{'class': 'SimpleStrategy', 'replication_factor': '5'}"
+    )]
+    #[case(
+        "class=SimpleStrategy replication_factor=9",
+        "{'class': 'SimpleStrategy', 'replication_factor': '6'}"
+    )]
+    #[case(
+        "class=NetworkTopologyStrategy a=3 z=5",
+        "{'class': 'NetworkTopologyStrategy', 'a': '3'}"
+    )]
+    #[case(
+        "class=NetworkTopologyStrategy y=2 z=3/1",
+        "{'class': 'NetworkTopologyStrategy', 'a': '3', 'b': '2'}"
+    )]
+    #[case(
+        "class=EverywhereStrategy",
+        "{'class': 'NetworkTopologyStrategy', 'a': '4', 'b': '2'}"
+    )]
+    fn replication_fits_the_target(#[case] source: &str, #[case] expected: &str) {
+        let pairs = source.split(' ').filter_map(|pair| pair.split_once('='));
+        let source = pairs
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect();
+        let nodes = [("a".to_owned(), 4), ("b".to_owned(), 2)].into();
+        assert_eq!(literal(&fitted(&source, &nodes)), expected);
+    }
+
+    #[test]
+    fn options_are_split_outside_of_strings() {
+        let table = "CREATE TABLE t (\n    a int\n) WITH CLUSTERING ORDER BY (c DESC)\n    AND comment = 'x\n    AND y'\n    AND cdc = true;";
+        let bare = "CREATE TABLE t (\n    a int\n) WITH CLUSTERING ORDER BY (c DESC)";
+        let options = vec!["comment = 'x\n    AND y'", "cdc = true"];
+        assert_eq!(without_options(table), Some((bare.to_owned(), options)));
+    }
+}

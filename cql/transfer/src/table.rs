@@ -1,0 +1,145 @@
+//! The columns of a table, as the cluster describes them.
+
+use cql_client::{describe_failure, quote_identifier, quote_table};
+use cql_types::CqlType;
+use scylla::client::session::Session;
+
+use crate::error::{Error, excerpt};
+use crate::request::{Retry, prepare};
+use crate::value::cql_type;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    Partition,
+    Clustering,
+    Static,
+    Regular,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Column {
+    pub(crate) name: String,
+    pub(crate) ty: CqlType,
+    pub(crate) kind: Kind,
+    pub(crate) is_descending: bool,
+    /// A collection or user type that is not frozen.
+    pub(crate) is_multi_cell: bool,
+}
+
+impl Column {
+    pub(crate) fn is_key(&self) -> bool {
+        self.kind <= Kind::Clustering
+    }
+
+    pub(crate) fn quoted(&self) -> String {
+        quote_identifier(&self.name).to_string()
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Table {
+    pub(crate) keyspace: String,
+    pub(crate) name: String,
+    /// In the order of cqlsh's files: the primary key, then the others by name.
+    pub(crate) columns: Vec<Column>,
+}
+
+impl Table {
+    pub(crate) async fn load(session: &Session, keyspace: &str, name: &str) -> Result<Self, Error> {
+        let select = format!("SELECT * FROM {}", quote_table(keyspace, name));
+        let specs = prepare(session, &select)
+            .await?
+            .get_current_result_set_col_specs();
+        let query = "SELECT column_name, kind, clustering_order, type FROM system_schema.columns \
+            WHERE keyspace_name = ? AND table_name = ?";
+        let result = Retry::default()
+            .run(|| session.query_unpaged(query, (keyspace, name)))
+            .await;
+        let result = result.map_err(|error| describe_failure(&error))?;
+        let result = result.into_rows_result().map_err(|e| e.to_string())?;
+        let rows = result.rows().map_err(|e| e.to_string())?;
+        let rows: Result<Vec<(&str, &str, &str, &str)>, _> = rows.collect();
+        let rows = rows.map_err(|e| e.to_string())?;
+        let mut columns = Vec::new();
+        for spec in specs.get().iter() {
+            // Virtual tables are not listed.
+            let row = rows.iter().find(|row| row.0 == spec.name());
+            let (_, kind, order, declared) = row.copied().unwrap_or_default();
+            let ty = cql_type(spec.typ());
+            columns.push(Column {
+                name: spec.name().to_owned(),
+                kind: match kind {
+                    "partition_key" => Kind::Partition,
+                    "clustering" => Kind::Clustering,
+                    "static" => Kind::Static,
+                    _ => Kind::Regular,
+                },
+                is_descending: order.eq_ignore_ascii_case("desc"),
+                // The protocol does not tell what is frozen.
+                is_multi_cell: ty.is_multi_cell() && !declared.starts_with("frozen<"),
+                ty,
+            });
+        }
+        if !rows.is_empty() {
+            columns.sort_by_key(|column| (!column.is_key()).then(|| column.name.clone()));
+        }
+        Ok(Self {
+            keyspace: keyspace.to_owned(),
+            name: name.to_owned(),
+            columns,
+        })
+    }
+
+    pub(crate) fn quoted(&self) -> String {
+        quote_table(&self.keyspace, &self.name)
+    }
+
+    pub(crate) fn has_counters(&self) -> bool {
+        self.columns
+            .iter()
+            .any(|column| column.ty == CqlType::Counter)
+    }
+
+    /// `token(a, b)`.
+    pub(crate) fn token(&self) -> String {
+        let key = self.columns.iter().filter(|c| c.kind == Kind::Partition);
+        format!("token({})", joined(key, ", ", Column::quoted))
+    }
+
+    /// The named columns; all if there are no names.
+    pub(crate) fn select(&self, names: &[String]) -> Result<Vec<Column>, Error> {
+        if names.is_empty() {
+            return Ok(self.columns.clone());
+        }
+        let mut columns: Vec<Column> = Vec::new();
+        for name in names {
+            if columns.iter().any(|column| column.name == *name) {
+                return Err(format!("the column {} is listed twice", excerpt(name)).into());
+            }
+            let column = self.columns.iter().find(|column| column.name == *name);
+            columns.push(column.ok_or_else(|| self.no_column(name))?.clone());
+        }
+        Ok(columns)
+    }
+
+    pub(crate) fn no_column(&self, name: &str) -> String {
+        let names = self.columns.iter().map(|column| column.name.as_str());
+        let hint = cql_suggest::did_you_mean(name, names).map_or_else(String::new, |known| {
+            format!(" (did you mean {}?)", quote_identifier(known))
+        });
+        format!("{} has no column {}{hint}", self.quoted(), excerpt(name))
+    }
+}
+
+/// A list for a statement or a message.
+pub(crate) fn joined<T>(
+    items: impl IntoIterator<Item = T>,
+    separator: &str,
+    text: impl FnMut(T) -> String,
+) -> String {
+    items
+        .into_iter()
+        .map(text)
+        .collect::<Vec<_>>()
+        .join(separator)
+}

@@ -1,0 +1,51 @@
+//! How a file spells its values.
+
+/// How a column spells its values. The default is CQL's spelling, and whatever else has one meaning.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Style {
+    pub(crate) decimal: DecimalSeparator,
+    /// `THOUSANDSSEP`.
+    pub(crate) thousands: Option<char>,
+    /// `DATEORDER`, or what other values of the column show.
+    pub(crate) order: Option<DateOrder>,
+    /// Whether `order` came by the option, which also settles years of two digits.
+    pub(crate) order_is_given: bool,
+    /// `DATETIMEFORMAT`.
+    pub(crate) format: Option<String>,
+    /// `TIMEZONE`.
+    pub(crate) zone: Option<String>,
+    /// `EPOCHUNIT`.
+    pub(crate) epoch: Option<Epoch>,
+    /// `BOOLSTYLE`: true, then false.
+    pub(crate) booleans: Option<[String; 2]>,
+}
+
+/// What stands between the whole part of a number and its fraction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum DecimalSeparator {
+    /// Nothing speaks against CQL's point, but `1,234` may still mean either.
+    #[default]
+    Assumed,
+    /// Neither `1.234` nor `1,234` can be read.
+    Unknown,
+    Point,
+    Comma,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DateOrder {
+    Dmy,
+    Mdy,
+    Ymd,
+}
+
+/// What a bare number in a column of dates counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Epoch {
+    Seconds,
+    Millis,
+    Micros,
+    Nanos,
+    /// Days since 1899-12-30.
+    Spreadsheet,
+}
