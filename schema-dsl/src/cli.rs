@@ -1,6 +1,6 @@
 //! The command line, as a function from arguments to text and an exit status.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use crate::codes;
 use crate::diagnostic::{Diagnostic, has_errors, render};
 use crate::model::Model;
 use crate::source::{FileId, Sources};
-use crate::{codegen, cql, doc, fmt, graph, import, parse};
+use crate::{codegen, cql, doc, fmt, git, graph, import, parse};
 
 const PROGRAM: &str = "schema-dsl";
 
@@ -103,7 +103,9 @@ pub fn command() -> Command {
                     .long("against")
                     .value_name("OLD")
                     .allow_hyphen_values(true)
-                    .help("The file or directory with the older version"),
+                    .help(
+                        "The older version: a file, a directory, a git REVISION, or REVISION:PATH",
+                    ),
                 Arg::new("level")
                     .long("level")
                     .value_name("LEVEL")
@@ -346,8 +348,19 @@ fn compare(
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let (old_sources, old_found) = Sources::load(&paths(arguments, "against"));
-    let (new_sources, new_found) = Sources::load(&paths(arguments, "PATH"));
+    let new_paths = paths(arguments, "PATH");
+    let (new_sources, new_found) = Sources::load(&new_paths);
+    if !new_found.is_empty() {
+        problems.write_all(render(&new_sources, &new_found).as_bytes())?;
+        return Ok(Outcome::Impossible);
+    }
+    let old_sources = match older_version(required::<OsString>(arguments, "against"), &new_paths) {
+        Ok(sources) => sources,
+        Err(report) => {
+            problems.write_all(report.as_bytes())?;
+            return Ok(Outcome::Impossible);
+        }
+    };
     // One set of sources, so that a finding can point into both versions.
     let mut sources = Sources::new();
     let mut side = |loaded: &Sources| {
@@ -358,19 +371,6 @@ fn compare(
         ids
     };
     let (new_ids, old_ids) = (side(&new_sources), side(&old_sources));
-    let unreadable = |loaded: &Sources, found: Vec<Diagnostic>| {
-        (!found.is_empty()).then(|| render(loaded, &found))
-    };
-    let reports = [
-        unreadable(&old_sources, old_found),
-        unreadable(&new_sources, new_found),
-    ];
-    for report in reports.iter().flatten() {
-        problems.write_all(report.as_bytes())?;
-    }
-    if reports.iter().any(Option::is_some) {
-        return Ok(Outcome::Impossible);
-    }
     let model = |ids: &[FileId]| {
         let mut diagnostics = Vec::new();
         let mut files = Vec::new();
@@ -400,6 +400,21 @@ fn compare(
         writeln!(out, "no breaking changes")?;
     }
     Ok(Outcome::of(&findings))
+}
+
+/// The files that `--against` names, or the report of why they cannot be read. A path wins over a revision.
+fn older_version(against: &OsStr, new_paths: &[PathBuf]) -> Result<Sources, String> {
+    let path = PathBuf::from(against);
+    let is_path = path.is_absolute() || path.symlink_metadata().is_ok();
+    if let Some(revision) = against.to_str().filter(|text| !is_path && !text.is_empty()) {
+        return git::load(revision, new_paths).map_err(|error| format!("error: {error}\n"));
+    }
+    let (sources, found) = Sources::load(&[path]);
+    if found.is_empty() {
+        Ok(sources)
+    } else {
+        Err(render(&sources, &found))
+    }
 }
 
 fn explain(id: &str, out: &mut dyn Write, problems: &mut dyn Write) -> io::Result<Outcome> {

@@ -66,6 +66,9 @@ pub mod build;
 #[cfg(feature = "cli")]
 pub mod cli;
 
+#[cfg(feature = "cli")]
+mod git;
+
 pub use check::compile;
 pub use diagnostic::{Diagnostic, Severity};
 pub use source::Sources;

@@ -220,7 +220,7 @@ fn read(path: &Path) -> Result<SourceFile, String> {
 }
 
 /// Whether a file in a folder describes tables. macOS keeps attributes in `._name`, Emacs its lock in `.#name`.
-fn is_tables(path: &Path) -> bool {
+pub(crate) fn is_tables(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let extension = path.extension().unwrap_or_default();
     extension.eq_ignore_ascii_case("tables") && !name.starts_with("._") && !name.starts_with(".#")
