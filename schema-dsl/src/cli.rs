@@ -16,7 +16,7 @@ use crate::codes;
 use crate::diagnostic::{Diagnostic, has_errors, render};
 use crate::model::Model;
 use crate::source::{FileId, Sources};
-use crate::{codegen, cql, doc, fmt, git, graph, import, parse};
+use crate::{codegen, cql, doc, fmt, git, graph, import, lsp, parse};
 
 const PROGRAM: &str = "schema-dsl";
 
@@ -113,6 +113,11 @@ pub fn command() -> Command {
                     .default_value(Category::Wire.word())
                     .help("Fail on changes of this category or a more severe one"),
             ]),
+            Command::new("lsp")
+                .about("Run a language server for editors")
+                .arg(flag("stdio").help(
+                    "Use standard input and output, which is the default; some editors pass this",
+                )),
             Command::new("explain")
                 .about("Explain a diagnostic code")
                 .arg(Arg::new("CODE").required(true).help("A code such as S0107")),
@@ -185,6 +190,7 @@ fn dispatch(
         "rust" => print_model(arguments, out, problems, codegen::generate),
         "import" => import_file(arguments, out, problems),
         "breaking" => compare(arguments, out, problems),
+        "lsp" => language_server(out, problems),
         "explain" => explain(required::<String>(arguments, "CODE"), out, problems),
         "completions" => completions(*required(arguments, "SHELL"), out),
         "help" => help(arguments.get_one::<String>("COMMAND"), out),
@@ -414,6 +420,18 @@ fn older_version(against: &OsStr, new_paths: &[PathBuf]) -> Result<Sources, Stri
         Ok(sources)
     } else {
         Err(render(&sources, &found))
+    }
+}
+
+fn language_server(out: &mut dyn Write, problems: &mut dyn Write) -> io::Result<Outcome> {
+    match lsp::serve(&mut io::stdin().lock(), out, problems) {
+        Ok(true) => Ok(Outcome::Fine),
+        // The protocol asks for status 1 after an `exit` without `shutdown`.
+        Ok(false) => Ok(Outcome::Found),
+        Err(error) => {
+            writeln!(problems, "error: {error}")?;
+            Ok(Outcome::Impossible)
+        }
     }
 }
 

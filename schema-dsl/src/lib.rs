@@ -69,6 +69,9 @@ pub mod cli;
 #[cfg(feature = "cli")]
 mod git;
 
+#[cfg(feature = "lsp")]
+pub mod lsp;
+
 pub use check::compile;
 pub use diagnostic::{Diagnostic, Severity};
 pub use source::Sources;

@@ -186,7 +186,7 @@ impl Sources {
     }
 }
 
-fn unreadable(file: FileId, problem: String) -> Diagnostic {
+pub(crate) fn unreadable(file: FileId, problem: String) -> Diagnostic {
     let span = Span {
         file,
         start: 0,
@@ -200,7 +200,7 @@ fn unreadable(file: FileId, problem: String) -> Diagnostic {
     .help("pass `.tables` files or directories that contain them; the encoding must be UTF-8, UTF-16 or UTF-32")
 }
 
-fn read(path: &Path) -> Result<SourceFile, String> {
+pub(crate) fn read(path: &Path) -> Result<SourceFile, String> {
     let length = std::fs::metadata(path)
         .map_err(|error| error.to_string())?
         .len();
@@ -226,7 +226,7 @@ pub(crate) fn is_tables(path: &Path) -> bool {
     extension.eq_ignore_ascii_case("tables") && !name.starts_with("._") && !name.starts_with(".#")
 }
 
-fn tables_under(path: &Path) -> std::io::Result<Vec<PathBuf>> {
+pub(crate) fn tables_under(path: &Path) -> std::io::Result<Vec<PathBuf>> {
     if !std::fs::metadata(path)?.is_dir() {
         return Ok(vec![path.to_owned()]);
     }

@@ -36,6 +36,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "options" => options::options(bytes),
         "statistics" => node_storage::fuzz_statistics(bytes),
         "dsl" => clients::dsl(bytes),
+        "lsp" => schema_dsl::lsp::fuzz(bytes),
         _ => panic!("the targets are the files in `corpus`"),
     }
 }
@@ -57,6 +58,7 @@ mod tests {
             "json",
             "options",
             "dsl",
+            "lsp",
             "statistics",
             "backup",
             "http",
