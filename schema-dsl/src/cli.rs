@@ -94,7 +94,13 @@ pub fn command() -> Command {
             with_paths("doc", "Print Markdown documentation of all tables"),
             with_paths("cql", "Print the CREATE statements of all tables"),
             with_paths("graph", "Print references between tables as a DOT graph"),
-            with_paths("rust", "Print the generated Rust code"),
+            with_paths("rust", "Print the generated Rust code").arg(
+                Arg::new("driver")
+                    .long("driver")
+                    .value_name("DRIVER")
+                    .value_parser(["scylla"])
+                    .help("Generate code for an application that uses this driver, not for a node"),
+            ),
             Command::new("import")
                 .about("Convert the output of DESCRIBE to table descriptions")
                 .arg(path("PATH").value_name("FILE").help("A CQL script")),
@@ -187,6 +193,9 @@ fn dispatch(
         "graph" => print_model(arguments, out, problems, |model| {
             (graph::dot(model), Vec::new())
         }),
+        "rust" if arguments.contains_id("driver") => {
+            print_model(arguments, out, problems, codegen::scylla::generate)
+        }
         "rust" => print_model(arguments, out, problems, codegen::generate),
         "import" => import_file(arguments, out, problems),
         "breaking" => compare(arguments, out, problems),

@@ -3,10 +3,12 @@
 //! What is generated is plain: data, structs, and functions of one line that call the shared code of
 //! `system-tables`; names are CQL's, documentation is the author's.
 //! The file is included into a module of a crate that has `crate::prelude` and, for types, itself.
+//! That is for code inside a node; applications use [`scylla`].
 
 mod prefixes;
 mod readers;
 mod rust_types;
+pub mod scylla;
 mod table;
 mod table_code;
 mod values;
@@ -146,26 +148,16 @@ fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
         .iter()
         .filter(|column| column.role != Role::Retired)
     {
-        let cause = match &column.ty {
-            Type::Native(crate::model::Native::Counter) => Some("a counter"),
-            Type::List(..) if column.ty.is_multi_cell() => Some("a list that is not frozen"),
-            Type::User { .. } if column.ty.is_multi_cell() => {
-                Some("a user-defined type that is not frozen")
-            }
-            ty if has_unordered_key(model, ty) => {
-                Some("a set or map whose keys have no total order in Rust")
-            }
-            _ => None,
-        };
-        if let Some(cause) = cause {
-            let message = format!("no code is generated for `{}`: it is {cause}", column.name);
-            let diagnostic = Diagnostic::error(codes::S0501, column.span, message);
-            diagnostics.push(match cause {
-                "a counter" => {
-                    diagnostic.help("use `bigint` in tables that are written by generated code")
-                }
-                _ => diagnostic.help("freeze it, or use another type for the keys"),
-            });
+        if has_unordered_key(model, &column.ty) {
+            let message = format!(
+                "no code is generated for `{}`: it is a set or map whose keys have no total order in Rust",
+                column.name
+            );
+            diagnostics.push(
+                Diagnostic::error(codes::S0501, column.span, message).help(
+                    "use another type for the keys; for an application, pass `--driver scylla`",
+                ),
+            );
         }
     }
     for (spec, _) in &table.options.set {
@@ -179,7 +171,7 @@ fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
             );
             diagnostics.push(
                 Diagnostic::error(codes::S0503, table.span, message)
-                    .help("remove it: generated tables use the node's settings"),
+                    .help("remove it: generated tables use the node's settings; for an application, pass `--driver scylla`"),
             );
         }
     }

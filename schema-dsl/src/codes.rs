@@ -275,8 +275,8 @@ codes! {
         "Two tables under one number would read each other's rows. Numbers of retired tables stay reserved, too:\n\
          give a new table the next unused number."
     S0501 "a column for which no code is generated"
-        "Accessors are generated for all types but counters, lists and user-defined types that are not frozen,\n\
-         and sets and maps whose keys have no total order in Rust (floating point, duration, decimal, varint)."
+        "Accessors are generated for all types but sets and maps whose keys have no total order in Rust\n\
+         (floating point, duration, decimal, varint). With `--driver`, only tuples of more than 12 fields are left out."
     S0503 "an option that generated code ignores"
         "Generated code knows `gc_grace`, `default_ttl`, `caching` and `comment`."
     S0601 "an unknown column or table"

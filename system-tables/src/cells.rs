@@ -2,14 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_mutation::{CellRef, ClusteringKey, ColumnRef, Deletion, RowBuilder, RowRef};
+use cql_mutation::{
+    CellRef, ClusteringKey, ColumnRef, Deletion, LIST_MIDDLE, RowBuilder, RowRef,
+    assemble_collection, field_path,
+};
 use cql_schema::{Column, ColumnNumber, Table};
 use cql_types::{CqlType, PartitionKey, Seconds, ValueError};
 
 use crate::change::CellTimes;
 use crate::error::{TableError, TableFailure, full_name};
+use crate::fields::field_type;
 use crate::keys::{KeyReader, KeyWriter, describe};
-use crate::value::{FromCql, ToCql, serialized};
+use crate::value::{FromCql, ToCql, serialized, tuple_fields};
+
+/// The path of the total in a counter that has one writer.
+pub(crate) const COUNTER_WRITER: [u8; 12] = [0; 12];
 
 /// The static columns of a table.
 pub trait StaticCells: Sized {
@@ -45,6 +52,15 @@ pub(crate) enum Absent {
     Skip,
     /// Delete the cell that may be there.
     Delete,
+}
+
+/// Where new elements of a list go.
+#[derive(Clone, Copy)]
+enum ListPlace {
+    Front,
+    /// Between those that are prepended and appended at the same time.
+    Whole,
+    Back,
 }
 
 /// Writes cells into one row.
@@ -157,6 +173,119 @@ impl<'a> CellWriter<'a> {
         }
     }
 
+    /// Replaces a list.
+    pub fn list<T: ToCql>(&mut self, number: u16, elements: &[T]) {
+        self.replace(number);
+        self.list_elements(number, elements, ListPlace::Whole);
+    }
+
+    /// Adds elements at the end of a list.
+    ///
+    /// Write times order the calls. Different calls with one time are all kept, in an order that their contents decide;
+    /// a call that is repeated with its time adds nothing.
+    pub fn append<T: ToCql>(&mut self, number: u16, elements: &[T]) {
+        self.list_elements(number, elements, ListPlace::Back);
+    }
+
+    /// Adds elements at the start of a list; otherwise as [`Self::append`].
+    pub fn prepend<T: ToCql>(&mut self, number: u16, elements: &[T]) {
+        self.list_elements(number, elements, ListPlace::Front);
+    }
+
+    /// A path is the time, as in those of CQL statements; then a checksum in place of their randomness; then the index.
+    fn list_elements<T: ToCql>(&mut self, number: u16, elements: &[T], place: ListPlace) {
+        let column = column(self.table, number);
+        let values = elements
+            .iter()
+            .map(|element| serialized(element, value_type(&column.ty)));
+        let values = match values.collect::<Result<Vec<_>, _>>() {
+            Ok(values) => values,
+            Err(source) => return self.fail(column, source),
+        };
+        let mut checksum = crc32fast::Hasher::new();
+        for value in &values {
+            checksum.update(&(value.len() as u64).to_be_bytes());
+            checksum.update(value);
+        }
+        let time = u64::try_from(self.moment.deletion().timestamp.0).unwrap_or(0);
+        let (position, call) = match place {
+            ListPlace::Front => (LIST_MIDDLE - 1 - time, checksum.finalize()),
+            ListPlace::Whole => (LIST_MIDDLE + time, 0),
+            ListPlace::Back => (LIST_MIDDLE + time, checksum.finalize().max(1)),
+        };
+        let first = u128::from(position) << 64 | u128::from(call) << 32;
+        for (path, value) in (first..).zip(&values) {
+            self.row
+                .element(column.number, &path.to_be_bytes(), self.moment.cell(value));
+        }
+    }
+
+    /// Replaces a user-defined type that is not frozen.
+    pub fn user_type<T: ToCql>(&mut self, number: u16, value: Option<&T>) {
+        self.replace(number);
+        let column = column(self.table, number);
+        let (Some(value), CqlType::Udt { def, .. }) = (value, &column.ty) else {
+            return;
+        };
+        let written = serialized(value, &column.ty).and_then(|bytes| {
+            for (field, value) in (0..).zip(tuple_fields(&bytes, def.fields.len())?) {
+                if let Some(value) = value {
+                    self.row
+                        .element(column.number, &field_path(field), self.moment.cell(value));
+                }
+            }
+            Ok(())
+        });
+        if let Err(source) = written {
+            self.fail(column, source);
+        }
+    }
+
+    /// Deletes a user-defined type that is not frozen, with the fields that are written at the same time.
+    pub fn clear_user_type(&mut self, number: u16) {
+        self.row
+            .collection_deletion(ColumnNumber(number), self.moment.deletion());
+    }
+
+    /// Writes one field of a user-defined type that is not frozen.
+    ///
+    /// # Panics
+    /// If the type has no such field, which generated code excludes.
+    pub fn field(&mut self, number: u16, field: u16, value: &(impl ToCql + ?Sized)) {
+        let column = column(self.table, number);
+        let Some(ty) = field_type(&column.ty, usize::from(field)) else {
+            panic!("{} has no field with the number {field}", column.name);
+        };
+        match serialized(value, ty) {
+            Ok(value) => {
+                _ = self
+                    .row
+                    .element(column.number, &field_path(field), self.moment.cell(&value))
+            }
+            Err(source) => self.fail(column, source),
+        }
+    }
+
+    /// Makes one field of a user-defined type that is not frozen absent.
+    pub fn clear_field(&mut self, number: u16, field: u16) {
+        self.row.element(
+            ColumnNumber(number),
+            &field_path(field),
+            self.moment.tombstone(),
+        );
+    }
+
+    /// Writes what the one writer of a counter has added in all.
+    pub fn counter(&mut self, number: u16, total: impl Into<Option<i64>>) {
+        if let Some(total) = total.into() {
+            self.row.element(
+                ColumnNumber(number),
+                &COUNTER_WRITER,
+                self.moment.cell(&total.to_be_bytes()),
+            );
+        }
+    }
+
     /// Deletes what a collection held before; what is written at the same time stays.
     fn replace(&mut self, number: u16) {
         if self.absent == Absent::Delete {
@@ -235,8 +364,24 @@ impl<'a> CellReader<'a> {
                     T::from_cql(&column.ty, bytes).map_err(|source| self.wrong(column, source))
                 })
                 .transpose(),
-            Some(ColumnRef::Complex(_)) | None => Ok(None),
+            Some(ColumnRef::Complex(cells)) => {
+                let mut bytes = Vec::new();
+                assemble_collection(&column.ty, &cells, self.now, &mut bytes)
+                    .then(|| {
+                        T::from_cql(&column.ty, &bytes).map_err(|source| self.wrong(column, source))
+                    })
+                    .transpose()
+            }
+            None => Ok(None),
         }
+    }
+
+    /// Reads a list or a counter, which is empty or zero if nothing is stored.
+    ///
+    /// # Errors
+    /// [`TableFailure::StoredValue`] if the stored value cannot be decoded.
+    pub fn or_default<T: FromCql + Default>(&self, number: u16) -> Result<T, TableError> {
+        Ok(self.optional(number)?.unwrap_or_default())
     }
 
     /// Reads a set, which is empty if nothing is stored.
@@ -314,10 +459,11 @@ fn path_type(ty: &CqlType) -> &CqlType {
     }
 }
 
-/// The type of the values of entries.
+/// The type of the values of entries, or of the elements of a list.
 fn value_type(ty: &CqlType) -> &CqlType {
     match ty {
         CqlType::Map { value, .. } => value,
+        CqlType::List { element, .. } => element,
         other => other,
     }
 }

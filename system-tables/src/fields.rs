@@ -5,7 +5,7 @@ use cql_types::{CqlType, TupleIter, ValueError, push_element};
 use crate::value::{FromCql, ToCql, serialized, tuple_fields};
 
 /// The types of the fields.
-fn field_type(ty: &CqlType, place: usize) -> Option<&CqlType> {
+pub(crate) fn field_type(ty: &CqlType, place: usize) -> Option<&CqlType> {
     match ty {
         CqlType::Tuple(types) => types.get(place),
         CqlType::Udt { def, .. } => def.fields.get(place).map(|(_, ty)| ty),

@@ -43,6 +43,8 @@ pub mod change;
 
 mod write;
 
+pub mod counter;
+
 pub mod read;
 
 pub mod memory;

@@ -5,10 +5,13 @@ pub use std::fmt::{Display, Formatter, Result as FmtResult};
 pub use std::net::IpAddr;
 pub use std::ops::RangeBounds;
 
-pub use cql_types::{ComponentOrder, CqlDuration, CqlType, Partitioner, Uuid, ValueError};
+pub use cql_types::{
+    ComponentOrder, CqlDuration, CqlType, Partitioner, Uuid, ValueError, WriteTime,
+};
 
 pub use crate::cells::{CellReader, CellWriter, RowCells, StaticCells};
 pub use crate::change::{Change, Stamp};
+pub use crate::counter::Increment;
 pub use crate::declaration::{
     ColumnDeclaration, KeyspaceDeclaration, TableDeclaration, TypeDeclaration,
 };

@@ -1,7 +1,7 @@
 //! The module of a table: its declaration, its structs, its writers and its readers.
 
 use super::rust_types::{Default, RustType, derives};
-use super::table_code::{ColumnForm, TableCode, column_form, home_type};
+use super::table_code::{ColumnForm, TableCode, column_form, home_type, is_optional};
 use super::values::documented;
 use super::writer::Writer;
 use super::{readers, writers};
@@ -35,7 +35,7 @@ pub(super) fn module(model: &Model, table: &Table, out: &mut Writer) {
 
 impl TableCode<'_> {
     fn rust_type(&self, column: &Column) -> RustType {
-        RustType::of(self.model, &column.ty).optional(column.optional)
+        RustType::of(self.model, &column.ty).optional(is_optional(column))
     }
 
     fn uses_declared_types(&self) -> bool {
@@ -289,8 +289,10 @@ impl TableCode<'_> {
             for column in &all {
                 let name = names::snake(&column.name);
                 body.push(match column_form(column) {
-                    ColumnForm::Value => format!("    {name},"),
-                    ColumnForm::Optional => format!("    {name}: None,"),
+                    ColumnForm::Counter if column.optional => format!("    {name}: None,"),
+                    ColumnForm::Value | ColumnForm::Counter => format!("    {name},"),
+                    ColumnForm::Optional | ColumnForm::UserType => format!("    {name}: None,"),
+                    ColumnForm::List => format!("    {name}: Vec::new(),"),
                     ColumnForm::Set => format!("    {name}: BTreeSet::new(),"),
                     ColumnForm::Map => format!("    {name}: BTreeMap::new(),"),
                 });
@@ -339,6 +341,11 @@ impl TableCode<'_> {
                     }
                     ColumnForm::Set => format!("cells.set({number}, &self.{name});"),
                     ColumnForm::Map => format!("cells.map({number}, &self.{name});"),
+                    ColumnForm::List => format!("cells.list({number}, &self.{name});"),
+                    ColumnForm::UserType => {
+                        format!("cells.user_type({number}, self.{name}.as_ref());")
+                    }
+                    ColumnForm::Counter => format!("cells.counter({number}, self.{name});"),
                 }
             })
             .collect();
@@ -360,7 +367,9 @@ impl TableCode<'_> {
         body.extend(cells.iter().map(|column| {
             let method = match column_form(column) {
                 ColumnForm::Value => "value",
-                ColumnForm::Optional => "optional",
+                ColumnForm::Counter if column.optional => "optional",
+                ColumnForm::Optional | ColumnForm::UserType => "optional",
+                ColumnForm::List | ColumnForm::Counter => "or_default",
                 ColumnForm::Set => "set",
                 ColumnForm::Map => "map",
             };

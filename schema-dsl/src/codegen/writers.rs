@@ -5,7 +5,7 @@ use super::rust_types::RustType;
 use super::table_code::{ColumnForm, TableCode, column_form, home_type};
 use super::writer::Writer;
 use crate::ast::Role;
-use crate::model::{Column, Home, Type};
+use crate::model::{Column, Field, Home, Type};
 use crate::names;
 
 pub(super) fn functions(code: &TableCode<'_>, out: &mut Writer) {
@@ -14,7 +14,10 @@ pub(super) fn functions(code: &TableCode<'_>, out: &mut Writer) {
         change: format!("Change<{}>", home_type(code.table.home)),
         out,
     };
-    writers.rows();
+    // A stored counter can only be incremented.
+    if code.table.home == Home::Virtual || !code.table.has_counters() {
+        writers.rows();
+    }
     // Nothing is stored in a virtual table that could be changed or deleted.
     if code.table.home == Home::Virtual {
         return;
@@ -73,7 +76,7 @@ impl Writers<'_, '_> {
         }
     }
 
-    /// `set_`, `clear_`, and for collections `add_`, `put_`, `remove_`.
+    /// `set_`, `clear_`, and for collections `add_`, `put_`, `remove_`, `append_`, `prepend_`.
     fn column(&mut self, column: &Column) {
         let (number, name) = (column.number.unwrap_or(0), &column.name);
         let model = self.code.model;
@@ -119,8 +122,103 @@ impl Writers<'_, '_> {
                 let doc = format!("Removes an element of `{name}`.");
                 self.cells(column, &doc, "remove", &element, &remove);
             }
-            (_, ColumnForm::Set | ColumnForm::Map) => {}
+            (Type::List(element, _), _) => self.list(column, element),
+            (Type::User { keyspace, name, .. }, _) => {
+                let fields = model
+                    .user_type(keyspace, name)
+                    .map(|ty| ty.fields.as_slice());
+                self.user_type(column, fields.unwrap_or_default());
+            }
+            (_, ColumnForm::Counter) => self.counter(column),
+            (_, ColumnForm::Set | ColumnForm::Map | ColumnForm::List | ColumnForm::UserType) => {}
         }
+    }
+
+    fn list(&mut self, column: &Column, element: &Type) {
+        let (number, name) = (column.number.unwrap_or(0), &column.name);
+        let elements = [format!(
+            "elements: &[{}]",
+            RustType::of(self.code.model, element).text
+        )];
+        for (verb, method, doc) in [
+            ("set", "list", "Replaces"),
+            ("append", "append", "Adds elements at the end of"),
+            ("prepend", "prepend", "Adds elements at the start of"),
+        ] {
+            let cells = format!("cells.{method}({number}, elements)");
+            self.cells(column, &format!("{doc} `{name}`."), verb, &elements, &cells);
+        }
+    }
+
+    fn user_type(&mut self, column: &Column, fields: &[Field]) {
+        let (number, name) = (column.number.unwrap_or(0), &column.name);
+        let (whole, reference) = RustType::of(self.code.model, &column.ty).argument();
+        let set = format!("cells.user_type({number}, Some({reference}value))");
+        self.cells(
+            column,
+            &format!("Replaces `{name}`."),
+            "set",
+            &[format!("value: {whole}")],
+            &set,
+        );
+        let clear = format!("cells.clear_user_type({number})");
+        self.cells(column, &format!("Deletes `{name}`."), "clear", &[], &clear);
+        for (place, field) in fields.iter().enumerate() {
+            let (ty, reference) = RustType::of(self.code.model, &field.ty).argument();
+            let (part, what) = (
+                names::bare_snake(&field.name),
+                format!("`{}` of `{name}`", field.name),
+            );
+            let set = format!("cells.field({number}, {place}, {reference}value)");
+            self.cells(
+                column,
+                &format!("Sets {what}."),
+                &format!("set_{part}_of"),
+                &[format!("value: {ty}")],
+                &set,
+            );
+            if field.optional {
+                let clear = format!("cells.clear_field({number}, {place})");
+                self.cells(
+                    column,
+                    &format!("Deletes {what}."),
+                    &format!("clear_{part}_of"),
+                    &[],
+                    &clear,
+                );
+            }
+        }
+    }
+
+    fn counter(&mut self, column: &Column) {
+        let (place, row) = if column.role == Role::Static {
+            (None, "None::<&NoClustering>")
+        } else if self.code.has_clustering() {
+            (Some("clustering: &Clustering"), "Some(clustering)")
+        } else {
+            (None, "Some(&NoClustering)")
+        };
+        let arguments = [
+            Some("key: &Key"),
+            place,
+            Some("by: i64"),
+            Some("at: WriteTime"),
+        ];
+        let arguments: Vec<String> = arguments.into_iter().flatten().map(str::to_owned).collect();
+        self.out.blank();
+        self.out.doc(&format!(
+            "Adds `by`, which may be negative, to `{}`.",
+            column.name
+        ));
+        self.out.function(
+            &format!("pub fn increment_{}", names::bare_snake(&column.name)),
+            &arguments,
+            &format!("Increment<{}>", home_type(self.code.table.home)),
+            &format!(
+                "TABLE.increment(key, {row}, {}, by, at)",
+                column.number.unwrap_or(0)
+            ),
+        );
     }
 
     /// A function that writes cells of one column.
