@@ -32,7 +32,10 @@ const BANNED_WORDS: &[(&str, &str)] = &[
 /// Calls that bypass a simulated interface, and the folders that implement it.
 const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("SystemTime::now", &["node/env/", "cql/transfer/"]),
-    ("Instant::now", &["node/env/", "cql/transfer/"]),
+    (
+        "Instant::now",
+        &["node/env/", "cql/transfer/", "cql/shell/"],
+    ),
     (
         "thread::spawn",
         &["node/env/", "node/server/", "backends/", "cql/transfer/"],
@@ -61,6 +64,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/",
             "schema-dsl/",
             "system-tables/build.rs",
+            "cql/shell/",
             "cql/client/",
         ],
     ),

@@ -203,6 +203,12 @@ fn explain_transport(options: &Options, error: &str) -> String {
         )
     } else if has(&["invalid peer certificate"]) {
         error.to_owned()
+    } else if has(&["HandshakeFailure"]) {
+        format!(
+            "the node refused the TLS handshake; if it does not use TLS on this port, leave out {}; otherwise it may require {}",
+            flag("ssl"),
+            flag("ssl-cert")
+        )
     } else if let Some((_, alert)) = error.split_once("received fatal alert: ") {
         format!(
             "the node rejected the TLS handshake ({alert}); if it requires a client certificate, give one that it trusts with {} and {}",

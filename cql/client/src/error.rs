@@ -1,6 +1,7 @@
 //! Why a connection or a request failed, in the user's terms.
 
 use scylla::errors::{DbError, ExecutionError, PrepareError, RequestAttemptError};
+use scylla::statement::Consistency;
 
 /// The messages give the cause and the remedy.
 #[derive(Debug, thiserror::Error)]
@@ -26,6 +27,24 @@ pub enum Error {
     },
 }
 
+/// A consistency level as CQL spells it.
+#[must_use]
+pub const fn level_name(level: Consistency) -> &'static str {
+    match level {
+        Consistency::Any => "ANY",
+        Consistency::One => "ONE",
+        Consistency::Two => "TWO",
+        Consistency::Three => "THREE",
+        Consistency::Quorum => "QUORUM",
+        Consistency::All => "ALL",
+        Consistency::LocalQuorum => "LOCAL_QUORUM",
+        Consistency::EachQuorum => "EACH_QUORUM",
+        Consistency::LocalOne => "LOCAL_ONE",
+        Consistency::Serial => "SERIAL",
+        Consistency::LocalSerial => "LOCAL_SERIAL",
+    }
+}
+
 /// A failed request in a sentence: the server's own message, if it sent one, without the driver's wrapping.
 #[must_use]
 pub fn describe_failure(error: &ExecutionError) -> String {
@@ -42,7 +61,8 @@ pub fn describe_failure(error: &ExecutionError) -> String {
                 },
                 _,
             ) => format!(
-                "not enough replicas for consistency level {consistency}: {required} required, {alive} alive"
+                "not enough replicas for consistency level {}: {required} required, {alive} alive",
+                level_name(*consistency)
             ),
             RequestAttemptError::DbError(_, message) if !message.is_empty() => message.clone(),
             RequestAttemptError::BrokenConnectionError(_) => {

@@ -12,7 +12,7 @@ mod tls;
 mod tunnel;
 
 pub use connect::{connect, connect_with};
-pub use error::{Error, describe_failure};
+pub use error::{Error, describe_failure, level_name};
 pub use options::{Address, Options, args, prefixed_args};
 pub use quote::{escape_controls, quote_identifier, quote_literal, quote_table};
 pub use tls::{Tls, Verify};

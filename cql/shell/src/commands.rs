@@ -1,0 +1,286 @@
+//! The commands that the shell runs itself.
+
+use std::path::PathBuf;
+
+use scylla::statement::{Consistency, SerialConsistency};
+use uuid::Uuid;
+
+use crate::failure::Failure;
+use crate::output::{Expand, Format};
+use crate::scan::{Kind, Token, code};
+
+pub(crate) const PAGE_ROWS: i32 = 100;
+
+const SWITCH: &[&str] = &["ON", "OFF"];
+const SERIAL_LEVELS: &[&str] = &["SERIAL", "LOCAL_SERIAL"];
+const LEVELS: &[&str] = &[
+    "ANY",
+    "ONE",
+    "TWO",
+    "THREE",
+    "QUORUM",
+    "ALL",
+    "LOCAL_QUORUM",
+    "EACH_QUORUM",
+    "LOCAL_ONE",
+    "SERIAL",
+    "LOCAL_SERIAL",
+];
+
+/// The name of each command, how it is written, and the words that may follow the name.
+pub(crate) const COMMANDS: [(&str, &str, &[&str]); 17] = [
+    ("CAPTURE", "CAPTURE ['file' | OFF]", &["OFF"]),
+    ("CLEAR", "CLEAR", &[]),
+    ("CLS", "CLS", &[]),
+    ("CONSISTENCY", "CONSISTENCY [level]", LEVELS),
+    (
+        "COPY",
+        "COPY table [(columns)] FROM|TO 'file' [WITH options];",
+        &[],
+    ),
+    ("ELAPSED", "ELAPSED [ON | OFF]", SWITCH),
+    ("EXIT", "EXIT", &[]),
+    ("EXPAND", "EXPAND [ON | OFF | AUTO]", &["ON", "OFF", "AUTO"]),
+    (
+        "FORMAT",
+        "FORMAT [TABLE | CSV | JSON]",
+        &["TABLE", "CSV", "JSON"],
+    ),
+    ("HELP", "HELP [command]", &[]),
+    ("LOGIN", "LOGIN role ['password']", &[]),
+    ("PAGING", "PAGING [ON | OFF | rows]", SWITCH),
+    ("QUIT", "QUIT", &[]),
+    (
+        "SERIAL",
+        "SERIAL CONSISTENCY [SERIAL | LOCAL_SERIAL]",
+        &["CONSISTENCY"],
+    ),
+    (
+        "SHOW",
+        "SHOW VERSION | HOST | SESSION id",
+        &["VERSION", "HOST", "SESSION"],
+    ),
+    ("SOURCE", "SOURCE 'file'", &[]),
+    ("TRACING", "TRACING [ON | OFF]", SWITCH),
+];
+
+/// Without an argument, a setting is shown.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Command {
+    Capture(Option<Option<PathBuf>>),
+    Clear,
+    Consistency(Option<Consistency>),
+    Copy,
+    Elapsed(Option<bool>),
+    Exit,
+    Expand(Option<Expand>),
+    Format(Option<Format>),
+    Help(Option<String>),
+    Login(String, Option<String>),
+    Paging(Option<Option<i32>>),
+    SerialConsistency(Option<SerialConsistency>),
+    ShowHost,
+    ShowSession(Uuid),
+    ShowVersion,
+    Source(PathBuf),
+    Tracing(Option<bool>),
+}
+
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    COMMANDS.iter().map(|(name, ..)| *name)
+}
+
+/// If a statement that begins with `first` needs no semicolon, the tokens that it has at least.
+pub(crate) fn ends_with_line(first: &Token<'_>) -> Option<usize> {
+    if first.is_any(&["DESC", "DESCRIBE"]) {
+        return Some(2);
+    }
+    (first.is("?") || !first.is("COPY") && names().any(|name| first.is(name))).then_some(1)
+}
+
+/// The keywords that may follow the beginning of a command.
+pub(crate) fn next_words(tokens: &[Token<'_>]) -> &'static [&'static str] {
+    match tokens {
+        [first] => COMMANDS
+            .iter()
+            .find(|(name, ..)| first.is(name))
+            .map_or(&[], |command| command.2),
+        [first, _] if first.is("SERIAL") => SERIAL_LEVELS,
+        _ => &[],
+    }
+}
+
+fn choose<T: Copy>(word: &str, words: &[&str], values: &[T]) -> Result<T, String> {
+    assert_eq!(words.len(), values.len());
+    let found = words
+        .iter()
+        .zip(values)
+        .find(|(one, _)| one.eq_ignore_ascii_case(word));
+    found
+        .map(|(_, value)| *value)
+        .ok_or_else(|| format!("expected one of {}", words.join(", ")))
+}
+
+pub(crate) fn consistency(word: &str) -> Result<Consistency, String> {
+    use Consistency::{
+        All, Any, EachQuorum, LocalOne, LocalQuorum, LocalSerial, One, Quorum, Serial, Three, Two,
+    };
+    let levels = [
+        Any,
+        One,
+        Two,
+        Three,
+        Quorum,
+        All,
+        LocalQuorum,
+        EachQuorum,
+        LocalOne,
+        Serial,
+        LocalSerial,
+    ];
+    choose(word, LEVELS, &levels)
+}
+
+pub(crate) fn serial_consistency(word: &str) -> Result<SerialConsistency, String> {
+    choose(
+        word,
+        SERIAL_LEVELS,
+        &[SerialConsistency::Serial, SerialConsistency::LocalSerial],
+    )
+}
+
+pub(crate) fn format(word: &str) -> Result<Format, String> {
+    choose(
+        word,
+        &["table", "csv", "json"],
+        &[Format::Table, Format::Csv, Format::Json],
+    )
+}
+
+fn switch(word: &str) -> Result<bool, String> {
+    choose(word, SWITCH, &[true, false])
+}
+
+fn expand(word: &str) -> Result<Expand, String> {
+    choose(
+        word,
+        &["ON", "OFF", "AUTO"],
+        &[Expand::On, Expand::Off, Expand::Auto],
+    )
+}
+
+fn paging(word: &str) -> Result<Option<i32>, String> {
+    match (switch(word), word.parse()) {
+        (Ok(is_on), _) => Ok(is_on.then_some(PAGE_ROWS)),
+        (_, Ok(rows @ 1..)) => Ok(Some(rows)),
+        _ => Err("expected ON, OFF or a positive number of rows".to_owned()),
+    }
+}
+
+fn path(token: &Token<'_>) -> Option<PathBuf> {
+    let path = PathBuf::from(token.unquoted('\'')?);
+    Some(match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) => home.join(rest),
+        _ => path,
+    })
+}
+
+/// `None` for a statement that the server runs.
+pub(crate) fn parse(text: &str) -> Option<Result<Command, Failure>> {
+    let first = code(text).next()?;
+    let name = if first.is("?") { "HELP" } else { first.text };
+    let (name, usage, _) = COMMANDS
+        .iter()
+        .find(|(one, ..)| one.eq_ignore_ascii_case(name))?;
+    let arguments: Vec<_> = code(text).skip(1).filter(|token| !token.is(";")).collect();
+    let place = arguments
+        .first()
+        .zip(arguments.last())
+        .map_or(first.range(), |(from, to)| from.start..to.end());
+    let command = interpret(name, &arguments, &text[place.clone()]);
+    Some(
+        command
+            .unwrap_or_else(|| Err(format!("write {usage}")))
+            .map_err(|message| Failure::Statement {
+                message,
+                place: Some(place),
+            }),
+    )
+}
+
+/// `None` if the arguments, whose text is `written`, have the wrong form.
+fn interpret(
+    name: &str,
+    arguments: &[Token<'_>],
+    written: &str,
+) -> Option<Result<Command, String>> {
+    fn setting<T>(
+        arguments: &[Token<'_>],
+        value: fn(&str) -> Result<T, String>,
+        command: fn(Option<T>) -> Command,
+    ) -> Option<Result<Command, String>> {
+        let word = arguments.first().map(|word| value(word.text));
+        (arguments.len() <= 1).then(|| word.transpose().map(command))
+    }
+    let role = |token: &Token<'_>| {
+        let word = (token.kind == Kind::Word).then(|| token.text.to_owned());
+        word.or(token.unquoted('\'')).or(token.unquoted('"'))
+    };
+    Some(Ok(match (name, arguments) {
+        ("CONSISTENCY", _) => return setting(arguments, consistency, Command::Consistency),
+        ("ELAPSED", _) => return setting(arguments, switch, Command::Elapsed),
+        ("EXPAND", _) => return setting(arguments, expand, Command::Expand),
+        ("FORMAT", _) => return setting(arguments, format, Command::Format),
+        ("PAGING", _) => return setting(arguments, paging, Command::Paging),
+        ("TRACING", _) => return setting(arguments, switch, Command::Tracing),
+        ("SERIAL", [word, rest @ ..]) if word.is("CONSISTENCY") => {
+            return setting(rest, serial_consistency, Command::SerialConsistency);
+        }
+        ("CAPTURE", []) => Command::Capture(None),
+        ("CAPTURE", [word]) if word.is("OFF") => Command::Capture(Some(None)),
+        ("CAPTURE", [file]) => Command::Capture(Some(Some(path(file)?))),
+        ("CLEAR" | "CLS", []) => Command::Clear,
+        ("COPY", _) => Command::Copy,
+        ("EXIT" | "QUIT", []) => Command::Exit,
+        ("HELP", _) => Command::Help(arguments.first().map(|word| word.text.to_ascii_uppercase())),
+        ("LOGIN", [name]) => Command::Login(role(name)?, None),
+        ("LOGIN", [name, password]) => Command::Login(role(name)?, Some(password.unquoted('\'')?)),
+        ("SHOW", [word]) if word.is("HOST") => Command::ShowHost,
+        ("SHOW", [word]) if word.is("VERSION") => Command::ShowVersion,
+        ("SHOW", [word, ..]) if word.is("SESSION") => {
+            Command::ShowSession(written[word.text.len()..].trim().parse().ok()?)
+        }
+        ("SOURCE", [file]) => Command::Source(path(file)?),
+        _ => return None,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_told_from_cql() {
+        let parsed =
+            |text| parse(text).map(|result| result.map_err(|failure| failure.message().unwrap()));
+        let rejected = |message: &str| Some(Err(message.to_owned()));
+        assert_eq!(parsed("SELECT * FROM paging;"), None);
+        assert_eq!(
+            parsed("paging 5;"),
+            Some(Ok(Command::Paging(Some(Some(5)))))
+        );
+        assert_eq!(
+            parsed("source 'it''s'"),
+            Some(Ok(Command::Source("it's".into())))
+        );
+        assert_eq!(parsed("source a.cql"), rejected("write SOURCE 'file'"));
+        assert_eq!(parsed("tracing maybe"), rejected("expected one of ON, OFF"));
+        assert_eq!(
+            parsed("paging 0"),
+            rejected("expected ON, OFF or a positive number of rows")
+        );
+        for name in LEVELS {
+            assert_eq!(cql_client::level_name(consistency(name).unwrap()), *name);
+        }
+    }
+}

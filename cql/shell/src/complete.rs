@@ -1,0 +1,333 @@
+//! Tab completion. The parser says what may come next, and the server which names there are.
+
+mod schema;
+#[cfg(test)]
+mod tests;
+
+use cql_client::quote_identifier;
+use cql_syntax::SyntaxErrorKind;
+
+use crate::highlight::TYPES;
+use crate::scan::{Kind, Token, code, scan};
+use crate::split::split;
+use crate::{commands, help};
+pub(crate) use schema::{LiveSchema, Names, Schema};
+
+/// No statement goes on with this, so the parser fails at it and says what it expected.
+const PROBE: &str = " ..";
+
+const FUNCTIONS: [&str; 22] = [
+    "avg",
+    "cast",
+    "count",
+    "currentDate",
+    "currentTimestamp",
+    "fromJson",
+    "max",
+    "maxTimeuuid",
+    "min",
+    "minTimeuuid",
+    "now",
+    "similarity_cosine",
+    "similarity_dot_product",
+    "similarity_euclidean",
+    "sum",
+    "toDate",
+    "toJson",
+    "toTimestamp",
+    "token",
+    "ttl",
+    "uuid",
+    "writetime",
+];
+const KEYSPACE_OPTIONS: [&str; 2] = ["durable_writes", "replication"];
+const TABLE_OPTIONS: [&str; 8] = [
+    "bloom_filter_fp_chance",
+    "caching",
+    "comment",
+    "compaction",
+    "compression",
+    "default_time_to_live",
+    "gc_grace_seconds",
+    "speculative_retry",
+];
+const REPLICATION: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': ";
+
+/// Where the unfinished statement at the end of `text` starts.
+fn statement_start(text: &str) -> usize {
+    // After a finished statement, the word starts the next.
+    let (mut statements, rest) = split(&format!("{text} x"));
+    let last = rest.map(|(statement, _)| statement).or(statements.pop());
+    last.map_or(text.len(), |statement| statement.offset.min(text.len()))
+}
+
+/// Whether the text ends within the name of a file.
+pub(crate) fn is_in_file_name(text: &str) -> bool {
+    let tokens: Vec<_> = code(&text[statement_start(text)..]).collect();
+    matches!(&tokens[..], [first, .., last] if last.is_open && last.kind == Kind::String && first.is_any(&["SOURCE", "COPY", "CAPTURE"]))
+}
+
+/// What may replace the text from the returned byte up to the cursor `at`.
+pub(crate) fn complete(line: &str, at: usize, schema: &dyn Schema) -> (usize, Vec<String>) {
+    let last = scan(&line[..at], 0)
+        .last()
+        .filter(|token| token.end() == at);
+    let partial = match last {
+        Some(token)
+            if token.kind == Kind::Word || token.kind == Kind::QuotedName && token.is_open =>
+        {
+            token.text
+        }
+        Some(token) if token.kind != Kind::Symbol => return (at, Vec::new()),
+        _ => "",
+    };
+    let start = at - partial.len();
+    let before = &line[statement_start(&line[..start])..start];
+    let mut context = Context {
+        before: code(before).collect(),
+        after: code(&line[at..])
+            .take_while(|token| !token.is(";"))
+            .collect(),
+        partial,
+        schema,
+        found: Vec::new(),
+    };
+    context.collect(before);
+    let mut found = context.found;
+    found.sort();
+    found.dedup();
+    (start, found)
+}
+
+struct Context<'a> {
+    /// The tokens of the statement on either side of the word at the cursor.
+    before: Vec<Token<'a>>,
+    after: Vec<Token<'a>>,
+    partial: &'a str,
+    schema: &'a dyn Schema,
+    found: Vec<String>,
+}
+
+impl Context<'_> {
+    fn collect(&mut self, before: &str) {
+        match &self.before[..] {
+            [] => self.keywords(commands::names().filter(|name| *name != "CLS")),
+            [first] if first.is("HELP") => return self.keywords(help::topics()),
+            [first] if first.is("LOGIN") => return self.names(&Names::Roles, " "),
+            [first, ..] if first.is("COPY") => return self.copy(),
+            [first, ..] if commands::names().any(|name| first.is(name)) => {
+                return self.keywords(commands::next_words(&self.before).iter().copied());
+            }
+            [.., option, equals] if option.is("replication") && equals.is("=") => {
+                return self.offer(REPLICATION, "");
+            }
+            _ => {}
+        }
+        let Err(error) = cql_syntax::parse_statement(&format!("{before}{PROBE}")) else {
+            return;
+        };
+        let (SyntaxErrorKind::Unexpected { expected, .. }, true) =
+            (error.kind, error.span.start as usize == before.len() + 1)
+        else {
+            return;
+        };
+        for item in &expected {
+            match item
+                .strip_prefix('\'')
+                .and_then(|item| item.strip_suffix('\''))
+            {
+                Some(symbol) if expected.len() == 1 => {
+                    self.offer(symbol, if symbol == "=" { " " } else { "" })
+                }
+                Some(_) => {}
+                None if item.contains(' ') => self.thing(item),
+                None => self.keywords([item.as_str()]),
+            }
+        }
+    }
+
+    /// `what` is as the parser's messages have it.
+    fn thing(&mut self, what: &str) {
+        let starts = |words: &[&str]| {
+            self.before
+                .iter()
+                .zip(words)
+                .filter(|(token, word)| token.is(word))
+                .count()
+                == words.len()
+        };
+        let is_new = starts(&["CREATE"])
+            && !self
+                .before
+                .iter()
+                .any(|token| token.is_any(&["ON", "FROM"]));
+        match what {
+            "a keyspace" if !is_new => self.names(&Names::Keyspaces, ""),
+            "a role" if !is_new => self.names(&Names::Roles, ""),
+            "a table" | "a view" | "an index" | "a name" if is_new => self.qualified(&[]),
+            "a table" if starts(&["SELECT"]) => self.qualified(&[Names::Tables, Names::Views]),
+            "a table" => self.qualified(&[Names::Tables]),
+            "a view" => self.qualified(&[Names::Views]),
+            "an index" => self.qualified(&[Names::Indexes]),
+            "a name" if starts(&["DESC"]) || starts(&["DESCRIBE"]) => {
+                self.qualified(&[Names::Tables, Names::Views, Names::Indexes])
+            }
+            "a name" if starts(&["DROP", "INDEX"]) => self.qualified(&[Names::Indexes]),
+            "a name" if starts(&["DROP", "MATERIALIZED"]) => self.qualified(&[Names::Views]),
+            "a name" if starts(&["DROP", "TYPE"]) || starts(&["ALTER", "TYPE"]) => {
+                self.qualified(&[Names::Types])
+            }
+            "a name" if starts(&["DROP"]) => self.qualified(&[Names::Tables]),
+            "a type" => {
+                if self.before.len() > 2 && self.qualifier().is_none() {
+                    TYPES.iter().for_each(|name| self.offer(name, ""));
+                    self.in_keyspace(&[Names::Types]);
+                } else {
+                    self.qualified(&[Names::Types]);
+                }
+            }
+            "a column" if !is_new => self.columns(),
+            "a selector" | "a value" => {
+                let is_selector =
+                    starts(&["SELECT"]) && !self.before.iter().any(|token| token.is("FROM"));
+                if is_selector {
+                    self.columns();
+                }
+                // Without a first letter, they would bury the columns.
+                if !self.partial.is_empty() {
+                    FUNCTIONS.iter().for_each(|name| self.offer(name, "("));
+                }
+                if !self.partial.is_empty() && !is_selector {
+                    self.keywords(["TRUE", "FALSE", "NULL"]);
+                }
+            }
+            "an option" => {
+                let is_keyspace = self.before.get(1).is_some_and(|token| token.is("KEYSPACE"));
+                let options: &[&str] = if is_keyspace {
+                    &KEYSPACE_OPTIONS
+                } else {
+                    &TABLE_OPTIONS
+                };
+                options.iter().for_each(|name| self.offer(name, " = "));
+            }
+            _ => {}
+        }
+    }
+
+    fn copy(&mut self) {
+        let has = |word| self.before.iter().any(|token| token.is(word));
+        let (is_import, is_export, has_options) = (has("FROM"), has("TO"), has("WITH"));
+        let is_in_list = has("(") && !has(")");
+        let Some(last) = self.before.last() else {
+            return;
+        };
+        if self.before.len() == 1 || last.is(".") {
+            self.qualified(&[Names::Tables]);
+        } else if is_in_list {
+            self.columns();
+        } else if !is_import && !is_export {
+            self.keywords(["FROM", "TO"]);
+        } else if last.is_any(&["FROM", "TO"]) {
+            self.keywords([if is_import { "STDIN" } else { "STDOUT" }]);
+            self.offer("'", "");
+        } else if last.is_any(&["WITH", "AND"]) {
+            self.keywords(cql_transfer::option_names(is_import));
+        } else if !last.is("=") {
+            self.keywords([if has_options { "AND" } else { "WITH" }]);
+        }
+    }
+
+    fn offer(&mut self, text: &str, suffix: &str) {
+        let begins = |text: &str| {
+            text.get(..self.partial.len())
+                .is_some_and(|start| start.eq_ignore_ascii_case(self.partial))
+        };
+        if begins(text) || begins(text.trim_start_matches('"')) {
+            self.found.push(format!("{text}{suffix}"));
+        }
+    }
+
+    /// In the case that the user writes in.
+    fn keywords<'k>(&mut self, words: impl IntoIterator<Item = &'k str>) {
+        let sample = self
+            .before
+            .first()
+            .filter(|_| self.partial.is_empty())
+            .map_or(self.partial, |first| first.text);
+        let is_lower = sample.starts_with(|c: char| c.is_ascii_lowercase());
+        for word in words {
+            self.offer(
+                &if is_lower {
+                    word.to_ascii_lowercase()
+                } else {
+                    word.to_ascii_uppercase()
+                },
+                " ",
+            );
+        }
+    }
+
+    fn names(&mut self, names: &Names, suffix: &str) {
+        // The editor would send a control character to the terminal.
+        for name in self
+            .schema
+            .names(names)
+            .iter()
+            .filter(|name| cql_client::escape_controls(name) == **name)
+        {
+            if self.partial.starts_with('"') {
+                self.offer(&format!("\"{}\"", name.replace('"', "\"\"")), suffix);
+            } else {
+                self.offer(&quote_identifier(name), suffix);
+            }
+        }
+    }
+
+    /// The keyspace of `keyspace.` before the cursor.
+    fn qualifier(&self) -> Option<String> {
+        match &self.before[..] {
+            [.., keyspace, dot] if dot.is(".") => keyspace.name(),
+            _ => None,
+        }
+    }
+
+    fn in_keyspace(&mut self, kinds: &[fn(String) -> Names]) {
+        if let Some(keyspace) = self.qualifier().or(self.schema.keyspace()) {
+            kinds
+                .iter()
+                .for_each(|kind| self.names(&kind(keyspace.clone()), ""));
+        }
+    }
+
+    fn qualified(&mut self, kinds: &[fn(String) -> Names]) {
+        self.in_keyspace(kinds);
+        if self.qualifier().is_none() {
+            self.names(&Names::Keyspaces, ".");
+        }
+    }
+
+    /// Of the table that the statement names, before or after the cursor.
+    fn columns(&mut self) {
+        let introduces =
+            |token: &Token<'_>| token.is_any(&["FROM", "INTO", "UPDATE", "TABLE", "ON", "COPY"]);
+        // In a batch, earlier statements have other tables.
+        let own = self
+            .before
+            .iter()
+            .rposition(|token| token.is_any(&["DELETE", "INSERT", "UPDATE"]))
+            .unwrap_or(0);
+        let tokens = self.before.iter().skip(own).chain(&self.after);
+        let mut tokens = tokens
+            .skip_while(|token| !introduces(token))
+            .skip(1)
+            .skip_while(|token| token.is_any(&["IF", "EXISTS"]));
+        let first = tokens.next().and_then(Token::name);
+        let table = match tokens.next() {
+            Some(dot) if dot.is(".") => first.zip(tokens.next().and_then(Token::name)),
+            _ => self.schema.keyspace().zip(first),
+        };
+        if let Some((keyspace, table)) = table {
+            self.names(&Names::Columns(keyspace, table), "");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! What Tab offers.
+
+use super::{Names, Schema, complete, is_in_file_name};
+
+struct Shop;
+
+impl Schema for Shop {
+    fn keyspace(&self) -> Option<String> {
+        Some("shop".to_owned())
+    }
+
+    fn names(&self, names: &Names) -> Vec<String> {
+        let names: &[&str] = match names {
+            Names::Keyspaces => &["shop", "other"],
+            Names::Tables(keyspace) if keyspace == "shop" => &["orders", "Items", "bad\x1b"],
+            Names::Tables(_) => &["logs"],
+            Names::Columns(_, table) if table == "orders" => &["id", "total"],
+            Names::Columns(keyspace, _) if keyspace == "other" => &["line"],
+            Names::Indexes(_) => &["by_total"],
+            Names::Types(_) => &["address"],
+            Names::Roles => &["alice"],
+            Names::Views(_) | Names::Columns(..) => &[],
+        };
+        names.iter().map(|name| (*name).to_owned()).collect()
+    }
+}
+
+#[test]
+fn grammar_and_schema_give_the_candidates() {
+    // `|` is the cursor.
+    for (line, expected) in [
+        ("sel|", "select "),
+        ("USE x; CONS|", "CONSISTENCY "),
+        ("tracing on\ninsert |", "into "),
+        ("SELECT * F|", "FROM "),
+        ("SELECT * FROM |", "\"Items\",orders,other.,shop."),
+        ("SELECT * FROM it|", "\"Items\""),
+        ("SELECT * FROM \"or|", "\"orders\""),
+        ("SELECT * FROM other.|", "logs"),
+        ("SELECT id, tot| FROM orders", "toTimestamp(,total"),
+        ("SELECT wri|", "writetime("),
+        ("SELECT * FROM other.logs\nWHERE l|", "line"),
+        ("SELECT * FROM orders WHERE id = 1 AL|", "ALLOW "),
+        ("INSERT INTO orders (id, |", "id,total"),
+        ("INSERT INTO orders (id) VALUES |", "("),
+        (
+            "BEGIN BATCH UPDATE orders SET total = 1 WHERE id = 1; DELETE l| FROM other.logs",
+            "line",
+        ),
+        ("CREATE TABLE t (a a|", "address,ascii"),
+        ("CREATE TABLE ord|", ""),
+        ("CREATE INDEX ON orders (t|", "total"),
+        ("CREATE KEYSPACE k WITH r|", "replication = "),
+        ("ALTER TABLE orders WITH gc|", "gc_grace_seconds = "),
+        ("ALTER TABLE orders DROP t|", "total"),
+        ("DROP INDEX b|", "by_total"),
+        ("DROP TABLE ord|", "orders"),
+        ("DESC ord|", "orders"),
+        ("GRANT SELECT ON orders TO |", "alice"),
+        ("USE |", "other,shop"),
+        (
+            "consistency local_|",
+            "local_one ,local_quorum ,local_serial ",
+        ),
+        ("COPY orders (t|", "total"),
+        ("COPY orders TO 'f' WITH HEA|", "HEADER "),
+        ("SELECT 'sel|", ""),
+        ("-- sel|", ""),
+        ("nonsense FROM |", ""),
+    ] {
+        let (_, found) = complete(&line.replace('|', ""), line.find('|').unwrap(), &Shop);
+        assert_eq!(found.join(","), expected, "{line}");
+    }
+    assert!(is_in_file_name("USE x; SOURCE 'a/") && !is_in_file_name("SELECT 'a/"));
+}

@@ -1,0 +1,223 @@
+//! Cuts lines into statements.
+//!
+//! A statement ends with a semicolon, but a batch only after `APPLY BATCH`, and a shell command also with its line.
+
+use crate::commands::ends_with_line;
+use crate::scan::{Kind, Token, scan};
+
+/// A statement from its first token to its last, and where it stands in its input.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Statement {
+    pub(crate) text: String,
+    /// From 1.
+    pub(crate) line: usize,
+    /// In characters, from 0.
+    pub(crate) column: usize,
+    /// In bytes.
+    pub(crate) offset: usize,
+}
+
+/// What the tokens of an unfinished statement have shown.
+#[derive(Default)]
+struct Progress {
+    start: usize,
+    end: usize,
+    tokens: usize,
+    is_in_batch: bool,
+    is_after_apply: bool,
+    /// From this many tokens on, the end of a line ends it.
+    ends_with_line: Option<usize>,
+}
+
+impl Progress {
+    /// Whether the token ends the statement.
+    fn add(&mut self, token: &Token<'_>) -> bool {
+        if self.tokens == 0 {
+            self.start = token.start;
+            self.is_in_batch = token.is("BEGIN");
+            self.ends_with_line = ends_with_line(token);
+        }
+        self.tokens += 1;
+        self.end = token.end();
+        // Only `BEGIN BATCH` and its variants hold statements.
+        if self.tokens == 2 && !token.is_any(&["BATCH", "UNLOGGED", "LOGGED", "COUNTER"])
+            || self.is_after_apply && token.is("BATCH")
+        {
+            self.is_in_batch = false;
+        }
+        self.is_after_apply = token.is("APPLY");
+        token.is(";") && !self.is_in_batch
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Splitter {
+    buffer: String,
+    /// The bytes of the input before the buffer.
+    discarded: usize,
+    scanned: usize,
+    progress: Progress,
+    /// What closes the string or comment that the buffer ends in.
+    awaited: Option<&'static str>,
+    /// A byte of the buffer, with its line and column from 0.
+    position: (usize, usize, usize),
+}
+
+impl Splitter {
+    /// The statements that this line, given without its line break, completes.
+    pub(crate) fn push(&mut self, line: &str) -> Vec<Statement> {
+        self.buffer.push_str(line);
+        self.buffer.push('\n');
+        // Scanning a long string again for each of its lines would take quadratic time.
+        if self.awaited.is_some_and(|end| !line.contains(end)) {
+            return Vec::new();
+        }
+        self.awaited = None;
+        let mut ended = Vec::new();
+        for token in scan(&self.buffer, self.scanned) {
+            if token.is_open {
+                let ends = [("'", "'"), ("\"", "\""), ("$", "$$")];
+                let end = ends.iter().find(|(start, _)| token.text.starts_with(start));
+                self.awaited = Some(end.map_or("*/", |(_, end)| end));
+                break;
+            }
+            self.scanned = token.end();
+            if token.kind != Kind::Comment && self.progress.add(&token) {
+                let progress = std::mem::take(&mut self.progress);
+                ended.extend((progress.tokens > 1).then_some(progress.start..progress.end));
+            }
+        }
+        let Progress {
+            tokens, start, end, ..
+        } = self.progress;
+        if self.awaited.is_none()
+            && self
+                .progress
+                .ends_with_line
+                .is_some_and(|least| tokens >= least)
+        {
+            self.progress = Progress::default();
+            ended.push(start..end);
+        }
+        let statements = ended
+            .into_iter()
+            .map(|range| self.cut(range.start, range.end))
+            .collect();
+        self.discard_done();
+        statements
+    }
+
+    /// Counts a line that is no CQL.
+    pub(crate) fn skip_line(&mut self) {
+        self.position.1 += 1;
+    }
+
+    /// The bytes that belong to no finished statement.
+    pub(crate) fn pending_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The unfinished statement at the end of the input, and what it lacks.
+    pub(crate) fn finish(mut self) -> Option<(Statement, &'static str)> {
+        let mut progress = std::mem::take(&mut self.progress);
+        if let Some(open) = scan(&self.buffer, self.scanned).next() {
+            progress.add(&open);
+        }
+        let lacks = self.awaited.unwrap_or(if progress.is_in_batch {
+            "APPLY BATCH"
+        } else {
+            ";"
+        });
+        (progress.tokens > 0).then(|| (self.cut(progress.start, progress.end), lacks))
+    }
+
+    fn cut(&mut self, start: usize, end: usize) -> Statement {
+        self.advance(start);
+        Statement {
+            text: self.buffer[start..end].to_owned(),
+            line: self.position.1 + 1,
+            column: self.position.2,
+            offset: self.discarded + start,
+        }
+    }
+
+    fn advance(&mut self, to: usize) {
+        let (at, line, column) = &mut self.position;
+        for c in self.buffer[*at..to].chars() {
+            (*line, *column) = if c == '\n' {
+                (*line + 1, 0)
+            } else {
+                (*line, *column + 1)
+            };
+        }
+        *at = to;
+    }
+
+    fn discard_done(&mut self) {
+        let done = match (self.progress.tokens, self.awaited) {
+            (0, None) => self.buffer.len(),
+            (0, Some(_)) => self.scanned,
+            _ => self.progress.start,
+        };
+        self.advance(done);
+        self.buffer.drain(..done);
+        self.position.0 = 0;
+        self.discarded += done;
+        for offset in [
+            &mut self.scanned,
+            &mut self.progress.start,
+            &mut self.progress.end,
+        ] {
+            *offset = offset.saturating_sub(done);
+        }
+    }
+}
+
+/// The finished statements of a text, and the unfinished one.
+pub(crate) fn split(text: &str) -> (Vec<Statement>, Option<(Statement, &'static str)>) {
+    let mut splitter = Splitter::default();
+    let statements = text
+        .split('\n')
+        .flat_map(|line| splitter.push(line))
+        .collect();
+    (statements, splitter.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_end_where_cqlsh_ends_them() {
+        let cases: [(&str, &[&str], Option<&str>); 11] = [
+            ("a; b;; -- c;\n/* ; */", &["a;", "b;"], None),
+            (
+                "a ';''\n;' \";\" $$;\n'$$;",
+                &["a ';''\n;' \";\" $$;\n'$$;"],
+                None,
+            ),
+            (
+                "begin batch a; b; apply\nbatch; c",
+                &["begin batch a; b; apply\nbatch;"],
+                Some(";"),
+            ),
+            ("BEGIN UNLOGGED BATCH a;", &[], Some("APPLY BATCH")),
+            ("BEGIN; a;", &["BEGIN;", "a;"], None),
+            ("tracing on -- x\nexit", &["tracing on", "exit"], None),
+            ("desc\ntables\n;", &["desc\ntables"], None),
+            ("select\nhelp\nfrom t;", &["select\nhelp\nfrom t;"], None),
+            ("source 'a\nb", &[], Some("'")),
+            ("a; /* b", &["a;"], Some("*/")),
+            ("a // it's\n;", &["a // it's\n;"], None),
+        ];
+        for (text, expected, lacks) in cases {
+            let (statements, rest) = split(text);
+            let texts: Vec<_> = statements.iter().map(|one| one.text.as_str()).collect();
+            assert_eq!(
+                (&texts[..], rest.map(|rest| rest.1)),
+                (expected, lacks),
+                "{text}"
+            );
+        }
+    }
+}
