@@ -22,7 +22,7 @@ use types::{Scope, field_name};
 const SUPPORT: &str = include_str!("scylla/support.rs.txt");
 
 /// An application uses a part of what is generated, and its lints are not for generated code.
-const LINTS: &str = "#[allow(dead_code, unused_imports, unused_qualifications, unreachable_pub, non_camel_case_types, clippy::all, clippy::pedantic, reason = \"generated\")]";
+const LINTS: &str = "#[allow(dead_code, unused_imports, unused_qualifications, unreachable_pub, nonstandard_style, clippy::all, clippy::pedantic, reason = \"generated\")]";
 
 /// The longest tuple for which Rust has `Debug` and `PartialEq`.
 const TUPLE_FIELDS_MAX: usize = 12;
