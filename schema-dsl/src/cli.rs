@@ -6,55 +6,30 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint, value_parser};
 use clap_complete::Shell;
 use cql_suggest::did_you_mean;
 
 use crate::breaking::{self, Category};
 use crate::check::compile;
+use crate::cluster::{self, Action};
 use crate::codes;
+use crate::console::Console;
 use crate::diagnostic::{Diagnostic, has_errors, render};
 use crate::model::Model;
 use crate::source::{FileId, Sources};
 use crate::{codegen, cql, doc, fmt, git, graph, import, lsp, parse};
+
+pub use crate::console::Outcome;
 
 const PROGRAM: &str = "schema-dsl";
 
 const EXIT_STATUS_HELP: &str = "\
 Exit status:
   0  success
-  1  errors, unformatted files or breaking changes were found
-  2  invalid command line, or a file could not be read or written";
-
-/// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// No problems were found.
-    Fine,
-    /// Errors in the input, unformatted files, breaking changes.
-    Found,
-    /// Nothing was done, because the command line or a file makes it impossible.
-    Impossible,
-}
-
-impl Outcome {
-    /// The exit status of the process.
-    pub fn exit_status(self) -> u8 {
-        match self {
-            Self::Fine => 0,
-            Self::Found => 1,
-            Self::Impossible => 2,
-        }
-    }
-
-    fn of(diagnostics: &[Diagnostic]) -> Self {
-        if has_errors(diagnostics) {
-            Self::Found
-        } else {
-            Self::Fine
-        }
-    }
-}
+  1  errors, unformatted files, breaking changes or differences were found, or a plan was refused
+  2  invalid command line, a file could not be read or written, or a request to the cluster failed";
 
 /// The definition of the command line, for help texts and shell completions.
 pub fn command() -> Command {
@@ -79,7 +54,7 @@ pub fn command() -> Command {
             .ok_or("unknown level")
     });
     Command::new(PROGRAM)
-        .about("A compiler for table descriptions")
+        .about("Check schema files, and apply them to a cluster")
         .after_help(EXIT_STATUS_HELP)
         .subcommand_required(true)
         .arg_required_else_help(true)
@@ -101,9 +76,16 @@ pub fn command() -> Command {
                     .value_parser(["scylla"])
                     .help("Generate code for an application that uses this driver, not for a node"),
             ),
-            Command::new("import")
-                .about("Convert the output of DESCRIBE to table descriptions")
-                .arg(path("PATH").value_name("FILE").help("A CQL script")),
+            import_command(),
+            with_paths("plan", "Print the CQL that takes a cluster to the files")
+                .arg(flag("check").help("Exit with status 1 if anything differs"))
+                .args(cql_client::args()),
+            with_paths("apply", "Change a cluster so that it matches the files")
+                .arg(
+                    flag("allow-destructive")
+                        .help("Also take steps that lose data or break queries"),
+                )
+                .args(cql_client::args()),
             with_paths("breaking", "Report breaking changes since an older version").args([
                 path("against")
                     .long("against")
@@ -141,11 +123,43 @@ pub fn command() -> Command {
         ])
 }
 
+fn import_command() -> Command {
+    Command::new("import")
+        .about("Print the schema file for the keyspaces of a cluster, or for the output of DESCRIBE")
+        .args([
+            Arg::new("PATH")
+                .value_name("FILE")
+                .value_parser(value_parser!(OsString))
+                .value_hint(ValueHint::AnyPath)
+                .required_unless_present_any(["keyspace", "host", "port"])
+                .help("A CQL script to read instead of a cluster"),
+            Arg::new("keyspace")
+                .long("keyspace")
+                .short('k')
+                .value_name("NAME")
+                .action(ArgAction::Append)
+                .conflicts_with("PATH")
+                .help("A keyspace of the cluster; may be repeated [default with --host: all but the system's]"),
+        ])
+        .args(cql_client::args())
+}
+
 /// Runs the program with the arguments and standard streams of the process.
 pub fn main() -> ExitCode {
-    let arguments = std::env::args_os().skip(1);
+    main_as(PROGRAM, std::env::args_os().skip(1))
+}
+
+/// Runs the commands as part of another program, such as `messina schema`. `arguments` excludes `program`.
+///
+/// It starts a Tokio runtime of its own, so the caller must not be in one.
+pub fn main_as(program: &str, arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let mut console = Console {
+        program,
+        out: &mut io::stdout(),
+        problems: &mut io::stderr(),
+    };
     // An error is a closed stream, as in `schema-dsl doc | head`: there is nowhere to report it.
-    let outcome = dispatch(arguments, &mut io::stdout(), &mut io::stderr());
+    let outcome = dispatch(arguments.into_iter(), &mut console);
     ExitCode::from(outcome.unwrap_or(Outcome::Impossible).exit_status())
 }
 
@@ -158,51 +172,75 @@ pub fn run(
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    dispatch(arguments.iter().map(OsString::from), out, problems)
+    let mut console = Console {
+        program: PROGRAM,
+        out,
+        problems,
+    };
+    dispatch(arguments.iter().map(OsString::from), &mut console)
 }
 
 fn dispatch(
     arguments: impl Iterator<Item = OsString>,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
+    console: &mut Console<'_>,
 ) -> io::Result<Outcome> {
-    let matches =
-        match command().try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments)) {
-            Ok(matches) => matches,
-            Err(error) if error.use_stderr() => {
-                write!(problems, "{error}")?;
-                return Ok(Outcome::Impossible);
-            }
-            Err(help) => {
-                write!(out, "{help}")?;
-                return Ok(Outcome::Fine);
-            }
-        };
+    let matches = match command()
+        .bin_name(console.program)
+        .try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments))
+    {
+        Ok(matches) => matches,
+        Err(error) if error.use_stderr() => {
+            write!(console.problems, "{error}")?;
+            return Ok(Outcome::Impossible);
+        }
+        Err(help) => {
+            write!(console.out, "{help}")?;
+            return Ok(Outcome::Fine);
+        }
+    };
     let Some((name, arguments)) = matches.subcommand() else {
         unreachable!("a subcommand is required");
     };
     match name {
-        "check" => check(arguments, out, problems),
-        "fmt" => format(arguments, out, problems),
-        "doc" => print_model(arguments, out, problems, |model| {
+        "check" => check(arguments, console),
+        "fmt" => format(arguments, console),
+        "doc" => print_model(arguments, console, |model| {
             (doc::markdown(model), Vec::new())
         }),
-        "cql" => print_model(arguments, out, problems, |model| {
+        "cql" => print_model(arguments, console, |model| {
             (cql::statements(model), Vec::new())
         }),
-        "graph" => print_model(arguments, out, problems, |model| {
-            (graph::dot(model), Vec::new())
-        }),
+        "graph" => print_model(arguments, console, |model| (graph::dot(model), Vec::new())),
         "rust" if arguments.contains_id("driver") => {
-            print_model(arguments, out, problems, codegen::scylla::generate)
+            print_model(arguments, console, codegen::scylla::generate)
         }
-        "rust" => print_model(arguments, out, problems, codegen::generate),
-        "import" => import_file(arguments, out, problems),
-        "breaking" => compare(arguments, out, problems),
-        "lsp" => language_server(out, problems),
-        "explain" => explain(required::<String>(arguments, "CODE"), out, problems),
-        "completions" => completions(*required(arguments, "SHELL"), out),
-        "help" => help(arguments.get_one::<String>("COMMAND"), out),
+        "rust" => print_model(arguments, console, codegen::generate),
+        "import" if arguments.contains_id("PATH") => import_file(arguments, console),
+        "import" => {
+            let names = Vec::from_iter(
+                arguments
+                    .get_many::<String>("keyspace")
+                    .unwrap_or_default()
+                    .cloned(),
+            );
+            cluster::import(&names, arguments, console)
+        }
+        "plan" | "apply" => {
+            let action = match name {
+                "plan" => Action::Plan {
+                    check: arguments.get_flag("check"),
+                },
+                _ => Action::Apply {
+                    allow_destructive: arguments.get_flag("allow-destructive"),
+                },
+            };
+            cluster::synchronize(&paths(arguments, "PATH"), action, arguments, console)
+        }
+        "breaking" => compare(arguments, console),
+        "lsp" => language_server(console),
+        "explain" => explain(required::<String>(arguments, "CODE"), console),
+        "completions" => completions(*required(arguments, "SHELL"), console),
+        "help" => help(arguments.get_one::<String>("COMMAND"), console),
         other => unreachable!("no handler for subcommand {other}"),
     }
 }
@@ -219,42 +257,38 @@ fn paths(arguments: &ArgMatches, id: &str) -> Vec<PathBuf> {
     values.map(PathBuf::from).collect()
 }
 
-fn help(subcommand: Option<&String>, out: &mut dyn Write) -> io::Result<Outcome> {
-    let mut root = command();
+fn help(subcommand: Option<&String>, console: &mut Console<'_>) -> io::Result<Outcome> {
+    let mut root = command().bin_name(console.program);
     root.build();
     let text = match subcommand.and_then(|name| root.find_subcommand_mut(name)) {
         Some(subcommand) => subcommand.render_help(),
         None => root.render_help(),
     };
-    write!(out, "{text}")?;
+    write!(console.out, "{text}")?;
     Ok(Outcome::Fine)
 }
 
-fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<Outcome> {
+fn completions(shell: Shell, console: &mut Console<'_>) -> io::Result<Outcome> {
     // Buffered, because the generator panics if its writer fails.
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command(), PROGRAM, &mut script);
-    out.write_all(&script)?;
+    console.out.write_all(&script)?;
     Ok(Outcome::Fine)
 }
 
-fn check(
-    arguments: &ArgMatches,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
-) -> io::Result<Outcome> {
+fn check(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
     let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     let (model, found) = compile(&sources);
     diagnostics.extend(found);
-    problems.write_all(render(&sources, &diagnostics).as_bytes())?;
+    console.report(&sources, &diagnostics)?;
     if arguments.get_flag("ids") {
         for table in &model.tables {
-            writeln!(out, "{} {}", table.id, table.full_name())?;
+            writeln!(console.out, "{} {}", table.id, table.full_name())?;
         }
     }
     if diagnostics.is_empty() {
         writeln!(
-            out,
+            console.out,
             "{} tables in {} files, no problems found",
             model.tables.len(),
             sources.len()
@@ -266,8 +300,7 @@ fn check(
 /// Reads and checks, then prints what `make` makes of the model, unless there are errors.
 fn print_model(
     arguments: &ArgMatches,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
+    console: &mut Console<'_>,
     make: fn(&Model) -> (String, Vec<Diagnostic>),
 ) -> io::Result<Outcome> {
     let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
@@ -277,18 +310,14 @@ fn print_model(
         let (text, found) = make(&model);
         diagnostics.extend(found);
         if !has_errors(&diagnostics) {
-            out.write_all(text.as_bytes())?;
+            console.out.write_all(text.as_bytes())?;
         }
     }
-    problems.write_all(render(&sources, &diagnostics).as_bytes())?;
+    console.report(&sources, &diagnostics)?;
     Ok(Outcome::of(&diagnostics))
 }
 
-fn format(
-    arguments: &ArgMatches,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
-) -> io::Result<Outcome> {
+fn format(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
     let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     let mut outcome = Outcome::Fine;
     for (id, file) in sources.iter() {
@@ -312,22 +341,26 @@ fn format(
                 ": it is not plain UTF-8 with LF line ends"
             };
             writeln!(
-                out,
-                "{} is not formatted{why}; run `schema-dsl fmt {}`",
-                file.name, file.name
+                console.out,
+                "{} is not formatted{why}; run `{} fmt {}`",
+                file.name, console.program, file.name
             )?;
             outcome = Outcome::Found;
             continue;
         }
         match write_file(&file.name, &text) {
-            Ok(()) => writeln!(out, "formatted {}", file.name)?,
+            Ok(()) => writeln!(console.out, "formatted {}", file.name)?,
             Err(error) => {
-                writeln!(problems, "error: failed to write {}: {error}", file.name)?;
+                writeln!(
+                    console.problems,
+                    "error: failed to write {}: {error}",
+                    file.name
+                )?;
                 outcome = Outcome::Impossible;
             }
         }
     }
-    problems.write_all(render(&sources, &diagnostics).as_bytes())?;
+    console.report(&sources, &diagnostics)?;
     Ok(if has_errors(&diagnostics) {
         Outcome::Found
     } else {
@@ -343,36 +376,39 @@ fn write_file(path: &str, text: &str) -> io::Result<()> {
     std::fs::write(path, text)
 }
 
-fn import_file(
-    arguments: &ArgMatches,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
-) -> io::Result<Outcome> {
+fn import_file(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
+    // Not a conflict for the parser, which would count variables of the environment too.
+    let is_given = |flag: &Arg| {
+        arguments.value_source(flag.get_id().as_str()) == Some(ValueSource::CommandLine)
+    };
+    if let Some(flag) = cql_client::args().into_iter().find(is_given) {
+        console.error(&format!(
+            "--{} is for a cluster; give a file, or name a keyspace with --keyspace",
+            flag.get_id()
+        ))?;
+        return Ok(Outcome::Impossible);
+    }
     let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     for (id, file) in sources.iter() {
         let (text, found) = import::import(id, &file.text);
         diagnostics.extend(found);
-        out.write_all(text.as_bytes())?;
+        console.out.write_all(text.as_bytes())?;
     }
-    problems.write_all(render(&sources, &diagnostics).as_bytes())?;
+    console.report(&sources, &diagnostics)?;
     Ok(Outcome::of(&diagnostics))
 }
 
-fn compare(
-    arguments: &ArgMatches,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
-) -> io::Result<Outcome> {
+fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
     let new_paths = paths(arguments, "PATH");
     let (new_sources, new_found) = Sources::load(&new_paths);
     if !new_found.is_empty() {
-        problems.write_all(render(&new_sources, &new_found).as_bytes())?;
+        console.report(&new_sources, &new_found)?;
         return Ok(Outcome::Impossible);
     }
     let old_sources = match older_version(required::<OsString>(arguments, "against"), &new_paths) {
         Ok(sources) => sources,
         Err(report) => {
-            problems.write_all(report.as_bytes())?;
+            console.problems.write_all(report.as_bytes())?;
             return Ok(Outcome::Impossible);
         }
     };
@@ -406,13 +442,13 @@ fn compare(
     };
     let ((old, old_errors), (new, new_errors)) = (model(&old_ids), model(&new_ids));
     if has_errors(&old_errors) || has_errors(&new_errors) {
-        problems.write_all(render(&sources, &[new_errors, old_errors].concat()).as_bytes())?;
+        console.report(&sources, &[new_errors, old_errors].concat())?;
         return Ok(Outcome::Impossible);
     }
     let findings = breaking::compare(&old, &new, *required(arguments, "level"));
-    problems.write_all(render(&sources, &findings).as_bytes())?;
+    console.report(&sources, &findings)?;
     if findings.is_empty() {
-        writeln!(out, "no breaking changes")?;
+        writeln!(console.out, "no breaking changes")?;
     }
     Ok(Outcome::of(&findings))
 }
@@ -432,22 +468,26 @@ fn older_version(against: &OsStr, new_paths: &[PathBuf]) -> Result<Sources, Stri
     }
 }
 
-fn language_server(out: &mut dyn Write, problems: &mut dyn Write) -> io::Result<Outcome> {
-    match lsp::serve(&mut io::stdin().lock(), out, problems) {
+fn language_server(console: &mut Console<'_>) -> io::Result<Outcome> {
+    match lsp::serve(&mut io::stdin().lock(), console.out, console.problems) {
         Ok(true) => Ok(Outcome::Fine),
         // The protocol asks for status 1 after an `exit` without `shutdown`.
         Ok(false) => Ok(Outcome::Found),
         Err(error) => {
-            writeln!(problems, "error: {error}")?;
+            writeln!(console.problems, "error: {error}")?;
             Ok(Outcome::Impossible)
         }
     }
 }
 
-fn explain(id: &str, out: &mut dyn Write, problems: &mut dyn Write) -> io::Result<Outcome> {
+fn explain(id: &str, console: &mut Console<'_>) -> io::Result<Outcome> {
     match codes::find(id) {
         Some(code) => {
-            writeln!(out, "{}: {}\n\n{}", code.id, code.title, code.explanation)?;
+            writeln!(
+                console.out,
+                "{}: {}\n\n{}",
+                code.id, code.title, code.explanation
+            )?;
             Ok(Outcome::Fine)
         }
         None => {
@@ -455,7 +495,10 @@ fn explain(id: &str, out: &mut dyn Write, problems: &mut dyn Write) -> io::Resul
             let help = suggestion
                 .map(|known| format!("; did you mean `{known}`?"))
                 .unwrap_or_default();
-            writeln!(problems, "error: unknown diagnostic code `{id}`{help}")?;
+            writeln!(
+                console.problems,
+                "error: unknown diagnostic code `{id}`{help}"
+            )?;
             Ok(Outcome::Impossible)
         }
     }

@@ -46,6 +46,25 @@ impl Table {
             .iter()
             .filter(move |column| column.role == role)
     }
+
+    /// The partition key, then the clustering key.
+    pub(crate) fn key(&self) -> impl Iterator<Item = &Column> {
+        self.with_role(Role::Partition)
+            .chain(self.with_role(Role::Clustering))
+    }
+
+    /// The static and regular columns.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Column> {
+        self.with_role(Role::Static)
+            .chain(self.with_role(Role::Regular))
+    }
+
+    /// The column of that name, unless it is dropped.
+    pub(crate) fn column(&self, name: &str) -> Option<&Column> {
+        self.columns
+            .iter()
+            .find(|column| column.name == name && column.role != Role::Retired)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -114,6 +133,24 @@ impl Type {
         }
     }
 
+    /// Are they equal apart from `frozen`? Inside of another type it changes no value.
+    pub(crate) fn has_same_values(&self, other: &Self) -> bool {
+        match (self.thawed(), other.thawed()) {
+            (Self::Composed(a, inner), Self::Composed(b, others)) => {
+                a == b
+                    && inner.len() == others.len()
+                    && inner.iter().zip(others).all(|(a, b)| a.has_same_values(b))
+            }
+            (a, b) => a == b,
+        }
+    }
+
+    /// Are they the same type for a column, where `frozen` decides between one cell and many?
+    pub(crate) fn stores_like(&self, other: &Self) -> bool {
+        let is_whole = |ty: &Self| matches!(ty, Self::Composed(..)) && !ty.is_bare_collection();
+        self.has_same_values(other) && is_whole(self) == is_whole(other)
+    }
+
     /// What `frozen` stands around, or the type itself.
     pub(crate) fn thawed(&self) -> &Self {
         match self {
@@ -139,6 +176,24 @@ impl fmt::Display for Type {
 }
 
 impl Schema {
+    pub(crate) fn user_type(&self, keyspace: &str, name: &str) -> Option<&UserType> {
+        self.types
+            .iter()
+            .find(|one| one.keyspace == keyspace && one.name == name)
+    }
+
+    pub(crate) fn table(&self, keyspace: &str, name: &str) -> Option<&Table> {
+        self.tables
+            .iter()
+            .find(|one| one.keyspace == keyspace && one.name == name)
+    }
+
+    pub(crate) fn view(&self, keyspace: &str, name: &str) -> Option<&View> {
+        self.views
+            .iter()
+            .find(|one| one.keyspace == keyspace && one.name == name)
+    }
+
     /// What a model without errors declares.
     pub fn of(model: &Model) -> Self {
         let views = model.views.iter().map(|view| {

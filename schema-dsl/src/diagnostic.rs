@@ -148,6 +148,11 @@ pub fn has_errors(diagnostics: &[Diagnostic]) -> bool {
 
 /// All findings as text, with a closing line that counts them; empty if there are none.
 pub fn render(sources: &Sources, diagnostics: &[Diagnostic]) -> String {
+    render_as("schema-dsl", sources, diagnostics)
+}
+
+/// As [`render`], for a program that is called by another name.
+pub fn render_as(program: &str, sources: &Sources, diagnostics: &[Diagnostic]) -> String {
     let mut out = String::new();
     for diagnostic in diagnostics {
         out.push_str(&Renderer::plain().render(&[group(sources, diagnostic)]));
@@ -169,7 +174,7 @@ pub fn render(sources: &Sources, diagnostics: &[Diagnostic]) -> String {
             })
             .collect();
         out.push_str(&format!(
-            "{}; run `schema-dsl explain {}` for details\n",
+            "{}; run `{program} explain {}` for details\n",
             counts.join(", "),
             first.code.id
         ));

@@ -9,7 +9,9 @@
 //!                    │                                          ├─ cql       DDL
 //!                    └──────── fmt ─► text                      ├─ doc       Markdown
 //!                                                               ├─ graph     DOT
-//!  DESCRIBE output ─ import ─► text                             └─ breaking  old model against new
+//!                                                               ├─ breaking  old model against new
+//!  DESCRIBE output ─ import ─► definition::Schema ─┬────────────┴─ plan      CQL from one to the other
+//!                                                  └─► text
 //! ```
 //!
 //! Every stage returns `(T, Vec<Diagnostic>)`: what it understood, and everything it found wrong.
@@ -59,6 +61,8 @@ pub mod breaking;
 
 pub mod import;
 
+pub mod plan;
+
 pub mod codegen;
 
 pub mod build;
@@ -71,6 +75,12 @@ mod git;
 
 #[cfg(feature = "lsp")]
 pub mod lsp;
+
+#[cfg(feature = "cli")]
+mod cluster;
+
+#[cfg(feature = "cli")]
+mod console;
 
 pub use check::compile;
 pub use diagnostic::{Diagnostic, Severity};

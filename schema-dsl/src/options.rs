@@ -10,7 +10,7 @@ use crate::ast::{Setting, Value};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 
-pub use normal::{effective, is_same, without_defaults};
+pub(crate) use normal::{effective, is_same, without_defaults};
 pub(crate) use rules::{BOOLEAN, Rule, check_entry};
 pub use spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
 

@@ -124,7 +124,10 @@ fn a_wrong_command_line_says_what_is_wrong() {
         (&["completions", "dos"], &["invalid value 'dos'", "bash"]),
         (
             &[],
-            &["A compiler for table descriptions", "Usage: schema-dsl"],
+            &[
+                "Check schema files, and apply them to a cluster",
+                "Usage: schema-dsl",
+            ],
         ),
     ];
     for (arguments, phrases) in cases {

@@ -132,6 +132,12 @@ pub(crate) fn json(bytes: &[u8]) {
 
 pub(crate) fn dsl(bytes: &[u8]) {
     let mut sources = schema_dsl::Sources::default();
-    sources.add("any.tables", String::from_utf8_lossy(bytes));
+    let text = String::from_utf8_lossy(bytes);
+    let file = sources.add("any.tables", text.as_ref());
     drop(schema_dsl::compile(&sources));
+    // The same bytes as a cluster's answer to DESCRIBE.
+    let (live, _) = schema_dsl::import::read(file, &text);
+    drop(schema_dsl::import::write(&live));
+    let server = schema_dsl::plan::Server::default();
+    drop(schema_dsl::plan::plan(&live, &live, &server).to_string());
 }

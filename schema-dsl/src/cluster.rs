@@ -1,0 +1,134 @@
+//! The commands that need a running cluster: `plan`, `apply`, and `import` of live keyspaces.
+
+mod apply;
+mod connection;
+
+use std::io;
+
+use clap::ArgMatches;
+
+use crate::console::{Console, Outcome};
+use crate::definition::Schema;
+use crate::diagnostic::has_errors;
+use crate::source::Sources;
+use crate::{compile, import, plan};
+use connection::{Connection, Error};
+
+/// What to do with the difference between a cluster and the files.
+#[derive(Clone, Copy)]
+pub(crate) enum Action {
+    /// Print it; with `check`, any difference is a finding.
+    Plan {
+        check: bool,
+    },
+    Apply {
+        allow_destructive: bool,
+    },
+}
+
+/// `plan` and `apply`.
+pub(crate) fn synchronize(
+    paths: &[std::path::PathBuf],
+    action: Action,
+    flags: &ArgMatches,
+    console: &mut Console<'_>,
+) -> io::Result<Outcome> {
+    let (sources, mut diagnostics) = Sources::load(paths);
+    let (model, found) = compile(&sources);
+    diagnostics.extend(found);
+    let mut wanted = Schema::default();
+    if !has_errors(&diagnostics) {
+        let found;
+        (wanted, found) = plan::wanted(&model);
+        diagnostics.extend(found);
+    }
+    console.report(&sources, &diagnostics)?;
+    if has_errors(&diagnostics) {
+        return Ok(Outcome::Found);
+    }
+    if model.keyspaces.is_empty() {
+        console
+            .error("the files declare no keyspace; write `keyspace shop { replication = 3 }`")?;
+        return Ok(Outcome::Found);
+    }
+    connected(flags, console, async |connection, console| match action {
+        Action::Plan { check } => {
+            let plan = connection.plan(&wanted).await?;
+            write!(console.out, "{plan}")?;
+            let is_fine = plan.is_empty() || (!check && plan.obstacles.is_empty());
+            Ok(if is_fine {
+                Outcome::Fine
+            } else {
+                Outcome::Found
+            })
+        }
+        Action::Apply { allow_destructive } => {
+            apply::apply(connection, &wanted, allow_destructive, console).await
+        }
+    })
+}
+
+/// Prints the keyspaces of these names as one file; without names, all that applications have made.
+pub(crate) fn import(
+    names: &[String],
+    flags: &ArgMatches,
+    console: &mut Console<'_>,
+) -> io::Result<Outcome> {
+    connected(flags, console, async |connection, console| {
+        let mut known = connection.keyspaces().await?;
+        known.retain(|name| !plan::is_system_keyspace(name));
+        if known.is_empty() {
+            console.error("the cluster has no keyspace of an application")?;
+            return Ok(Outcome::Found);
+        }
+        if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
+            console.error(&format!(
+                "no application has a keyspace `{unknown}`; the cluster has `{}`",
+                known.join("`, `")
+            ))?;
+            return Ok(Outcome::Found);
+        }
+        known.retain(|name| names.is_empty() || names.contains(name));
+        let mut texts = Vec::new();
+        let (mut sources, mut diagnostics) = (Sources::new(), Vec::new());
+        for name in &known {
+            let (mut schema, found) = connection
+                .describe(std::slice::from_ref(name), &mut sources)
+                .await?;
+            diagnostics.extend(found);
+            import::simplify(&mut schema);
+            texts.push(import::write(&schema));
+        }
+        let text = texts.join("\n");
+        console.out.write_all(text.as_bytes())?;
+        console.report(&sources, &diagnostics)?;
+        // A cluster can have what the language refuses, such as a custom type.
+        let mut output = Sources::new();
+        output.add("(output)", text);
+        let (_, found) = compile(&output);
+        console.report(&output, &found)?;
+        Ok(Outcome::of(&[diagnostics, found].concat()))
+    })
+}
+
+/// Connects as the flags say, and reports what fails.
+fn connected(
+    flags: &ArgMatches,
+    console: &mut Console<'_>,
+    work: impl AsyncFnOnce(&Connection, &mut Console<'_>) -> Result<Outcome, Error>,
+) -> io::Result<Outcome> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let result = runtime.block_on(async { work(&Connection::open(flags).await?, console).await });
+    // A name lookup that has timed out must not keep the process.
+    runtime.shutdown_background();
+    match result {
+        Ok(outcome) => Ok(outcome),
+        Err(Error::Output(error)) => Err(error),
+        Err(error) => {
+            console.error(&error.to_string())?;
+            Ok(Outcome::Impossible)
+        }
+    }
+}

@@ -1,0 +1,202 @@
+//! Plans between two versions of a keyspace, without a cluster: the older one stands in for it, by way of its CQL.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use goldenfile::Mint;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use rstest::rstest;
+use schema_dsl::definition::Schema;
+use schema_dsl::diagnostic::{has_errors, render};
+use schema_dsl::model::Model;
+use schema_dsl::plan::{self, Plan, Risk, Server};
+use schema_dsl::{Sources, compile, cql, import};
+
+fn data(path: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("testdata")
+        .join(path)
+}
+
+fn text(path: &str) -> String {
+    std::fs::read_to_string(data(path)).unwrap()
+}
+
+fn model(text: &str) -> Model {
+    let mut sources = Sources::new();
+    sources.add("a.tables", text);
+    let (model, found) = compile(&sources);
+    assert!(!has_errors(&found), "{}", render(&sources, &found));
+    model
+}
+
+fn described(script: &str) -> Schema {
+    let mut sources = Sources::new();
+    let (schema, found) = import::read(sources.add("a.cql", script), script);
+    assert!(found.is_empty(), "{}", render(&sources, &found));
+    schema
+}
+
+fn plan_for(live: &Schema, files: &str, is_cassandra: bool) -> Plan {
+    let (wanted, found) = plan::wanted(&model(files));
+    assert_eq!(found, []);
+    let data_centers = vec!["east".to_owned(), "west".to_owned()];
+    plan::plan(
+        live,
+        &wanted,
+        &Server {
+            data_centers,
+            is_cassandra,
+        },
+    )
+}
+
+#[rstest]
+fn plans(#[values("safe", "destructive", "impossible")] case: &str) {
+    let [old, new] = ["old", "new"].map(|version| text(&format!("plan/{case}/{version}.tables")));
+    let live = described(&cql::statements(&model(&old)));
+    assert_eq!(plan_for(&live, &old, false), Plan::default());
+    let plan = plan_for(&live, &new, false);
+    assert_eq!(
+        plan.steps.iter().any(|step| step.is_destructive()),
+        case == "destructive"
+    );
+    assert_eq!(!plan.obstacles.is_empty(), case == "impossible");
+    let mut mint = Mint::new(data(&format!("plan/{case}")));
+    write!(mint.new_goldenfile("plan.cql").unwrap(), "{plan}").unwrap();
+}
+
+#[rstest]
+#[case(
+    "{'class': 'org.apache.cassandra.locator.NetworkTopologyStrategy', 'east': '2', 'west': '2'}",
+    "2",
+    None
+)]
+#[case(
+    "{'class': 'NetworkTopologyStrategy', 'east': '2', 'west': '0'}",
+    "{ class = NetworkTopologyStrategy, east = 2 }",
+    None
+)]
+#[case("{'class': 'NetworkTopologyStrategy', 'east': '2'}", "2", Some(("'east': '2', 'west': '2'", false)))]
+#[case("{'class': 'NetworkTopologyStrategy', 'east': '3', 'west': '1'}", "2", Some(("'east': '2', 'west': '2'", true)))]
+#[case("{'class': 'NetworkTopologyStrategy', 'east': '1'}", "{ class = NetworkTopologyStrategy, west = 3 }", Some(("'east': '0', 'west': '3'", true)))]
+#[case("{'class': 'SimpleStrategy', 'replication_factor': '3'}", "1", Some(("'east': '1', 'west': '1'", true)))]
+fn replication_is_compared_by_data_center(
+    #[case] live: &str,
+    #[case] written: &str,
+    #[case] expected: Option<(&str, bool)>,
+) {
+    let live = described(&format!("CREATE KEYSPACE k WITH replication = {live}"));
+    let plan = plan_for(
+        &live,
+        &format!("keyspace k {{ replication = {written} }}"),
+        false,
+    );
+    let steps = plan.steps.iter().map(|step| {
+        (
+            step.statement.clone(),
+            matches!(step.risk, Risk::LosesData(_)),
+        )
+    });
+    let expected = expected.map(|(factors, loses)| {
+        (format!("ALTER KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', {factors}}}"), loses)
+    });
+    assert_eq!(Vec::from_iter(steps), Vec::from_iter(expected));
+}
+
+#[test]
+fn only_cassandra_rebuilds_a_view_for_a_column_that_it_does_not_use() {
+    let files = "keyspace k { replication = 1 }\ntable k.t {\npartition p int\ncolumn v int?\ncolumn gone int?\n}\nview k.by_v of t {\npartition v\nclustering p\n}";
+    let live = described(&cql::statements(&model(files)));
+    for (is_cassandra, expected) in [
+        (false, &["ALTER"][..]),
+        (true, &["DROP", "ALTER", "CREATE"]),
+    ] {
+        let plan = plan_for(
+            &live,
+            &files.replace("column gone", "retired gone"),
+            is_cassandra,
+        );
+        let verbs = plan
+            .steps
+            .iter()
+            .filter_map(|step| step.statement.split(' ').next());
+        assert_eq!(Vec::from_iter(verbs), expected);
+    }
+}
+
+#[rstest]
+#[case("keyspace system_auth { replication = 1 }", "is a system keyspace")]
+#[case("keyspace k { replication = local }", "is a system keyspace")]
+#[case("table k.t {\nhome distributed\npartition p int\n}", "is not declared")]
+#[case(
+    "keyspace k { replication = 1 }\ntable k.t {\nhome group0\npartition p int\n}",
+    "CQL cannot create"
+)]
+fn only_keyspaces_of_applications_are_planned(#[case] files: &str, #[case] message: &str) {
+    let (_, found) = plan::wanted(&model(files));
+    assert!(
+        matches!(found.as_slice(), [one] if one.message.contains(message)),
+        "{found:?}"
+    );
+}
+
+/// A text with some of its words removed, or replaced by others of it.
+fn damaged(text: String) -> impl Strategy<Value = String> {
+    let edits = prop::collection::vec(
+        any::<(prop::sample::Index, Option<prop::sample::Index>)>(),
+        1..4,
+    );
+    edits.prop_map(move |edits| {
+        let mut words: Vec<&str> = text.split_inclusive([' ', '\n', '(', ',']).collect();
+        for (place, other) in edits {
+            let word = other.map_or("", |other| *other.get(&words));
+            *place.get_mut(&mut words) = word;
+        }
+        words.concat()
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+
+    /// Whatever a cluster's names and strings hold, they come back as they were, and no output controls a terminal.
+    #[test]
+    fn any_text_survives_import(name in "[a-z][ -~\n\u{1b}é]{0,8}", comment in "[ -~\n\r\t\u{1b}\u{a0}\u{2028}語]{0,24}") {
+        let (name, comment) = (name.replace('"', "\"\""), comment.replace('\'', "''"));
+        let live = described(&format!(
+            "CREATE KEYSPACE k WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}};
+             CREATE TABLE k.t (\"0\" int PRIMARY KEY, \"{name}\" text MASKED WITH mask_replace('{comment}')) WITH comment = '{comment}';
+             CREATE INDEX i ON k.t (\"{name}\");
+             CREATE MATERIALIZED VIEW k.v AS SELECT * FROM k.t WHERE \"0\" > 1 AND \"{name}\" IS NOT NULL PRIMARY KEY (\"{name}\", \"0\");"
+        ));
+        let files = import::write(&live);
+        prop_assert_eq!(plan_for(&live, &files, false), Plan::default());
+        let shown = files.clone() + &plan_for(&Schema::default(), &files, false).to_string();
+        let controls = ['\u{1b}', '\r'];
+        prop_assert!(!shown.contains(controls));
+    }
+
+    #[test]
+    fn a_damaged_description_is_reported_or_read(script in damaged(text("keyspace/shop.cql"))) {
+        let mut sources = Sources::new();
+        let (live, found) = import::read(sources.add("a.cql", &script), &script);
+        prop_assert!(found.iter().all(|one| one.primary.span.end as usize <= script.len()));
+        prop_assert!(!plan_for(&live, &text("keyspace/shop.tables"), true).to_string().is_empty());
+        prop_assert!(import::write(&live).contains("keyspace"));
+    }
+
+    /// Files that pass the checker are equal to their own CQL.
+    #[test]
+    fn damaged_files_are_reported_or_planned(files in damaged(text("keyspace/shop.tables"))) {
+        let mut sources = Sources::new();
+        sources.add("a.tables", &files);
+        let (model, found) = compile(&sources);
+        if found.is_empty() {
+            prop_assert_eq!(plan_for(&described(&cql::statements(&model)), &files, false), Plan::default());
+        }
+    }
+}

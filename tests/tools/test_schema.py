@@ -1,0 +1,303 @@
+"""`schema-dsl import`, `plan` and `apply` against a running cluster."""
+
+import re
+import subprocess
+import uuid
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+DATA = ROOT / "schema-dsl/testdata"
+TIMEOUT = 300
+NO_CHANGES = "-- No changes: the cluster matches the files.\n"
+
+# As applications write it by hand. KS stands for the keyspace.
+PORTABLE = [
+    "CREATE KEYSPACE KS WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND durable_writes = false",
+    "CREATE TYPE KS.point (x double, y double)",
+    'CREATE TYPE KS."Place" (at frozen<point>, names list<text>, tags frozen<set<text>>, more map<text, frozen<list<int>>>)',
+    """CREATE TABLE KS.events (tenant varchar, day date, at timeuuid, "Seq" int, owner text STATIC, spot point,
+        place frozen<"Place">, pair tuple<int, list<text>>, nested frozen<map<text, list<int>>>, attrs map<text, text>,
+        labels set<text>, span duration, "order" varint, body text, size bigint, embedding vector<float, 4>, gone int,
+        PRIMARY KEY ((tenant, day), at, "Seq")) WITH CLUSTERING ORDER BY (at DESC, "Seq" ASC)
+        AND comment = 'It''s "quoted"; \n  and has two lines' AND default_time_to_live = 86401 AND gc_grace_seconds = 3600
+        AND compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 1, 'compaction_window_unit': 'HOURS'}
+        AND compression = {'class': 'ZstdCompressor', 'chunk_length_in_kb': 64} AND bloom_filter_fp_chance = 0.0001
+        AND caching = {'keys': 'ALL', 'rows_per_partition': 10} AND speculative_retry = 'MAX(50ms,99.9PERCENTILE)'
+        AND memtable_flush_period_in_ms = 60500 AND read_repair = 'NONE' AND incremental_backups = false""",
+    "ALTER TABLE KS.events DROP gone",
+    "CREATE INDEX ON KS.events (labels)",
+    "CREATE INDEX ON KS.events (keys(attrs))",
+    "CREATE INDEX ON KS.events (full(nested))",
+    "CREATE INDEX ON KS.events (day)",
+    "CREATE CUSTOM INDEX ON KS.events (entries(attrs)) USING 'StorageAttachedIndex'",
+    "CREATE INDEX ON KS.events (body) USING 'sai' WITH OPTIONS = {'normalize': 'true'}",
+    "CREATE CUSTOM INDEX ON KS.events (size) USING 'org.apache.cassandra.index.sasi.SASIIndex' WITH OPTIONS = {'mode': 'SPARSE'}",
+    """CREATE TABLE KS.counts (page text PRIMARY KEY, n counter) WITH compression = {'enabled': false}
+        AND compaction = {'class': 'LeveledCompactionStrategy'} AND comment = 'Page views.'""",
+    """CREATE TABLE KS.people (id int, at int, name text MASKED WITH mask_outer(1, null, '#'), born date MASKED WITH DEFAULT,
+        pay double MASKED WITH mask_replace(-1.5), seen timestamp MASKED WITH mask_replace('2020-01-01'), city text,
+        PRIMARY KEY (id, at)) WITH CLUSTERING ORDER BY (at DESC) AND compaction = {'class': 'UnifiedCompactionStrategy'}""",
+    """CREATE MATERIALIZED VIEW KS.by_city AS SELECT city, id, at, name FROM KS.people
+        WHERE id IS NOT NULL AND at >= 5 AND at < 10 AND city IS NOT NULL PRIMARY KEY (city, at, id) WITH gc_grace_seconds = 60""",
+    "CREATE MATERIALIZED VIEW KS.by_at AS SELECT * FROM KS.people WHERE at IS NOT NULL AND id IN (1, 2) PRIMARY KEY (at, id)",
+]
+EXTENSIONS = [
+    "CREATE KEYSPACE KS WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 2}",
+    """CREATE TABLE KS.t (p int, c int, v int, PRIMARY KEY (p, c)) WITH tablets = {'min_tablet_count': 4}
+        AND tombstone_gc = {'mode': 'repair'} AND per_partition_rate_limit = {'max_writes_per_second': 9}
+        AND large_data_guardrails_enabled = true""",
+    "CREATE INDEX ON KS.t ((p), v)",
+    """CREATE MATERIALIZED VIEW KS.by_v AS SELECT v, p, c FROM KS.t WHERE v IS NOT NULL AND p IS NOT NULL AND c IS NOT NULL
+        PRIMARY KEY (v, p, c) WITH synchronous_updates = false""",
+]
+KEYSPACE = "CREATE KEYSPACE KS WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND "
+
+
+class Project:
+    """A schema file for a keyspace of its own, and the commands on it."""
+
+    def __init__(self, program, address, session, folder):
+        self.program, self.address, self.session = program, address, session
+        self.keyspace = f"schema_{uuid.uuid4().hex[:8]}"
+        self.file = folder / "schema.tables"
+
+    def write(self, text):
+        self.file.write_text(text.replace("KS", self.keyspace))
+
+    def use(self, case, version):
+        self.write(
+            re.sub(
+                rf"\b{case}\b",
+                "KS",
+                (DATA / f"plan/{case}/{version}.tables").read_text(),
+            )
+        )
+
+    def start(self, *arguments):
+        command = [
+            self.program,
+            *arguments,
+            "--host",
+            self.address,
+            "--request-timeout",
+            str(TIMEOUT),
+        ]
+        return subprocess.Popen(
+            command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+        )
+
+    @staticmethod
+    def finish(process, status=0):
+        out, problems = process.communicate(timeout=TIMEOUT)
+        assert process.returncode == status, out + problems
+        return out + problems if status else out
+
+    def run(self, *arguments, status=0):
+        return self.finish(self.start(*arguments, self.file), status)
+
+    def cql(self, statement):
+        return list(self.session.execute(statement.replace("KS", self.keyspace)))
+
+    def describe(self):
+        return [row.create_statement for row in self.cql("DESCRIBE KEYSPACE KS")]
+
+    def round_trip(self, statements):
+        for statement in statements:
+            self.cql(statement)
+        before = self.describe()
+        self.file.write_text(
+            self.finish(self.start("import", "--keyspace", self.keyspace))
+        )
+        assert self.run("plan", "--check") == NO_CHANGES
+        self.cql("DROP KEYSPACE KS")
+        self.run("apply")
+        assert self.describe() == before
+
+
+@pytest.fixture
+def project(request, schema_dsl, connect, tmp_path):
+    address = request.getfixturevalue(getattr(request, "param", "address"))
+    with connect(address) as session:
+        project = Project(schema_dsl, address, session, tmp_path)
+        yield project
+        project.cql("DROP KEYSPACE IF EXISTS KS")
+
+
+both = pytest.mark.parametrize(
+    "project", ["address", "cassandra"], indirect=True, ids=["messina", "cassandra"]
+)
+
+
+@both
+def test_an_imported_keyspace_is_created_again_as_it_was(project):
+    project.round_trip(PORTABLE)
+    text = project.file.read_text()
+    assert "/// Page views." in text
+    assert "min_index_interval" not in text
+
+
+@pytest.mark.parametrize(
+    "option", ["consistency = 'global'", "tablets = {'enabled': false}"]
+)
+def test_keyspace_options_are_imported(project, option):
+    project.round_trip([KEYSPACE + option])
+
+
+def test_extensions_are_imported_and_return_to_their_defaults(project):
+    project.round_trip(EXTENSIONS)
+    project.write(
+        re.sub(
+            r"(?s)options \{ sync.*?\}|options \{\n.*?\n    \}|tablets += .*?\}",
+            "",
+            project.file.read_text(),
+        )
+    )
+    project.run("apply")
+    assert not re.search(
+        "initial|tablet_count|tombstone_gc|rate_limit|guardrails|synchronous",
+        "".join(project.describe()),
+    )
+
+
+@both
+def test_safe_changes_keep_rows_and_are_made_once(project):
+    project.use("safe", "old")
+    project.run("apply")
+    project.cql("INSERT INTO KS.users (id, at, email) VALUES (1, 2, 'a@example.com')")
+    project.use("safe", "new")
+    before = project.describe()
+    plan = project.run("plan")
+    assert project.run("plan", "--check", status=1) == plan
+    assert project.describe() == before
+    assert project.run("apply").split("\n\n")[:-1] == plan.split("\n\n")[:-1]
+    assert project.run("apply") == NO_CHANGES
+    assert [
+        row.at for row in project.cql("SELECT at, score FROM KS.users WHERE id = 1")
+    ] == [2]
+
+
+@both
+def test_destructive_changes_need_the_flag(project):
+    project.use("destructive", "old")
+    project.run("apply")
+    project.cql(
+        "INSERT INTO KS.users (id, att, nme, home) VALUES (1, 2, 'Ann', {stret: 'High'})"
+    )
+    project.use("destructive", "new")
+    before = project.describe()
+    refusal = project.run("apply", status=1)
+    assert "LOSES DATA: all values of nme" in refusal
+    assert "--allow-destructive" in refusal
+    assert project.describe() == before
+    project.run("apply", "--allow-destructive")
+    [row] = project.cql("SELECT * FROM KS.users WHERE id = 1")
+    assert (row.at, row.name, row.home[0]) == (2, None, "High")
+    assert project.run("plan") == NO_CHANGES
+
+    project.write(
+        project.file.read_text().replace("retired   fax    text", "column fax int?")
+    )
+    assert "once had a column fax of type text" in project.run("plan", status=1)
+
+
+def test_impossible_changes_stop_everything(project):
+    project.use("impossible", "old")
+    project.run("apply")
+    project.use("impossible", "new")
+    before = project.describe()
+    assert "IMPOSSIBLE: the primary key" in project.run(
+        "apply", "--allow-destructive", status=1
+    )
+    assert project.describe() == before
+
+
+@both
+def test_runs_may_overlap(project):
+    for version in ["old", "new"]:
+        project.use("destructive", version)
+        runs = [
+            project.start("apply", "--allow-destructive", project.file)
+            for _ in range(3)
+        ]
+        for run in runs:
+            project.finish(run)
+        assert project.run("plan") == NO_CHANGES
+
+
+def test_a_killed_run_is_continued(project):
+    project.use("destructive", "old")
+    project.run("apply")
+    project.use("destructive", "new")
+    for count in [2, 5, 5]:
+        with project.start("apply", "--allow-destructive", project.file) as run:
+            # Each statement is printed once it has been executed.
+            list(islice((line for line in run.stdout if line.endswith(";\n")), count))
+            run.kill()
+    project.run("apply", "--allow-destructive")
+    assert project.run("plan") == NO_CHANGES
+
+
+def test_a_rejected_statement_stops_the_run_before_anything_is_dropped(project):
+    table = "keyspace KS { replication = 1 }\ntable KS.%s {\n%s\npartition id int\n}\n"
+    project.write(table % ("old", ""))
+    project.run("apply")
+    project.write(table % ("new", "options { cdc = true }"))
+    failure = project.run("apply", "--allow-destructive", status=2)
+    assert "cdc is not supported" in failure
+    assert f"in: CREATE TABLE IF NOT EXISTS {project.keyspace}.new" in failure
+    assert project.cql("SELECT * FROM KS.old") == []
+
+
+@both
+def test_a_keyspace_can_have_capitals(project):
+    name = f'"{project.keyspace.upper()}"'
+    project.write(
+        f"keyspace {name} {{ replication = 1 }}\ntable {name}.select {{\npartition from int\n}}"
+    )
+    project.run("apply")
+    assert f"table {name}.select" in project.finish(
+        project.start("import", "-k", name.strip('"'))
+    )
+    project.cql(f"DROP KEYSPACE {name}")
+
+
+def test_errors_in_the_files_change_nothing(project):
+    project.write(
+        "keyspace KS { replication = 1 }\ntable KS.t {\npartition id int\nindex i on missing\n}"
+    )
+    assert "S0601" in project.run("apply", status=1)
+    assert (
+        project.cql("SELECT * FROM system_schema.keyspaces WHERE keyspace_name = 'KS'")
+        == []
+    )
+    assert "--host is for a cluster" in project.run("import", status=2)
+
+
+def test_other_keyspaces_are_left_alone(project, keyspace):
+    project.cql(f"CREATE TABLE {keyspace}.kept (id int PRIMARY KEY)")
+    project.write("keyspace KS { replication = 1 }")
+    assert keyspace not in project.run("apply", "--allow-destructive")
+    assert project.cql(f"SELECT * FROM {keyspace}.kept") == []
+    everything = project.finish(project.start("import"))
+    assert f"table {keyspace}.kept" in everything
+    assert "keyspace system" not in everything
+    assert keyspace in project.finish(
+        project.start("import", "-k", "missing"), status=1
+    )
+
+
+def test_the_manual(project):
+    blocks = re.findall(
+        r"(?s)```(?:text|sql)\n(.*?)```",
+        (ROOT / "docs/guide/schema-files.md").read_text(),
+    )
+    first, change, plan = (
+        block.replace("shop", project.keyspace) for block in blocks[:3]
+    )
+    project.write(first)
+    project.run("apply")
+    project.write(re.sub(r".* fax .*\n", change, first))
+    assert project.run("plan") == plan
