@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::parser::ValueSource;
-use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint, value_parser};
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, ValueHint, value_parser};
 use clap_complete::Shell;
 use cql_suggest::did_you_mean;
 
@@ -131,7 +131,6 @@ fn import_command() -> Command {
                 .value_name("FILE")
                 .value_parser(value_parser!(OsString))
                 .value_hint(ValueHint::AnyPath)
-                .required_unless_present_any(["keyspace", "host", "port"])
                 .help("A CQL script to read instead of a cluster"),
             Arg::new("keyspace")
                 .long("keyspace")
@@ -142,6 +141,7 @@ fn import_command() -> Command {
                 .help("A keyspace of the cluster; may be repeated [default with --host: all but the system's]"),
         ])
         .args(cql_client::args())
+        .group(ArgGroup::new("source").args(["PATH", "keyspace", "host"]).multiple(true).required(true))
 }
 
 /// Runs the program with the arguments and standard streams of the process.

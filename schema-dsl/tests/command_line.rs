@@ -103,7 +103,7 @@ fn a_wrong_command_line_says_what_is_wrong() {
         assert_eq!(outcome, Outcome::Impossible, "{arguments:?}");
         problems
     };
-    let cases: [(&[&str], &[&str]); 10] = [
+    let cases: [(&[&str], &[&str]); 11] = [
         (
             &["chekc", "x"],
             &["unrecognized subcommand 'chekc'", "'check'"],
@@ -119,6 +119,7 @@ fn a_wrong_command_line_says_what_is_wrong() {
             &["breaking", "--against", "x", "--level", "all", "y"],
             &["invalid value 'all'", "disk, wire, api, doc"],
         ),
+        (&["import"], &["not provided:\n  <FILE|--keyspace"]),
         (&["import", "x", "y"], &["unexpected argument 'y'"]),
         (&["explain"], &["not provided:\n  <CODE>"]),
         (&["completions", "dos"], &["invalid value 'dos'", "bash"]),

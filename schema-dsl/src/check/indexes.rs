@@ -27,6 +27,7 @@ const VECTOR_OPTIONS: &[(&str, Rule)] = &[
     ("maximum_node_connections", Rule::Whole),
     ("construction_beam_width", Rule::Whole),
     ("search_beam_width", Rule::Whole),
+    ("search_width", Rule::Number),
     ("optimize_for", Rule::Word(&["latency", "recall"])),
 ];
 
