@@ -24,7 +24,7 @@ use crate::quote::escape_controls;
 use crate::routing::{AnyOneNode, Router};
 use crate::tunnel::Tunnels;
 
-/// A session with the driver's defaults: `LOCAL_QUORUM`, token-aware routing, schema metadata, and waiting for schema agreement.
+/// A session with the driver's defaults: `LOCAL_QUORUM`, token-aware routing, and waiting for schema agreement.
 ///
 /// # Errors
 /// [`Error`], whose text says what to do.
@@ -52,6 +52,8 @@ pub async fn connect_with(
     let mut builder = SessionBuilder::new()
         .known_node_addr(entrance.map_err(|error| failure(options, &error.to_string()))?)
         .connection_timeout(options.connect_timeout)
+        // Routing needs no columns, and the driver cannot read them if any has a custom type.
+        .fetch_full_schema_metadata(false)
         // It is seldom mapped together with the CQL port.
         .disallow_shard_aware_port(true);
     if let Some((role, password)) = &options.login {
