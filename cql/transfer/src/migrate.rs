@@ -15,7 +15,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use scylla::client::session::Session;
 use scylla::statement::Consistency;
 
@@ -60,6 +60,9 @@ pub fn command() -> Command {
                 .value_name("KEYSPACE")
                 .num_args(1..)
                 .help("The keyspaces to copy [default: all but the system's]"),
+            flag("exclude", "KEYSPACE.TABLE", "Neither copy nor compare the rows of these tables, between commas")
+                .value_delimiter(',')
+                .action(ArgAction::Append),
             flag("only", "STEPS", "Run only these steps, between commas")
                 .value_delimiter(',')
                 .value_parser(["schema", "rows", "compare"]),
@@ -115,6 +118,30 @@ async fn connect(matches: &ArgMatches, side: &str) -> Result<Cluster, Error> {
     })
 }
 
+/// The keyspace and name of each table that is not excluded.
+async fn tables<'a>(
+    from: &Cluster,
+    keyspaces: &'a [String],
+    matches: &ArgMatches,
+) -> Result<Vec<(&'a str, String)>, Error> {
+    let mut tables = Vec::new();
+    for keyspace in keyspaces {
+        let names = schema::tables(from, keyspace).await?;
+        tables.extend(names.into_iter().map(|name| (keyspace.as_str(), name)));
+    }
+    for excluded in matches.get_many::<String>("exclude").into_iter().flatten() {
+        let count = tables.len();
+        tables.retain(|(keyspace, name)| format!("{keyspace}.{name}") != excluded.replace('"', ""));
+        if tables.len() == count {
+            return Err(format!(
+                "--exclude {excluded} names no table that would be copied; write KEYSPACE.TABLE"
+            )
+            .into());
+        }
+    }
+    Ok(tables)
+}
+
 struct Copy {
     from: Cluster,
     to: Cluster,
@@ -155,6 +182,8 @@ async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
         .flatten()
         .collect();
     let keyspaces = schema::keyspaces(&from, &named).await?;
+    let mut tables = tables(&from, &keyspaces, matches).await?;
+    tables.retain(|_| has("rows") || has("compare"));
     let path: &PathBuf = matches.get_one("state").expect("it has a default");
     let state = has("rows").then(|| State::open(path)).transpose()?;
     let mut refused = 0;
@@ -169,11 +198,6 @@ async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
         state,
         compares: has("compare"),
     };
-    let mut tables = Vec::new();
-    for keyspace in keyspaces.iter().filter(|_| has("rows") || has("compare")) {
-        let names = schema::tables(&copy.from, keyspace).await?;
-        tables.extend(names.into_iter().map(|name| (keyspace.as_str(), name)));
-    }
     let (failed, different) = copy.tables(&tables).await?;
     let mut problems = Vec::new();
     if different > 0 {

@@ -85,7 +85,12 @@ impl SerializeRow for Bound<'_> {
 pub(crate) async fn prepare(session: &Session, text: &str) -> Result<PreparedStatement, Error> {
     let prepare = || async { Ok(session.prepare(text).await?) };
     let prepared = Retry(3).run(prepare).await;
-    Ok(prepared.map_err(|error| describe_failure(&error))?)
+    prepared.map_err(|error| match describe_failure(&error) {
+        why if why.contains("custom CQL type") => {
+            "a column has a custom type, which the driver cannot read".into()
+        }
+        why => why.into(),
+    })
 }
 
 /// Sends one statement, or an unlogged batch with the settings of its first.

@@ -91,6 +91,7 @@ impl Target {
             skipped: skipped.map(|name| simplified(name)).collect(),
             nulls: vec![self.options.null.clone().unwrap_or_default()],
             is_all_quoted: false,
+            trims: self.options.trim == Some(true),
             has_escaped_formulas: self.options.escape_formulas,
         }
     }
@@ -161,6 +162,9 @@ pub(super) fn detect(window: (&[u8], bool), target: &Target) -> Result<Detected,
     let sample = Records::sample(window, detected.dialect, usize::MAX);
     learn_nulls(&sample, &mut detected, options);
     learn_spellings(&sample, &mut detected);
+    if options.trim.is_none() {
+        note_blanks(&sample, &mut detected);
+    }
     if detected.has_open_escapes {
         detected.dialect.escapes = Escapes::Doubled;
     }
@@ -499,6 +503,26 @@ fn learn_nulls(sample: &Records, detected: &mut Detected, options: &Options) {
             detected.layout.nulls.push(marker.to_owned());
             detected.notes.push(format!("read {marker} as null"));
         }
+    }
+}
+
+/// Blanks around text may be padding or a part of it.
+fn note_blanks(sample: &Records, detected: &mut Detected) {
+    let trimming = Layout {
+        trims: true,
+        ..detected.layout.clone()
+    };
+    let is_padded = |row: &&Record| {
+        let [kept, cut] = [&detected.layout, &trimming]
+            .map(|layout| layout.cells(sample, row).unwrap_or_default());
+        let mut cells = trimming.columns.iter().zip(kept.iter().zip(&cut));
+        cells.any(|(column, (kept, cut))| is_text(&column.ty) && kept != cut)
+    };
+    if let Some(row) = detected.rows(sample).take(TRIAL_RECORDS).find(is_padded) {
+        detected.notes.push(format!(
+            "kept the blanks around text, first in line {}; TRIM = true removes them",
+            row.line
+        ));
     }
 }
 

@@ -50,6 +50,8 @@ pub(super) struct Layout {
     /// Whether every field has quotes, so that they do not tell empty text from null.
     pub(super) is_all_quoted: bool,
     pub(super) has_escaped_formulas: bool,
+    /// Whether blanks around text without quotes are no part of it.
+    pub(super) trims: bool,
 }
 
 /// A name without its case, spaces and punctuation.
@@ -126,6 +128,11 @@ impl Layout {
     fn cell<'a>(&self, column: &Column, text: &'a str, is_quoted: bool) -> Cell<'a> {
         let is_marker = |text: &str| self.nulls.iter().any(|null| null == text);
         let may_be_marker = !is_quoted || self.is_all_quoted;
+        let text = if self.trims && may_be_marker {
+            trimmed(text)
+        } else {
+            text
+        };
         let is_null = if is_text(&column.ty) {
             may_be_marker && is_marker(text)
         } else {

@@ -107,6 +107,7 @@ fn what_is_not_certain_is_rejected_with_its_place(#[case] file: &str, #[case] st
 #[case("", "a,5\\\" C:\\\\\\\\new\\\\x01\r\n", &[r#""a" "5\" C:\\new\u0001""#])]
 #[case("", "a,\"5\\\" C:\\\\dir\"\n", &[r#""a" "5\" C:\\dir""#])]
 #[case("WITH ESCAPE = '\"'", "a,\\\\nas\r\n", &[r#""a" "\\\\nas""#])]
+#[case("WITH TRIM = true", "a ,\" b\"\n", &[r#""a" " b""#])]
 #[case("WITH KEEPCR = true", "a,\"b\r\nc\"\r\n", &[r#""a" "b\r\nc""#])]
 #[case("WITH NULL = '-'", "a,-\nb,\"-\"\nc,\n", &[r#""a" null"#, r#""b" "-""#, r#""c" """#])]
 #[case("WITH HEADER = true", "Key,Text\na,b\n", &[r#""a" "b""#])]
@@ -133,6 +134,21 @@ fn records_and_escapes_beyond_the_sample_are_read() {
     assert!(rows[..3_000].iter().all(|row| row.ends_with("x\\n\"")));
     assert_eq!(rows[3_000], r#"7 "a\tb""#);
     assert!(rows[3_001].starts_with("line 6002, column 1"));
+}
+
+#[test]
+fn what_was_skipped_or_chosen_is_noted() {
+    let file = "Sales\nid;first day;name;price\n;;;\n1;25.03.2026;a ;1,5\n";
+    let (_, notes) = dry_run(&table(COLUMNS), "COPY t FROM STDIN", file.as_bytes()).unwrap();
+    let expected = [
+        "line 2 is the header",
+        "read first_day with the day first, as some of its dates must be",
+        "read price with a decimal comma",
+        "kept the blanks around text, first in line 4; TRIM = true removes them",
+        "skipped line 1 above the header: 'Sales'",
+        "skipped 1 empty row",
+    ];
+    assert_eq!(notes, expected);
 }
 
 const TRICKY: &str = "([,;|\t\r\n\"'\\\\ #={\u{feff}anxé]|NULL|\\\\\\\\n){0,5}";

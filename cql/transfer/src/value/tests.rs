@@ -95,7 +95,7 @@ fn spellings_with_one_meaning_are_read() {
             ],
         ),
         (
-            "map<int, list<text>>",
+            "map<int, frozen<list<text>>>",
             "{1: ['it''s'], 2: []}",
             &[r#"{"2": [], "1": ["it's"]}"#, "{2:[],1:['it''s']}"],
         ),
