@@ -1,7 +1,7 @@
 //! Opens a driver session, and explains why that fails.
 
 use std::io::ErrorKind;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -14,6 +14,7 @@ use scylla::errors::{
     NewSessionError,
 };
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
+use scylla::policies::timestamp_generator::MonotonicTimestampGenerator;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -25,6 +26,7 @@ use crate::routing::{AnyOneNode, Router};
 use crate::tunnel::Tunnels;
 
 /// A session with the driver's defaults: `LOCAL_QUORUM`, token-aware routing, and waiting for schema agreement.
+/// Writes get their times from this machine's clock.
 ///
 /// # Errors
 /// [`Error`], whose text says what to do.
@@ -59,14 +61,19 @@ pub async fn connect_with(
     if let Some((role, password)) = &options.login {
         builder = builder.user(role, password);
     }
-    let host_id = identify(options, builder.clone(), &router).await?;
-    router.host_id = Some(host_id);
+    let (host_id, advertised) = identify(options, builder.clone(), &router).await?;
+    // Beyond a tunnel is another network. Whoever has its addresses in this one must not get the password.
+    let is_direct =
+        advertised.is_some_and(|ip| ip.to_canonical() == contact_point.ip().to_canonical());
+    router.host_id = is_direct.then_some(host_id);
     let mut profile = ExecutionProfile::builder().request_timeout(Some(options.request_timeout));
     if options.single_coordinator {
         let node = NodeIdentifier::HostId(host_id);
         profile = profile.load_balancing_policy(SingleTargetLoadBalancingPolicy::new(node, None));
     }
     let builder = builder
+        // COPY stamps its rows with this clock, so the statements around it must use the same.
+        .timestamp_generator(Arc::new(MonotonicTimestampGenerator::new()))
         .default_execution_profile_handle(profile.build().into_handle())
         .address_translator(Arc::new(router.clone()));
     let limit = options.connect_timeout + options.request_timeout;
@@ -111,12 +118,12 @@ async fn reach(options: &Options) -> Result<SocketAddr, Error> {
     Err(error)
 }
 
-/// The host ID of the contact point. The driver does not tell it, so a short session asks.
+/// The host ID and the advertised address of the contact point. The driver does not tell them, so a short session asks.
 async fn identify(
     options: &Options,
     builder: SessionBuilder,
     router: &Router,
-) -> Result<Uuid, Error> {
+) -> Result<(Uuid, Option<IpAddr>), Error> {
     let builder = builder
         .fetch_schema_metadata(false)
         .pool_size(PoolSize::PerHost(NonZeroUsize::MIN))
@@ -127,14 +134,14 @@ async fn identify(
             .build()
             .await
             .map_err(|error| explain(options, router, &error))?;
-        let query = "SELECT host_id FROM system.local WHERE key = 'local'";
+        let query = "SELECT host_id, rpc_address FROM system.local WHERE key = 'local'";
         let result = session.query_unpaged(query, ()).await;
         let result = result.map_err(|error| failure(options, &describe_failure(&error)))?;
         let row = result
             .into_rows_result()
             .ok()
             .and_then(|rows| rows.first_row().ok());
-        row.map(|(id,)| id).ok_or_else(|| {
+        row.ok_or_else(|| {
             failure(
                 options,
                 "system.local has no host ID; wait until the node has started",
@@ -200,8 +207,9 @@ fn explain_transport(options: &Options, error: &str) -> String {
         )
     } else if has(&["not valid for name", "NotValidForName"]) {
         format!(
-            "{error}; connect by a name in the certificate, or give {} ca",
-            flag("ssl-verify")
+            "{error}; connect by a name in the certificate, or give {} ca with {}",
+            flag("ssl-verify"),
+            flag("ssl-ca")
         )
     } else if has(&["invalid peer certificate"]) {
         error.to_owned()

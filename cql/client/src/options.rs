@@ -177,7 +177,7 @@ impl Options {
     /// Reads the flags of [`args`]. If there is a role but no password, it prompts on the terminal.
     ///
     /// # Errors
-    /// There is a password but no role, or a role but neither a password nor a terminal.
+    /// There is a password but no role, or a role but neither a password nor a terminal, or `--ssl-verify ca` lacks `--ssl-ca`.
     pub fn from_matches(matches: &ArgMatches) -> Result<Self, Error> {
         Self::from_prefixed_matches(matches, "")
     }
@@ -194,6 +194,13 @@ impl Options {
         // A variable that is set for another cluster must not turn anything on.
         let is_given =
             |name| matches.value_source(&id(name)) == Some(clap::parser::ValueSource::CommandLine);
+        // Anyone can get a certificate from the system's authorities, for a name of their own.
+        if text("ssl-verify").as_deref() == Some("ca") && file("ssl-ca").is_none() {
+            let (verify, authorities) = (id("ssl-verify"), id("ssl-ca"));
+            return Err(Error::Options(format!(
+                "--{verify} ca checks no name, so it needs the cluster's own authority; give --{authorities}"
+            )));
+        }
         let login = match (text("username"), text("password")) {
             (Some(role), Some(password)) => Some((role, password)),
             (Some(role), None) => {
@@ -304,11 +311,21 @@ mod tests {
     }
 
     #[test]
+    fn a_check_without_names_needs_an_authority() {
+        let command = clap::Command::new("copy").args(prefixed_args("to"));
+        let matches = command.get_matches_from(["copy", "--to-ssl-verify", "ca"]);
+        let error = Options::from_prefixed_matches(&matches, "to")
+            .err()
+            .unwrap();
+        assert!(error.to_string().contains("give --to-ssl-ca"), "{error}");
+    }
+
+    #[test]
     fn two_clusters_have_separate_flags() {
         let command = clap::Command::new("copy")
             .args(args())
             .args(prefixed_args("from"));
-        let line = "copy --from old:1 --from-ssl-verify ca --host new --port 2 -u me -p -x";
+        let line = "copy --from old:1 --from-ssl-verify ca --from-ssl-ca a.pem --host new --port 2 -u me -p -x";
         let matches = command.get_matches_from(line.split(' '));
         let old = Options::from_prefixed_matches(&matches, "from").unwrap();
         let new = Options::from_matches(&matches).unwrap();

@@ -21,7 +21,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Router {
     pub(crate) contact_point: SocketAddr,
-    /// While it is unknown, every node leads to the contact point.
+    /// Of the contact point, once it is known to be dialled at its advertised address. Without it, every node leads there.
     pub(crate) host_id: Option<Uuid>,
     pub(crate) tunnels: Option<Arc<Tunnels>>,
 }

@@ -126,6 +126,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        // A certificate that is itself trusted is pinned: neither its names nor its dates count.
         if self.verify != Verify::None && !self.trusted.contains(certificate) {
             let parsed = ParsedCertificate::try_from(certificate)?;
             let algorithms = self.algorithms.all;
