@@ -8,6 +8,7 @@ mod files;
 mod input;
 mod layout;
 mod reader;
+mod readings;
 mod records;
 mod rejects;
 mod send;

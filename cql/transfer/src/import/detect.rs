@@ -3,6 +3,7 @@
 use cql_types::CqlType;
 
 use super::layout::{Cell, Layout, Slot, find, simplified};
+use super::readings::Readings;
 use super::records::{Dialect, Escapes, Record, Records, detect_escapes};
 use crate::error::{Error, excerpt};
 use crate::options::{Format, Options};
@@ -143,11 +144,17 @@ pub(super) fn detect(window: (&[u8], bool), target: &Target) -> Result<Detected,
         .first()
         .map_or(&[][..], |record| top.raw(record).trim_ascii());
     let is_object = || serde_json::from_slice::<serde_json::Map<_, _>>(first).is_ok();
+    let readings = Readings::find(window)?;
+    let known = readings.as_ref().and_then(Readings::delimiter);
     let mut detected = match (options.format, first) {
         (None | Some(Format::JsonLines), b"{" | b"[") | (Some(Format::JsonLines), [b'[', ..]) => {
             return Err("JSON Lines has one object on each line; `jq -c .` makes that of indented objects, and `jq -c '.[]'` of an array".to_owned());
         }
         (Some(Format::JsonLines), _) => json(lines, target),
+        _ if known.is_some_and(|known| known != options.quote) => {
+            let delimiter = options.delimiter.or(known);
+            csv(window, Dialect { delimiter, ..lines }, 0, target).1?
+        }
         (None, _) if is_object() => json(lines, target),
         (
             _,
@@ -160,8 +167,12 @@ pub(super) fn detect(window: (&[u8], bool), target: &Target) -> Result<Detected,
         _ => choose_delimiter(window, lines, target)?,
     };
     let sample = Records::sample(window, detected.dialect, usize::MAX);
-    learn_nulls(&sample, &mut detected, options);
-    learn_spellings(&sample, &mut detected);
+    if let Some(readings) = readings {
+        readings.apply(&mut detected, options);
+    } else {
+        learn_nulls(&sample, &mut detected, options);
+        learn_spellings(&sample, &mut detected);
+    }
     if options.trim.is_none() {
         note_blanks(&sample, &mut detected);
     }

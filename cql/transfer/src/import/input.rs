@@ -54,6 +54,10 @@ impl Input {
         })
     }
 
+    pub(super) const fn is_transcoded(&self) -> bool {
+        self.decoder.is_some()
+    }
+
     /// What is read but not consumed, and whether the file ends with it.
     pub(super) fn window(&self) -> (&[u8], bool) {
         (

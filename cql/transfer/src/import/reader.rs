@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::detect::{Detected, Target, detect, names};
 use super::input::Input;
 use super::layout::Layout;
+use super::readings::Readings;
 use super::records::{Escapes, Record, Records, detect_escapes};
 use crate::error::{counted, excerpt};
 
@@ -22,12 +23,17 @@ pub(super) struct Source {
     pub(super) layout: Layout,
     /// As the file has it; empty if it has none.
     pub(super) header: Vec<u8>,
+    /// A [`Readings::line`].
+    pub(super) readings: String,
+    /// Whether its rows, now UTF-8, could be taken for another encoding.
+    pub(super) needs_bom: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub(super) source: Arc<Source>,
     pub(super) records: Records,
+    pub(super) escapes: Escapes,
     /// Bytes of the file, for the progress bar.
     pub(super) progress: u64,
 }
@@ -62,6 +68,11 @@ impl Reader {
         let source = Source {
             name: name.to_owned(),
             layout: detected.layout.clone(),
+            readings: Readings::line(&detected),
+            needs_bom: input.is_transcoded()
+                || options
+                    .encoding
+                    .is_some_and(|given| given != encoding_rs::UTF_8),
             header: detected
                 .header
                 .iter()
@@ -108,6 +119,7 @@ impl Reader {
         Ok((!records.records.is_empty()).then(|| Chunk {
             source: Arc::clone(&self.source),
             records,
+            escapes: self.detected.dialect.escapes,
             progress: std::mem::take(&mut self.input.unreported),
         }))
     }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 
 use super::reader::Chunk;
-use super::records::{REASON_MARK, Record};
+use super::records::{Escapes, REASON_MARK, Record};
 use crate::error::{counted, printable};
 
 /// How many reasons the error repeats.
@@ -16,6 +16,9 @@ pub(super) struct Rejects {
     /// Made for the first row.
     file: Option<File>,
     header: Vec<u8>,
+    readings: String,
+    /// The option that reads the backslashes of the rows as they were read. They may be settled late, so `readings` lacks it.
+    escape: Option<&'static str>,
     count: u64,
     reasons: Vec<String>,
     /// Why the file is incomplete.
@@ -28,6 +31,8 @@ impl Rejects {
             path,
             file: None,
             header: Vec::new(),
+            readings: String::new(),
+            escape: None,
             count: 0,
             reasons: Vec::new(),
             failure: None,
@@ -38,7 +43,21 @@ impl Rejects {
     pub(super) fn add(&mut self, chunk: &Chunk, record: &Record, why: &str) {
         let reason = printable(&format!("{}, line {}{why}", chunk.source.name, record.line));
         let mut entry = Vec::new();
-        if self.header != chunk.source.header {
+        // It overrides ENCODING.
+        if self.file.is_none() && chunk.source.needs_bom {
+            entry.extend_from_slice("\u{feff}".as_bytes());
+        }
+        if chunk.records.raw(record).contains(&b'\\') && chunk.source.layout.slots.is_some() {
+            self.escape = match chunk.escapes {
+                Escapes::Cqlsh => Some("FORMAT = 'cqlsh'"),
+                Escapes::Backslash => Some("ESCAPE = '\\'"),
+                Escapes::Doubled => Some("ESCAPE = '\"'"),
+                Escapes::Given(_) => None,
+            };
+        }
+        if self.header != chunk.source.header || self.readings != chunk.source.readings {
+            self.readings.clone_from(&chunk.source.readings);
+            entry.extend_from_slice(self.readings.as_bytes());
             self.header.clone_from(&chunk.source.header);
             entry.extend_from_slice(&self.header);
         }
@@ -88,6 +107,7 @@ impl Rejects {
             lines.extend(self.reasons.iter().map(|reason| format!("  {reason}")));
             let more = self.count - self.reasons.len() as u64;
             lines.extend((more > 0).then(|| format!("  and {more} more")));
+            lines.extend(self.escape.map(|option| format!("Import them with {option}, so that their backslashes are read as they were here.")));
         }
         lines
     }

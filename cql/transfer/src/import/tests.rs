@@ -4,7 +4,10 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use rstest::rstest;
 
+use super::detect::Target;
 use super::dry_run;
+use super::reader::Reader;
+use super::rejects::Rejects;
 use crate::export::encode::Encoder;
 use crate::fuzz::table;
 use crate::options::Options;
@@ -42,6 +45,31 @@ fn read(columns: &str, rest: &str, file: impl AsRef<[u8]>) -> Vec<String> {
             .collect(),
         Err(error) => vec![error.to_string()],
     }
+}
+
+#[test]
+fn rejected_rows_are_read_as_they_were_in_their_file() {
+    let with = "WITH ENCODING = 'windows-1252'";
+    let file = b"1;25/03/2026;a;1,5\n2;NULL;b;NULL\n3;03/04/2026;Zo\xeb;1.234\n4;;NULL;\n";
+    let statement = Statement::parse(&format!("COPY t FROM STDIN {with}")).unwrap();
+    let target = Target::new(&table(COLUMNS), &[], Options::parse(&statement).unwrap()).unwrap();
+    let mut reader = Reader::new("file", Box::new(&file[..]), &target).unwrap();
+    let chunk = reader.chunk().unwrap().unwrap();
+    let path = std::env::temp_dir().join(format!("messina-rejects-{}.err", std::process::id()));
+    let mut rejects = Rejects::new(path.clone());
+    for record in &chunk.records.records[2..] {
+        rejects.add(&chunk, record, ": timeout");
+    }
+    let rejected = std::fs::read_to_string(&path).unwrap();
+    std::fs::remove_file(path).unwrap();
+    let rows = [r#"3 "2026-04-03" "Zoë" 1234.0"#, "4 null null null"];
+    assert_eq!(read(COLUMNS, with, file)[2..], rows);
+    assert_eq!(read(COLUMNS, with, &rejected), rows);
+    assert_eq!(read(COLUMNS, "", &rejected), rows);
+    assert!(read(COLUMNS, "WITH DATEORDER = 'MDY'", &rejected)[0].contains("2026-03-04"));
+    let other = rejected.replace("Dmy", "Mdy").replace('\u{feff}', "");
+    assert!(read(COLUMNS, "", format!("{rejected}{other}"))[0].contains("split it"));
+    assert!(read(COLUMNS, "", rejected.replace("Dmy", "?"))[0].contains("damaged"));
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(crate) struct Style {
 }
 
 /// What stands between the whole part of a number and its fraction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum DecimalSeparator {
     /// Nothing speaks against CQL's point, but `1,234` may still mean either.
     #[default]
@@ -32,7 +32,7 @@ pub(crate) enum DecimalSeparator {
     Comma,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum DateOrder {
     Dmy,
     Mdy,
