@@ -157,6 +157,15 @@ def test_rejected_rows_are_kept_and_can_be_imported_again(cql, session, keyspace
     assert len(rows(session, f"{keyspace}.t")) == 4
 
 
+def test_transactions_counters_and_imports_take_the_clients_timestamps(cql, session, keyspace):
+    session.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v int)")
+    session.execute(f"CREATE TABLE {keyspace}.n (k int PRIMARY KEY, n counter)")
+    cql("INSERT INTO t (k, v) VALUES (1, 1) IF NOT EXISTS; UPDATE n SET n = n + 2 WHERE k = 1; DELETE FROM t WHERE k = 2")
+    cql("COPY t FROM STDIN", stdin="2,2\n")
+    assert rows(session, f"{keyspace}.t", "v") == ['{"v": 1}', '{"v": 2}']
+    assert rows(session, f"{keyspace}.n", "n") == ['{"n": 2}']
+
+
 def test_formulas_are_exported_as_text(cql, session, keyspace):
     session.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v text)")
     session.execute(f"INSERT INTO {keyspace}.t (k, v) VALUES (-1, '=1+1')")
@@ -265,7 +274,7 @@ def test_a_copy_survives_timeouts_and_kills(binary, messina, address, session, t
     def fault(write):
         if write == 20:
             process.kill()
-        return write % 7 == 1
+        return write in (1, 8)
 
     with faulty(target[0], fault) as proxy:
         process = subprocess.Popen([binary, *copy, "--to", proxy], cwd=tmp_path, stdout=subprocess.DEVNULL)
@@ -289,6 +298,14 @@ def test_views_are_created_and_a_table_that_differs_is_left_alone(messina, addre
     assert "differs" not in messina(*copy, keyspace, "--exclude", f"{keyspace}.t")
     assert "the source has no keyspace 'nope'" in messina(*copy, "nope", status=1)
     assert "the same cluster" in messina("copy", "--from", address, "--to", address, status=1)
+    with faulty(address, lambda _: False) as proxy:
+        assert "the same cluster" in messina("copy", "--from", address, "--to", proxy, status=1)
+
+
+def test_masks_are_reported_without_the_schema_step(messina, address, session, target, keyspace):
+    session.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v text MASKED WITH DEFAULT)")
+    for steps in ("schema", "rows,compare"):
+        assert "UNMASK" in messina("copy", "--from", address, "--to", target[0], "--jobs", "1", "--only", steps, keyspace)
 
 
 def test_what_the_target_refuses_is_reported(messina, cassandra, connect, target, keyspace):

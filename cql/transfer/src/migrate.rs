@@ -9,14 +9,12 @@ mod source;
 mod state;
 mod writes;
 
-use std::collections::HashSet;
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
-use scylla::client::session::Session;
 use scylla::statement::Consistency;
 
 use crate::error::{Error, counted, say};
@@ -165,15 +163,7 @@ async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
         connect(matches, "from").await?,
         connect(matches, "to").await?,
     );
-    let hosts = |session: &Session| -> HashSet<_> {
-        session
-            .get_cluster_state()
-            .get_nodes_info()
-            .iter()
-            .map(|node| (node.host_id, node.address))
-            .collect()
-    };
-    if !hosts(&from.session).is_disjoint(&hosts(&to.session)) {
+    if !from.hosts().await?.is_disjoint(&to.hosts().await?) {
         return Err("--from and --to are the same cluster; name the target with --to".into());
     }
     let named: Vec<&String> = matches
@@ -288,6 +278,7 @@ impl Copy {
             .await
             .map_err(|e| self.to.blame(&e))?;
         schema::check_fit(&table, &theirs)?;
+        schema::warn_of_masks(&self.from, &table).await;
         let from = Source::new(&self.from, table.clone()).await?;
         let to = Source::new(&self.to, table).await?;
         let refused = match &self.state {

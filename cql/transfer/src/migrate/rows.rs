@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use cql_client::describe_failure;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -22,6 +23,8 @@ const REQUESTS: usize = 8;
 const BATCH_STATEMENTS: usize = 100;
 /// With more, the cause is the table and not its rows.
 const REFUSED_MAX: u64 = 20;
+/// How long a write of unknown fate may still be under way. Servers give up after 2 s by default, and after 5 s for counters.
+const SETTLING: Duration = Duration::from_secs(6);
 
 struct Copy<'a> {
     from: &'a Source<'a>,
@@ -63,7 +66,7 @@ pub(super) async fn copy(
     if !to.takes_times && !table.has_counters() {
         say(&format!("{name}: the target assigns its own write times"));
     }
-    let left = saved.ranges.iter().copied().map(share).sum();
+    let left: u64 = saved.ranges.iter().copied().map(share).sum();
     let copy = Copy {
         from,
         to,
@@ -75,6 +78,10 @@ pub(super) async fn copy(
         rows: AtomicU64::new(0),
         refused: AtomicU64::new(0),
     };
+    // The run before may have ended with writes in flight.
+    if is_resumed && copy.needs_old_rows && left > 0 {
+        tokio::time::sleep(SETTLING).await;
+    }
     let ranges = saved
         .ranges
         .into_iter()
@@ -168,6 +175,7 @@ impl Copy<'_> {
     async fn batch(&self, (rows, writes): (Vec<&Row>, Vec<Write<'_>>)) -> Result<(), Error> {
         if let Err(error) = self.send(&writes).await {
             Retry::default().again(2, &error).await;
+            self.settle(&error).await;
             for row in rows {
                 self.row(row).await?;
             }
@@ -188,6 +196,7 @@ impl Copy<'_> {
                 return Ok(());
             };
             if Retry::default().again(attempt, &error).await {
+                self.settle(&error).await;
                 attempt += 1;
                 continue;
             }
@@ -202,6 +211,13 @@ impl Copy<'_> {
             self.progress
                 .suspend(|| say(&format!("{}: REFUSED the row {key}: {why}", self.name)));
             return Ok(());
+        }
+    }
+
+    /// A write that arrives after its row is read back would be applied twice.
+    async fn settle(&self, error: &ExecutionError) {
+        if self.needs_old_rows && Fate::of(error) == Fate::Unknown {
+            tokio::time::sleep(SETTLING).await;
         }
     }
 

@@ -17,7 +17,10 @@ const SYSTEM_KEYSPACES: &str = "system system_auth system_auth_v2 system_cluster
     dse_insights_local dse_analytics solr_admin";
 /// How `DESCRIBE` sets the options of a table apart.
 const NEXT_OPTION: &str = "\n    AND ";
+const MASK: &str = " MASKED WITH ";
+const HAS_MASKS: &str = "has masked columns; without the permission UNMASK on the source, the masks are copied in place of the values";
 
+type Described = Vec<(Option<String>, String, String, Option<String>)>;
 type Replication = BTreeMap<String, String>;
 
 /// The named keyspaces as the source spells them, or all of its users'.
@@ -93,6 +96,20 @@ pub(super) async fn id(cluster: &Cluster, table: &Table) -> Result<String, Error
     }
 }
 
+/// A source without `DESCRIBE` is older than masks.
+pub(super) async fn warn_of_masks(from: &Cluster, table: &Table) {
+    let name = table.quoted();
+    let described = from.query(&format!("DESCRIBE TABLE {name}"), ()).await;
+    let described: Described = described.unwrap_or_default();
+    if described
+        .iter()
+        .flat_map(|row| &row.3)
+        .any(|statement| statement.contains(MASK))
+    {
+        say(&format!("{name}: {HAS_MASKS}"));
+    }
+}
+
 /// Checks that the target's table can hold the source's rows. It may have more columns.
 pub(super) fn check_fit(from: &Table, to: &Table) -> Result<(), Error> {
     let same = |a: &Column, b: &Column| {
@@ -126,7 +143,7 @@ pub(super) async fn copy(
 ) -> Result<u64, Error> {
     let name = quote_identifier(keyspace);
     let described = from.query(&format!("DESCRIBE KEYSPACE {name}"), ()).await;
-    let described: Vec<(Option<String>, String, String, Option<String>)> = described.map_err(|error| {
+    let described: Described = described.map_err(|error| {
         format!("cannot describe {name} {error}; if it is older than Cassandra 4.0 or ScyllaDB 5.2, create the schema from cqlsh's DESCRIBE and give --only rows,compare")
     })?;
     let query = "SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = ?";
@@ -178,10 +195,8 @@ pub(super) async fn copy(
         else {
             continue;
         };
-        if statement.contains(" MASKED WITH ") {
-            say(&format!(
-                "{name}.{object}: has masked columns; without the permission UNMASK on the source, the masks are copied in place of the values"
-            ));
+        if statement.contains(MASK) {
+            say(&format!("{name}.{object}: {HAS_MASKS}"));
         }
         let statement = if_not_exists(statement);
         let Err(why) = execute(to, &statement).await? else {

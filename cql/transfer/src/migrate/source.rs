@@ -1,16 +1,20 @@
 //! Reads a table of either cluster as rows of cells, each with its write time and TTL.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
+use std::net::IpAddr;
 
 use cql_client::describe_failure;
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, to_literal, validate};
 use scylla::client::session::Session;
 use scylla::deserialize::row::DeserializeRow;
+use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::response::query_result::QueryRowsResult;
 use scylla::serialize::row::SerializeRow;
 use scylla::statement::prepared::PreparedStatement;
 use scylla::statement::{Consistency, Statement};
+use scylla::value::CqlValue;
 
+use super::writes::is_list;
 use crate::error::Error;
 use crate::request::{
     Bound, Retry, Scan, TokenRange, binds_tokens, each_row, now, prepare, push_value,
@@ -46,7 +50,41 @@ impl Cluster {
         text: &str,
         values: impl SerializeRow + Copy,
     ) -> Result<Vec<R>, Error> {
-        let mut statement = Statement::new(text);
+        self.rows(Statement::new(text), values).await
+    }
+
+    /// The ID of each node with the address that its peers know, which no tunnel changes. A cloned cluster has the same IDs.
+    pub(super) async fn hosts(&self) -> Result<HashSet<(String, IpAddr)>, Error> {
+        let state = self.session.get_cluster_state();
+        let node = state
+            .get_nodes_info()
+            .iter()
+            .find(|node| node.is_connected());
+        let node = node.ok_or_else(|| self.blame(&"no node is connected"))?;
+        let mut hosts = HashSet::new();
+        for text in [
+            "SELECT host_id, broadcast_address FROM system.local",
+            "SELECT host_id, peer FROM system.peers",
+        ] {
+            // Only the answers of one node add up to the cluster.
+            let policy =
+                SingleTargetLoadBalancingPolicy::new(NodeIdentifier::HostId(node.host_id), None);
+            let mut statement = Statement::new(text);
+            statement.set_load_balancing_policy(Some(policy));
+            let rows: Vec<(Option<CqlValue>, IpAddr)> = self.rows(statement, ()).await?;
+            hosts.extend(
+                rows.into_iter()
+                    .filter_map(|(id, ip)| Some((id?.as_uuid()?.to_string(), ip))),
+            );
+        }
+        Ok(hosts)
+    }
+
+    async fn rows<R: for<'a> DeserializeRow<'a, 'a>>(
+        &self,
+        mut statement: Statement,
+        values: impl SerializeRow + Copy,
+    ) -> Result<Vec<R>, Error> {
         statement.set_consistency(Consistency::One);
         let result = Retry::default()
             .run(|| self.session.query_unpaged(statement.clone(), values))
@@ -193,8 +231,9 @@ impl<'a> Source<'a> {
                 .await?,
             table,
         };
-        // An increment that timed out may be on one replica alone.
-        if source.table.has_counters() {
+        // An increment or an append that timed out may be on one replica alone.
+        let has_lists = source.table.columns.iter().any(is_list);
+        if source.table.has_counters() || has_lists {
             for statement in [
                 &mut source.first_in_range,
                 &mut source.row,
