@@ -20,6 +20,7 @@ use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::model::{Model, Table, Type};
 use crate::names;
+use crate::source::Span;
 use rust_types::RustType;
 use writer::Writer;
 
@@ -66,6 +67,12 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
         .tables
         .iter()
         .flat_map(|table| unsupported_features(model, table))
+        .chain(
+            model
+                .views
+                .iter()
+                .map(|view| ignored(view.span, &format!("the view `{}`", view.name))),
+        )
         .collect();
     (out.finish(), diagnostics)
 }
@@ -140,7 +147,7 @@ fn lists(model: &Model, out: &mut Writer) {
     out.close_with("];");
 }
 
-/// Columns and options that have no generated form.
+/// Columns, masks, indexes and options that have no generated form.
 fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
     let mut diagnostics = Vec::new();
     for column in table
@@ -160,6 +167,15 @@ fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
             );
         }
     }
+    for column in table.columns.iter().filter(|column| column.mask.is_some()) {
+        diagnostics.push(ignored(
+            column.span,
+            &format!("the mask of `{}`", column.name),
+        ));
+    }
+    for index in &table.indexes {
+        diagnostics.push(ignored(index.span, &format!("the index `{}`", index.name)));
+    }
     for (spec, _) in &table.options.set {
         if !matches!(
             spec.name,
@@ -176,6 +192,11 @@ fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
         }
     }
     diagnostics
+}
+
+fn ignored(span: Span, what: &str) -> Diagnostic {
+    Diagnostic::error(codes::S0503, span, format!("generated code ignores {what}"))
+        .help("remove it: system tables have none; for an application, pass `--driver scylla`")
 }
 
 fn has_unordered_key(model: &Model, ty: &Type) -> bool {

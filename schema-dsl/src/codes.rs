@@ -277,8 +277,8 @@ codes! {
     S0501 "a column for which no code is generated"
         "Accessors are generated for all types but sets and maps whose keys have no total order in Rust\n\
          (floating point, duration, decimal, varint). With `--driver`, only tuples of more than 12 fields are left out."
-    S0503 "an option that generated code ignores"
-        "Generated code knows `gc_grace`, `default_ttl`, `caching` and `comment`."
+    S0503 "something that generated code ignores"
+        "Generated code knows `gc_grace`, `default_ttl`, `caching` and `comment`, but no other option, index, view or mask."
     S0601 "an unknown column or table"
         "An index names a column of its table; a view names a table of its keyspace, and columns of that table."
     S0602 "an index is declared twice"

@@ -58,6 +58,18 @@ fn diagnostics() {
 }
 
 #[test]
+fn code_for_a_node_refuses_indexes_views_and_masks() {
+    let mut sources = Sources::new();
+    sources.add("a.tables", "keyspace k { replication = 1 }\ntable k.t {\npartition p int\ncolumn v int?\ncolumn m text? @mask_null\nindex i on v\n}\nview k.by_v of t {\npartition v\nclustering p\n}");
+    let (model, found) = compile(&sources);
+    assert!(!has_errors(&found), "{}", render(&sources, &found));
+    let text = render(&sources, &codegen::generate(&model).1);
+    for what in ["the mask of `m`", "the index `i`", "the view `by_v`"] {
+        assert!(text.contains(what), "{text}");
+    }
+}
+
+#[test]
 fn a_bad_file_does_not_stop_the_checking_of_a_good_one() {
     let mut sources = Sources::new();
     sources.add("bad.tables", "table a.b {\n    home locl\n");

@@ -83,6 +83,7 @@ fn plans(#[values("safe", "destructive", "impossible")] case: &str) {
 #[case("{'class': 'NetworkTopologyStrategy', 'east': '2'}", "2", Some(("'east': '2', 'west': '2'", false)))]
 #[case("{'class': 'NetworkTopologyStrategy', 'east': '3', 'west': '1'}", "2", Some(("'east': '2', 'west': '2'", true)))]
 #[case("{'class': 'NetworkTopologyStrategy', 'east': '1'}", "{ class = NetworkTopologyStrategy, west = 3 }", Some(("'east': '0', 'west': '3'", true)))]
+#[case("{'class': 'SimpleStrategy', 'replication_factor': '1'}", "1", Some(("'east': '1', 'west': '1'", true)))]
 #[case("{'class': 'SimpleStrategy', 'replication_factor': '3'}", "1", Some(("'east': '1', 'west': '1'", true)))]
 fn replication_is_compared_by_data_center(
     #[case] live: &str,
@@ -105,6 +106,19 @@ fn replication_is_compared_by_data_center(
         (format!("ALTER KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', {factors}}}"), loses)
     });
     assert_eq!(Vec::from_iter(steps), Vec::from_iter(expected));
+}
+
+#[rstest]
+#[case("durable_writes = true", "durable_writes = false", true)]
+#[case("gc_grace = 10d", "gc_grace = 1d", false)]
+#[case("mask_inner(1, 1)", "mask_inner(9, 9)", false)]
+fn weaker_guarantees_are_destructive(#[case] old: &str, #[case] new: &str, #[case] loses: bool) {
+    let files = "keyspace k { replication = 1, durable_writes = true }\ntable k.t {\npartition p int\ncolumn v text? @mask_inner(1, 1)\noptions { gc_grace = 10d }\n}";
+    let live = described(&cql::statements(&model(files)));
+    let plan = plan_for(&live, &files.replace(old, new), false);
+    assert_eq!(plan.steps.len(), 1, "{plan}");
+    assert!(plan.steps[0].is_destructive(), "{plan}");
+    assert_eq!(matches!(plan.steps[0].risk, Risk::LosesData(_)), loses);
 }
 
 #[test]

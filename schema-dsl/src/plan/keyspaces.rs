@@ -47,10 +47,15 @@ pub(super) fn compare(live: &Schema, wanted: &Schema, server: &Server, plan: &mu
             ));
         }
         if before.durable_writes != now.durable_writes {
-            plan.push(alter(
+            let step = alter(
                 Phase::Keyspaces,
                 format!("durable_writes = {}", now.durable_writes),
-            ));
+            );
+            plan.push(if now.durable_writes {
+                step
+            } else {
+                step.loses(format!("a crash loses the latest writes to {name}"))
+            });
         }
         let (was, mut is) = (replication(before, server), replication(now, server));
         if was == is {
@@ -70,6 +75,10 @@ pub(super) fn compare(live: &Schema, wanted: &Schema, server: &Server, plan: &mu
             .notes(server.is_cassandra.then(|| repair.to_owned()));
         plan.push(if fewer {
             step.loses(format!("{name} keeps fewer copies of its rows"))
+        } else if class(&was) != class(&is) {
+            step.loses(format!(
+                "other nodes may become the replicas of {name}, without its rows"
+            ))
         } else {
             step
         });

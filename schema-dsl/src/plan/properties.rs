@@ -38,10 +38,17 @@ pub(super) fn alter(
             .filter(|ttl| *ttl > 0)
             .unwrap_or(u64::MAX)
     };
+    let grace = |options: &Options| {
+        let spec = OPTIONS.iter().find(|spec| spec.name == "gc_grace")?;
+        cql::value(&effective(options, spec)).parse::<u64>().ok()
+    };
     Some(match lifetime(now.1) {
         seconds if seconds < lifetime(before.1) => step.loses(format!(
             "what is written from now on expires after {seconds} seconds"
         )),
+        _ if grace(now.1) < grace(before.1) => step.breaks(
+            "deleted data can return unless repairs finish within the shorter gc_grace".to_owned(),
+        ),
         _ => step,
     })
 }

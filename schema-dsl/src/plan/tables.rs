@@ -176,9 +176,11 @@ fn mask(table: &str, was: &Column, is: &Column, plan: &mut Plan) {
     match (&was.mask, &is.mask) {
         (None, None) => {}
         (Some(was), Some(is)) if is_same_mask(was, is) => {}
-        (was, Some(is)) => plan.push(
+        (None, Some(is)) => plan.push(alter(format!("MASKED WITH {is}"))),
+        (Some(was), Some(is)) => plan.push(
             alter(format!("MASKED WITH {is}"))
-                .notes(was.iter().map(|was| format!("the mask was {was}"))),
+                .notes([format!("the mask was {was}")])
+                .breaks(format!("readers may see more of the values of {column}")),
         ),
         (Some(_), None) => plan.push(
             alter("DROP MASKED".to_owned())

@@ -1,4 +1,4 @@
-ALTER KEYSPACE safe WITH durable_writes = false;
+ALTER KEYSPACE safe WITH durable_writes = true;
 
 CREATE TYPE IF NOT EXISTS safe.point (
     x double,
