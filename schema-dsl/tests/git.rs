@@ -207,3 +207,14 @@ fn each_failure_has_its_own_message() {
     fs::remove_dir_all(repository.0.path().join(".git")).unwrap();
     repository.expect("v1 db", 2, "git cannot open a repository");
 }
+
+#[test]
+fn a_virtual_table_may_become_a_stored_one_but_not_the_reverse() {
+    let repository = Repository::new();
+    let with = |home| table("a", "text").replace("distributed", home);
+    repository.write("db/a.tables", with("virtual"));
+    repository.expect("HEAD db", 1, "B104");
+    repository.commit();
+    repository.write("db/a.tables", with("group0\n space 7"));
+    repository.expect("HEAD db", 0, "no breaking changes");
+}

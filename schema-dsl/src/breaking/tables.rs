@@ -3,7 +3,7 @@
 use super::findings::Findings;
 use crate::ast::Role;
 use crate::codes;
-use crate::model::{Column, Model, Table};
+use crate::model::{Column, Home, Model, Table};
 
 pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
     for before in &old.tables {
@@ -71,10 +71,12 @@ impl Pair<'_> {
                 findings.add(code, Some(now.span), Some(before.span), message);
             }
         };
+        // A virtual table has no stored rows that another home could lose.
+        let was_stored = before.home != Home::Virtual;
         let (was, is) = (before.home.keyword(), now.home.keyword());
         table(
             codes::B104,
-            was != is,
+            was_stored && was != is,
             format!("the home of `{full}` changed from `{was}` to `{is}`"),
         );
         table(
@@ -92,7 +94,7 @@ impl Pair<'_> {
         );
         table(
             codes::B114,
-            before.space != now.space,
+            was_stored && before.space != now.space,
             format!("the space of `{full}` changed"),
         );
         let undocumented = !before.doc.is_empty() && now.doc.is_empty();
