@@ -239,7 +239,7 @@ codes! {
     S0305 "a counter or duration in the wrong place"
         "Counters must be top-level columns; durations are not ordered."
     S0306 "the dimensions of a vector"
-        "A vector has from 1 to 8192 dimensions."
+        "A vector has from 1 to 65535 dimensions."
     S0307 "a user-defined type of another keyspace"
         "CQL resolves types in the keyspace of the table."
     S0308 "how an enum is stored"

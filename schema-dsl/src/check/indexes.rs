@@ -24,10 +24,10 @@ const VECTOR_OPTIONS: &[(&str, Rule)] = &[
         "similarity_function",
         Rule::Word(&["cosine", "dot_product", "euclidean"]),
     ),
-    ("maximum_node_connections", Rule::Whole),
-    ("construction_beam_width", Rule::Whole),
-    ("search_beam_width", Rule::Whole),
-    ("search_width", Rule::Number),
+    ("maximum_node_connections", Rule::UpTo(512)),
+    ("construction_beam_width", Rule::UpTo(4_096)),
+    ("search_beam_width", Rule::UpTo(4_096)),
+    ("search_width", Rule::Between(0.1, 100.0)),
     ("optimize_for", Rule::Word(&["latency", "recall"])),
 ];
 

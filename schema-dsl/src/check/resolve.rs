@@ -232,7 +232,7 @@ impl Checker {
     }
 
     fn vector(&mut self, element: Box<Type>, number: &Name) -> Type {
-        const DIMENSIONS_MAX: u16 = 8192;
+        const DIMENSIONS_MAX: u16 = u16::MAX;
         match number.text.parse::<u16>() {
             Ok(dimensions) if (1..=DIMENSIONS_MAX).contains(&dimensions) => {
                 Type::Vector(element, dimensions)

@@ -35,7 +35,11 @@ const COMPRESSORS: &[&str] = &[
 pub(crate) enum Rule {
     Any,
     Whole,
+    /// A whole number from 1 to this.
+    UpTo(u32),
     Number,
+    /// A number from the first to the second.
+    Between(f64, f64),
     /// One of these words, in any case.
     Word(&'static [&'static str]),
 }
@@ -168,6 +172,20 @@ pub(crate) fn check_entry(
         (Rule::Number, Some(text)) if text.parse::<f64>().is_ok_and(|number| number >= 0.0) => {
             return None;
         }
+        (Rule::Between(least, most), Some(text))
+            if text
+                .parse::<f64>()
+                .is_ok_and(|number| (*least..=*most).contains(&number)) =>
+        {
+            return None;
+        }
+        (Rule::UpTo(most), Some(text))
+            if text
+                .parse::<u32>()
+                .is_ok_and(|number| (1..=*most).contains(&number)) =>
+        {
+            return None;
+        }
         (Rule::Word(words), Some(text))
             if words.iter().any(|word| word.eq_ignore_ascii_case(text)) =>
         {
@@ -176,6 +194,8 @@ pub(crate) fn check_entry(
         (Rule::Any, _) => "a word, a number or a string".to_owned(),
         (Rule::Whole, _) => "a whole number".to_owned(),
         (Rule::Number, _) => "a number".to_owned(),
+        (Rule::Between(least, most), _) => format!("a number from {least} to {most}"),
+        (Rule::UpTo(most), _) => format!("a whole number from 1 to {most}"),
         (Rule::Word(words), _) => format!("one of `{}`", words.join("`, `")),
     };
     let message = format!("invalid value for `{}`", key.text);
