@@ -319,3 +319,12 @@ def test_what_the_target_refuses_is_reported(messina, cassandra, connect, target
     assert "REFUSED the option cdc = true of the table t" in output
     assert rows(target[1], f"{keyspace}.t") == ['{"k": 1}']
     assert "comment = 'kept'" in target[1].execute(f"DESCRIBE TABLE {keyspace}.t").one().create_statement
+
+
+def test_a_static_counter_is_not_added_once_for_each_row(binary, address, session, keyspace, tmp_path):
+    session.execute(f"CREATE TABLE {keyspace}.n (p int, c int, a counter, s counter static, PRIMARY KEY (p, c))")
+    (tmp_path / "n.csv").write_text("p,c,a,s\n1,1,1,5\n1,2,1,5\n1,,,5\n")
+    command = [binary, "cql", address, "-k", keyspace, "-e", "COPY n FROM 'n.csv'"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == 2 and "a static counter would be added" in done.stderr
+    assert session.execute(f"SELECT s FROM {keyspace}.n").one().s == 5

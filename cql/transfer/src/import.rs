@@ -231,7 +231,7 @@ impl Import<'_> {
         match problems.join("\n") {
             problems if problems.is_empty() => Ok(summary),
             problems if tally.admitted + tally.parse_errors == 0 => Err(Error(problems)),
-            problems => Err(Error(format!("{summary}\n{problems}"))),
+            problems => Err(Error(format!("{problems}\n{summary}"))),
         }
     }
 }

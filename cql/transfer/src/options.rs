@@ -14,7 +14,7 @@ use crate::value::style::{DateOrder, DecimalSeparator, Epoch, Style};
 
 const BOTH: &str = "FORMAT HEADER DELIMITER QUOTE ESCAPE NULL ENCODING DATETIMEFORMAT DECIMALSEP THOUSANDSSEP \
     BOOLSTYLE ESCAPEFORMULAS NUMPROCESSES MAXREQUESTS MAXATTEMPTS REQUESTTIMEOUT";
-const IMPORT: &str = "DATEORDER TIMEZONE EPOCHUNIT TRIM KEEPCR SKIPROWS SKIPCOLS MAXROWS TTL ERRFILE MAXPARSEERRORS \
+const IMPORT: &str = "DATEORDER TIMEZONE EPOCHUNIT TRIM KEEPCR SHORTROWS SKIPROWS SKIPCOLS MAXROWS TTL ERRFILE MAXPARSEERRORS \
     MAXINSERTERRORS MAXBATCHSIZE CHUNKSIZE INGESTRATE";
 const EXPORT: &str = "PAGESIZE PAGETIMEOUT BEGINTOKEN ENDTOKEN";
 /// They tune cqlsh's processes, or round numbers. Scripts that have them still run, with a note.
@@ -23,7 +23,7 @@ const WITHOUT_EFFECT: &str = "MINBATCHSIZE REPORTFREQUENCY PREPAREDSTATEMENTS MA
 /// A script that has them would miss a file, or options.
 const UNSUPPORTED: &str = "CONFIGFILE RATEFILE MAXOUTPUTSIZE";
 /// What only CSV has.
-const CSV: &str = "HEADER DELIMITER QUOTE ESCAPE NULL TRIM KEEPCR ESCAPEFORMULAS";
+const CSV: &str = "HEADER DELIMITER QUOTE ESCAPE NULL TRIM KEEPCR SHORTROWS ESCAPEFORMULAS";
 /// What only an import can apply to JSON, to the inside of its strings.
 const SPELLING: &str = "DATETIMEFORMAT DECIMALSEP THOUSANDSSEP BOOLSTYLE";
 
@@ -52,6 +52,8 @@ pub(crate) struct Options {
     pub(crate) style: Style,
     pub(crate) escape_formulas: bool,
     pub(crate) keep_cr: bool,
+    /// Whether a row may lack its last fields.
+    pub(crate) short_rows: bool,
     pub(crate) trim: Option<bool>,
     pub(crate) skip_rows: u64,
     pub(crate) skip_columns: Vec<String>,
@@ -188,6 +190,7 @@ impl Options {
             "ESCAPEFORMULAS" => self.escape_formulas = boolean(value)?,
             "TRIM" => self.trim = Some(boolean(value)?),
             "KEEPCR" => self.keep_cr = boolean(value)?,
+            "SHORTROWS" => self.short_rows = boolean(value)?,
             "DELIMITER" => self.delimiter = Some(mark(value)?),
             "QUOTE" => self.quote = mark(value)?,
             "ESCAPE" => self.escape = Some(mark(value)?),

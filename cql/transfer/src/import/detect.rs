@@ -92,6 +92,7 @@ impl Target {
             skipped: skipped.map(|name| simplified(name)).collect(),
             nulls: vec![self.options.null.clone().unwrap_or_default()],
             is_all_quoted: false,
+            takes_short_rows: self.options.short_rows,
             trims: self.options.trim == Some(true),
             has_escaped_formulas: self.options.escape_formulas,
         }

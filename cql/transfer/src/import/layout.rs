@@ -35,6 +35,9 @@ pub(super) enum Cell<'a> {
     Json(&'a str),
 }
 
+const STATIC_COUNTER: &str = "a static counter would be added once for each row of its partition; leave it out with \
+                              SKIPCOLS, and import it from one row for each partition, with the other fields empty";
+
 #[derive(Clone, Debug)]
 pub(super) struct Layout {
     /// The primary key first, in its order.
@@ -47,6 +50,7 @@ pub(super) struct Layout {
     pub(super) skipped: Vec<String>,
     /// What stands for null, without quotes.
     pub(super) nulls: Vec<String>,
+    pub(super) takes_short_rows: bool,
     /// Whether every field has quotes, so that they do not tell empty text from null.
     pub(super) is_all_quoted: bool,
     pub(super) has_escaped_formulas: bool,
@@ -100,9 +104,15 @@ impl Layout {
             .iter()
             .rposition(|slot| *slot != Slot::Empty)
             .map_or(0, |at| at + 1);
-        if !(needed..=slots.len()).contains(&fields.len()) {
+        let is_short = fields.len() < needed && !self.takes_short_rows;
+        if is_short || fields.len() > slots.len() {
+            let remedy = if is_short {
+                "; if rows omit their last fields, set SHORTROWS = true"
+            } else {
+                ""
+            };
             return Err(format!(
-                ": expected {needed} fields, but found {}",
+                ": expected {needed} fields, but found {}{remedy}",
                 fields.len()
             ));
         }
@@ -207,6 +217,13 @@ impl Layout {
         for (at, ((column, style), cell)) in columns {
             if is_static && matches!(column.kind, Kind::Clustering | Kind::Regular) {
                 continue;
+            }
+            if !is_static
+                && column.kind == Kind::Static
+                && column.ty == cql_types::CqlType::Counter
+                && is_present(&cell)
+            {
+                return Err(self.failure(at, STATIC_COUNTER));
             }
             let (start, ty) = (out.len(), &column.ty);
             let has_value = match cell {

@@ -136,6 +136,7 @@ fn what_is_not_certain_is_rejected_with_its_place(#[case] file: &str, #[case] st
 #[case("", "a,\"5\\\" C:\\\\dir\"\n", &[r#""a" "5\" C:\\dir""#])]
 #[case("WITH ESCAPE = '\"'", "a,\\\\nas\r\n", &[r#""a" "\\\\nas""#])]
 #[case("WITH TRIM = true", "a ,\" b\"\n", &[r#""a" " b""#])]
+#[case("WITH SHORTROWS = true", "a,b\nc\n", &[r#""a" "b""#, r#""c" null"#])]
 #[case("WITH KEEPCR = true", "a,\"b\r\nc\"\r\n", &[r#""a" "b\r\nc""#])]
 #[case("WITH NULL = '-'", "a,-\nb,\"-\"\nc,\n", &[r#""a" null"#, r#""b" "-""#, r#""c" """#])]
 #[case("WITH HEADER = true", "Key,Text\na,b\n", &[r#""a" "b""#])]

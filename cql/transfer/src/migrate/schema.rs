@@ -183,9 +183,11 @@ pub(super) async fn copy(
                 .map_err(|why| to.blame(&format!("cannot create {name}: {why}")))?;
             report(format!("the options {options}"), why);
         }
+        let source = Some(literal(&ours)).filter(|source| *source != replication);
+        let source = source.map(|source| format!("; the source has {source}"));
         say(&format!(
-            "{name}: created with the replication {replication}; the source has {}",
-            literal(&ours)
+            "{name}: created with the replication {replication}{}",
+            source.unwrap_or_default()
         ));
     }
     for (_, kind, object, statement) in &described {
