@@ -80,7 +80,8 @@ pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
 pub use owned::{Cell, Column, Row, Value};
 pub use postings::{
-    ANALYSIS_VERSION, IndexedRow, Lookup, Posting, Postings, TermSet, lookups, prefix_end,
+    ANALYSIS_VERSION, IndexedRow, Lookup, OVERFLOW_TERM, Posting, Postings, TermSet, VECTOR_TERM,
+    lookups, prefix_end,
 };
 pub use purge::{PurgePolicy, Purged, purge_dropped};
 pub use range::{
@@ -88,11 +89,12 @@ pub use range::{
 };
 pub use read::{
     Candidates, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter,
-    FilterColumn, FilterRow, FirstRanges, IndexedCondition, NamedRows, Narrowing, Operator, Order,
-    PageLimit, PartitionAction, PartitionHead, PartitionRows, Partitions, Position, Predicate,
-    Progress, ReadCommand, ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows,
-    ResultPartition, ResultRow, ResultRows, RowCopies, RowName, RowSelection, RowSource, ShortRead,
-    SortedRows, SourceEnd, Statics, is_prefix_pattern, reconcile, reconcile_narrowed,
+    FilterColumn, FilterRow, FirstRanges, IndexedCondition, NamedRows, Narrowing, Nearest,
+    Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead, PartitionRows,
+    Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult, ReadStats,
+    Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, RowCopies,
+    RowName, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd, Statics,
+    is_prefix_pattern, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,

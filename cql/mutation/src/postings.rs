@@ -3,6 +3,7 @@
 //! ```text
 //! term   00                   overflow: the row has too much to index, so every lookup finds it
 //!        01, three bytes      a trigram of analyzed text
+//!        02                   a vector, whose digest is the path
 //!        3F or 40, ...        a value or token (`encode_term`); for a map entry, its key and then its value
 //! ```
 //!
@@ -33,7 +34,10 @@ pub const ANALYSIS_VERSION: u32 = u32::from_be_bytes([
     unicode_segmentation::UNICODE_VERSION.0.to_le_bytes()[0],
 ]);
 
-const OVERFLOW_TERM: &[u8] = &[0];
+/// The term of a row that every lookup must find.
+pub const OVERFLOW_TERM: &[u8] = &[0];
+/// The term of a vector in a vector index.
+pub const VECTOR_TERM: &[u8] = &[2];
 const TRIGRAM_TAG: u8 = 1;
 const TRIGRAM_BYTES: usize = 3;
 
@@ -84,6 +88,7 @@ pub struct Postings {
     room: usize,
     /// Of the row's key, which each posting repeats.
     key_bytes: usize,
+    vector: Vec<u8>,
 }
 
 /// Where the term and then the path of a posting lie.
@@ -170,11 +175,18 @@ impl Postings {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.entries.clear();
+        self.vector.clear();
     }
 
     /// The postings.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = Posting<'_>> {
         self.entries.iter().map(|entry| entry.posting(&self.bytes))
+    }
+
+    /// The value behind the posting with [`VECTOR_TERM`], if there is one.
+    #[must_use]
+    pub fn vector(&self) -> Option<&[u8]> {
+        (!self.vector.is_empty()).then_some(&self.vector)
     }
 
     /// Returns the expiry of the overflow posting, if one is needed.
@@ -230,6 +242,16 @@ impl Postings {
         origin: Origin<'_>,
     ) -> Option<()> {
         match (index.target, ty) {
+            _ if index.vector().is_some() => {
+                if !value.is_empty() {
+                    self.vector.extend_from_slice(value);
+                    self.bytes.extend_from_slice(VECTOR_TERM);
+                    // With 64 bits, the delete of an older vector never meets the posting of a newer one.
+                    let digest = digest_128(value).to_le_bytes();
+                    self.push(0, digest.split_at(size_of::<u64>()).0, origin.expires_at);
+                }
+                Some(())
+            }
             (IndexTarget::Whole, _) => self.add_terms(index, ty, value, origin),
             (IndexTarget::Values, CqlType::List { element, .. } | CqlType::Set { element, .. }) => {
                 let mut parts = ListIter::trusted(value).flatten();

@@ -8,6 +8,7 @@ mod describe;
 mod json;
 mod keys;
 mod list;
+mod nearest;
 mod project;
 mod read;
 mod read_before_write;

@@ -16,6 +16,7 @@ mod group;
 mod list;
 mod mask;
 mod modify;
+mod nearest;
 mod prepare;
 mod relation;
 mod resolve;

@@ -10,6 +10,7 @@ mod write;
 
 pub use prepared::{DescribePlan, ExplainPlan, Prepared, PreparedKind};
 pub use projection::{Projection, ResultColumn};
+pub(crate) use read::NearestTerm;
 pub use read::ReadPlan;
 pub use write::{BatchPlan, WritePlan};
 

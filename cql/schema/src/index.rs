@@ -2,6 +2,7 @@
 
 mod analysis;
 mod class;
+mod vector;
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ pub use analysis::{Analysis, Case, Language, Tokenizer};
 pub(crate) use class::LEGACY_CLASS;
 pub use class::{IndexClass, SasiMode};
 use cql_types::{CqlType, TableId, quoted};
+pub use vector::VectorIndex;
 
 use crate::column::{Column, ColumnId};
 use crate::error::SchemaError;
@@ -149,6 +151,15 @@ impl Index {
     #[must_use]
     pub fn class_name(&self) -> Option<&str> {
         self.options.get(CLASS_NAME).map(String::as_str)
+    }
+
+    /// Its options, if it is a vector index.
+    #[must_use]
+    pub const fn vector(&self) -> Option<VectorIndex> {
+        match self.class {
+            IndexClass::Vector(vector) => Some(vector),
+            IndexClass::Plain | IndexClass::Local | IndexClass::Sai | IndexClass::Sasi(_) => None,
+        }
     }
 
     /// Whether its postings are stored beside the rows of each replica.

@@ -38,6 +38,7 @@ impl Index {
         let has_values = |target| self.target == target && self.analysis.is_identity();
         let is_ordered = self.is_attached() && self.class != IndexClass::Sasi(SasiMode::Contains);
         self.column == column
+            && self.vector().is_none()
             && match lookup {
                 Lookup::Equal(target) => has_values(target),
                 Lookup::AnyOf => has_values(IndexTarget::Whole),

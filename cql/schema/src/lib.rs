@@ -59,6 +59,7 @@ pub use describe::{
 pub use error::{SchemaError, SchemaErrorKind};
 pub use index::{
     Analysis, Case, Index, IndexClass, IndexParts, IndexTarget, Language, SasiMode, Tokenizer,
+    VectorIndex,
 };
 pub use index_choice::{Lookup, choose_index};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};

@@ -9,7 +9,7 @@ use cql_types::{
 };
 
 use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
-use crate::index::Index;
+use crate::index::{Index, VectorIndex};
 use crate::options::TableOptions;
 use crate::view::View;
 
@@ -337,6 +337,13 @@ impl Table {
     #[must_use]
     pub fn indexes(&self) -> &[Index] {
         &self.dependents.indexes
+    }
+
+    /// The vector index of a column, with its number.
+    #[must_use]
+    pub fn vector_index(&self, column: ColumnId) -> Option<(u32, VectorIndex)> {
+        let mut indexes = self.indexes().iter().filter(|index| index.column == column);
+        indexes.find_map(|index| Some((index.number, index.vector()?)))
     }
 
     /// Its materialized views and the tables of its global indexes.

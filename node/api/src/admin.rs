@@ -142,6 +142,15 @@ pub trait AdminApi: Send + Sync + 'static {
     /// An unknown table; [`AdminError::Rejected`] for an unknown or a global index.
     fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>>;
 
+    /// Compares searches of a vector index with a scan of its table.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] if there is no such vector index; [`AdminError::Failed`] if a read fails.
+    fn index_recall(
+        &self,
+        request: RecallRequest,
+    ) -> BoxFuture<'static, Result<IndexRecall, AdminError>>;
+
     /// Gives a tablet to another shard or node, and waits until that serves it.
     ///
     /// With `force` it may go to another data center, or to the rack of another replica.
@@ -552,6 +561,26 @@ pub struct IndexRebuild {
     pub table: String,
     /// The names of the indexes.
     pub indexes: Vec<String>,
+}
+
+/// A vector index whose recall is to be measured.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecallRequest {
+    /// Its keyspace.
+    pub keyspace: String,
+    /// Its name.
+    pub index: String,
+    /// How many stored vectors to search for.
+    pub samples: u16,
+}
+
+/// The recall of a vector index.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct IndexRecall {
+    /// The vectors that were searched for.
+    pub samples: usize,
+    /// The share of their ten nearest rows that was found; `None` if the table has fewer than two vectors.
+    pub recall: Option<f64>,
 }
 
 /// The levels of the node's loggers, changed while it runs.

@@ -38,9 +38,9 @@ mod status;
 mod views;
 
 pub use admin::{
-    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
-    LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp,
-    Tablet, TabletMove, Target, UnknownLogger,
+    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, IndexRecall, Keyspace, KeyspaceOwner,
+    Liveness, LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement,
+    RaftAdminOp, RecallRequest, Tablet, TabletMove, Target, UnknownLogger,
 };
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};

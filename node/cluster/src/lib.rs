@@ -33,7 +33,7 @@ mod topology;
 mod transition;
 mod view_builds;
 
-pub use dependent_rows::INDEXES_FEATURE;
+pub use dependent_rows::{INDEXES_FEATURE, VECTOR_SEARCH_FEATURE};
 pub use drain::{Drain, VersionHold};
 pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;

@@ -40,6 +40,7 @@ mod peer_schemas;
 mod placement;
 mod quorum;
 mod read;
+mod recall;
 mod remote_replicas;
 mod schema_agreement;
 mod strong_write;
@@ -67,6 +68,7 @@ pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;
 pub use read::{PendingRead, ReadOutcome};
+pub use recall::{Recall, measure_recall};
 pub use schema_agreement::SchemaAgreement;
 pub use trace_store::{TraceStore, TracedRequest};
 pub use view_check::{

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! `executor` chooses the replicas for the last two, and waits for enough of them. `global_index` reads the entries of an
-//! index and then its base rows that way.
+//! index and then its base rows that way. `nearest` does the same for the candidates of a vector search.
 //!
 //! # Cost
 //! A read whose replicas agree takes one round of calls, and the rows cross the network once at most.
@@ -19,6 +19,7 @@ mod executor;
 mod fragments;
 mod global_index;
 mod indexed;
+mod nearest;
 mod outcome;
 mod page_reader;
 mod paged;
@@ -62,6 +63,15 @@ impl Coordinator {
         options: RequestOptions,
     ) -> Result<ReadOutcome, ReadError> {
         self.local.tracer().note_table(table.id);
+        if command.nearest.is_some() {
+            let page = self.reader.read_async(
+                Rc::clone(state),
+                Arc::clone(table),
+                command.clone(),
+                options,
+            );
+            return Ok(ReadOutcome::Pending(page));
+        }
         // A table with a route is kept in shards, and its keyspace need not be looked up.
         let route = state.route(table.id);
         if route.is_none()
@@ -235,7 +245,7 @@ impl Coordinator {
     ) -> Option<PendingRead> {
         match (options.level, &command.partitions) {
             (Consistency::Serial | Consistency::LocalSerial, Partitions::Keys(keys))
-                if Paxos::applies_to(state, table) =>
+                if Paxos::applies_to(state, table) && command.nearest.is_none() =>
             {
                 Some(
                     self.paxos

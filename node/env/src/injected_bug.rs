@@ -65,6 +65,10 @@ pub enum InjectedBug {
     PostingWithoutPath,
     /// The rows that an index proposes are returned without being filtered.
     TrustPostings,
+    /// A vector search misses the memtables that wait for their flush.
+    SearchWithoutSealedMemtables,
+    /// A vector search returns what is left of the first candidates, though stale replicas have named some.
+    TrustNearestCandidates,
     /// The conditions of a read are intersected in memtables and in the engine separately.
     IntersectBeforeUnion,
     /// A shard serves an arriving tablet before it can read the previous owner's unflushed rows.

@@ -33,6 +33,7 @@ mod read_memory;
 mod read_routing;
 mod replica;
 mod request;
+mod search_routing;
 mod shard_client;
 mod shard_handle;
 mod trace;
@@ -58,6 +59,7 @@ pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, Read
 pub use read_routing::{ReadHosts, RoutedParts, Scope, read_owner, route_read};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};
 pub use request::{Read, ReplicaRequest, ReplicaResponse, Write};
+pub use search_routing::{SearchPart, route_search};
 pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
 pub use shard_handle::{
     ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,

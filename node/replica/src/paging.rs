@@ -13,7 +13,6 @@ use cql_mutation::{
     ClusteringKey, PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats,
 };
 use cql_schema::Table;
-use cql_types::ShardId;
 use futures_util::future::join_all;
 use node_env::Deadline;
 use node_storage::{LogPosition, StorageError};
@@ -24,7 +23,6 @@ use crate::local_shards::LocalShards;
 use crate::prefetch::Prefetch;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
 use crate::read_routing::{ReadHosts, ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
-use crate::request::{Read, ReplicaRequest};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
 const VISITS_PER_RESPONSE: u64 = 2_048;
@@ -363,7 +361,10 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
     ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
         let hosts = match target {
             ReadTarget::Shard(shard) => {
-                let read = self.read_shard(*shard, command, moves).await;
+                let read = self
+                    .local
+                    .read_shard(*shard, self.table, command, (moves, self.deadline.at))
+                    .await;
                 return Ok(read.inspect(|(rows, _)| self.local.tracer().note_read(*shard, rows)));
             }
             ReadTarget::Nodes(_) if self.local.state().topology.version != version => {
@@ -379,29 +380,6 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             Err(error) if error.is_stale() => Ok(Err(FetchError::Moved)),
             found => Ok(Ok((found?, LogPosition::NONE))),
         }
-    }
-
-    async fn read_shard(
-        &self,
-        shard: ShardId,
-
-        command: &ReadCommand,
-        moves: u64,
-    ) -> Result<(ReadResult, LogPosition), FetchError> {
-        let (table, deadline) = (self.table, self.deadline.at);
-        if shard == self.local.shard() {
-            let response = self.local.replica().read(table, command, moves).await?;
-            return Ok((response.result, response.depends_on));
-        }
-        let read = ReplicaRequest::Read(Box::new(Read {
-            table: Arc::clone(table),
-            command: command.clone(),
-            moves,
-        }));
-        let response = self.local.shard_client().call(shard, read, deadline).await;
-        let rows = response.map_err(FetchError::NoResponse)?.rows()?;
-        // The other shard responds when what it read is durable there.
-        Ok((rows, LogPosition::NONE))
     }
 }
 

@@ -17,7 +17,9 @@ pub enum ReplicaRequest {
     Write(Write),
     /// Read a page at most. Completes when what was read is durable.
     Read(Box<Read>),
-    /// The same, if it takes a few look-ups.
+    /// A vector search. Unlike a page it may take long, so it ends at the deadline.
+    Search(Box<Read>, Deadline),
+    /// A read, if it takes a few look-ups.
     ReadNow(Box<Read>),
     /// Read what is there, dead or alive, to compare it with what other nodes have. Completes as a read.
     ReadMutations(Box<Read>),

@@ -9,9 +9,10 @@ use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::reports::{MonitorRequest, Selection};
 use node_api::{
-    AdminApi, AdminError, IndexRebuild, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus,
-    Operation, OptionKind, OptionRow, Placement, RaftAdminOp, Series, Stream, StreamTotals,
-    TabletMove, Target, Task, TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
+    AdminApi, AdminError, IndexRebuild, IndexRecall, KeyspaceOwner, Liveness, Membership, Mode,
+    NodeStatus, Operation, OptionKind, OptionRow, Placement, RaftAdminOp, RecallRequest, Series,
+    Stream, StreamTotals, TabletMove, Target, Task, TaskModule, TopologyStatus, ViewBuildStatus,
+    ViewCheckResult,
 };
 use node_cluster::{ClusterState, Ring};
 use node_config::Source;
@@ -331,6 +332,10 @@ impl AdminApi for NodeAdmin {
     fn rebuild_indexes(&self, request: IndexRebuild) -> BoxedFuture<Result<(), AdminError>> {
         let node = self.node.clone();
         Box::pin(async move { crate::indexes::rebuild(&node, &request).await })
+    }
+
+    fn index_recall(&self, request: RecallRequest) -> BoxedFuture<Result<IndexRecall, AdminError>> {
+        Box::pin(self.node.recall.clone().request(request))
     }
 
     fn move_tablet(&self, request: TabletMove, force: bool) -> BoxedFuture<Result<(), AdminError>> {

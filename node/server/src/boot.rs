@@ -160,8 +160,8 @@ pub(crate) async fn boot_with(
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &snapshots, &raft).await?;
-    let unsynced_file =
-        UnsyncedFile::open(&env.files, &options.storage).context("record the commit log mode")?;
+    let lacks_writes = may_lack_writes(&options.storage, &report);
+    let unsynced_file = open_unsynced_file(&env, &options.storage)?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
@@ -169,6 +169,7 @@ pub(crate) async fn boot_with(
         repairs: Arc::new(node_repair::Repairs::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         monitor: Default::default(),
+        recall: Default::default(),
         table_storage: Arc::default(),
         closes_clients: CancellationToken::new(),
         balancing: Published::new(options.balancing),
@@ -190,8 +191,7 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
-        may_have_lost_writes: unsynced_file.awaits_checks()
-            || may_lack_writes(&options.storage, &report),
+        may_have_lost_writes: unsynced_file.awaits_checks() || lacks_writes,
         unsynced_file,
         large_responses: options.large_responses,
         counters: senders.counters,
@@ -202,6 +202,13 @@ pub(crate) async fn boot_with(
     spawn_maintenance(&shared, superuser, &tasks)?;
     let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
     Ok((Control::new(shared, raft.running, tasks), inits))
+}
+
+fn open_unsynced_file(
+    env: &Env,
+    options: &node_storage::StorageOptions,
+) -> Result<UnsyncedFile, BootError> {
+    UnsyncedFile::open(&env.files, options).context("record the commit log mode")
 }
 
 impl Control {

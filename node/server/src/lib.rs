@@ -16,6 +16,7 @@ mod config_reload;
 mod estimates;
 pub mod health;
 mod hosts;
+mod index_recall;
 mod indexes;
 mod large_data;
 mod lifecycle;

@@ -182,7 +182,7 @@ impl ClientListener {
             Ok(_) if is_optional => return Some(serve(socket, peer, None, service, stop).await),
             Ok(_) => {
                 let why = "this port takes only TLS connections (client_encryption_options); enable TLS in the \
-                 driver, or pass --ssl to cqlsh";
+                 driver, or pass --ssl to the shell";
                 reject_connection(socket, &ErrorBody::new(ErrorKind::ProtocolError, why)).await;
                 why.to_owned()
             }

@@ -183,6 +183,11 @@ impl StorageError {
         )
     }
 
+    /// Also if a damaged block may have had what was read.
+    pub(crate) fn is_damage_or_loss(&self) -> bool {
+        self.is_damage() || matches!(self, Self::Engine(backend::Error::Lost { .. }))
+    }
+
     /// Whether a nonblocking read needs the disk.
     pub(crate) fn is_would_block(&self) -> bool {
         matches!(self, Self::Engine(error) if error.is_would_block())

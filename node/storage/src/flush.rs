@@ -30,6 +30,7 @@ mod postings;
 mod shadow;
 mod sink;
 mod tombstone_gc;
+mod vectors;
 mod worker;
 
 pub(crate) use copy::CopiedRows;

@@ -7,6 +7,8 @@
 //!  read    lookups ─► for each, memtables ∪ engine (cursor, range) ─► intersection (search) ─► rows, filtered as in a scan
 //! ```
 //!
+//! A [vector index](vector) has postings too, and lists of codes beside them.
+//!
 //! # Invariants
 //! * Every live cell of an entry before its index's [mark](mark) has a posting, in the same snapshot.
 //! * A posting only proposes a row; the filter decides. So a surplus posting costs time, and only a missing one is a bug.
@@ -21,5 +23,6 @@ mod range;
 pub(crate) mod search;
 pub(crate) mod segment;
 mod stored_term;
+pub(crate) mod vector;
 
 pub(crate) use cursor::POSTINGS_PER_ROW;

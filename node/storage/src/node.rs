@@ -113,7 +113,7 @@ impl Node {
         spaces.check_losses(&*engine);
         let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
         let marks = Mark::read_all(&Reader::for_flush(&*engine))?;
-        let indexes = Arc::new(IndexCatalog::new(marks, options.postings_bytes()));
+        let indexes = Arc::new(IndexCatalog::new(marks, &options));
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());
         hooks.set(FilterContext {

@@ -32,6 +32,16 @@ counters! {
         postings_visited: Counter = "messina_index_postings_visited_total",
         /// Reads that scanned although an attached index covers a condition: it was not built yet, or a scan was cheaper.
         index_scans: Counter = "messina_index_scans_total",
+        /// Vector searches, counted once for each shard.
+        vector_searches: Counter = "messina_vector_searches_total",
+        /// Vector searches that scored all rows: few passed the filter, or the index was not built yet.
+        vector_scans: Counter = "messina_vector_scans_total",
+        /// Codes of vectors that searches compared.
+        vector_codes: Counter = "messina_vector_codes_scanned_total",
+        /// Candidate rows that vector searches read to score them exactly.
+        vector_rows: Counter = "messina_vector_rows_scored_total",
+        /// Lists of vector indexes that searches did not find in the cache.
+        vector_list_misses: Counter = "messina_vector_cache_misses_total",
         /// Memtables sealed for flushing.
         seals: Counter = "messina_memtable_seals_total",
         /// Memtables flushed.
@@ -90,6 +100,8 @@ counters! {
         postings_deleted: Counter = "messina_index_postings_deleted_total",
         /// Stored rows read by builds of attached indexes.
         index_build_rows: Counter = "messina_index_build_rows_total",
+        /// Stored vectors left out of an index because they cannot be ranked: NaN, infinite, or zero under cosine.
+        vectors_skipped: Counter = "messina_vector_skipped_total",
         /// Compaction steps.
         compactions: Counter = "messina_compaction_steps_total",
         /// Compaction steps that failed and were retried.

@@ -367,6 +367,8 @@ impl Storage {
             Gauge "messina_row_cache_bytes" = self.row_cache_usage().0,
             /// Attached indexes that are not built yet, counted once for each space of their table.
             Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
+            /// Bytes of the cached lists of vector indexes.
+            Gauge "messina_vector_cache_bytes" = self.node.indexes.vectors.bytes(),
         };
         [
             engine_metrics(&*self.node.engine),

@@ -12,6 +12,7 @@ mod flush;
 mod index_read;
 mod maintenance;
 mod migration;
+mod nearest;
 mod reading;
 mod shard;
 
@@ -464,6 +465,25 @@ impl ShardStore {
             round += 1;
             yield_now().await;
         }
+    }
+
+    /// The nearest rows to the vector of a command with [`ReadCommand::nearest`], as a [`cql_mutation::Ranking`].
+    ///
+    /// # Errors
+    /// As [`ShardStore::read_now`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn search(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<ReadOutput, StorageError> {
+        let read = async |command: &ReadCommand, ranges: &[SpaceRange]| {
+            self.read(table, command, ranges).await
+        };
+        nearest::search(&self.shard, table, command, owned_ranges, read).await
     }
 
     /// What this shard has of what a read asks for, dead or alive, to be compared with what other replicas have. It may end

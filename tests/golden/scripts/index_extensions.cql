@@ -17,12 +17,6 @@ DESCRIBE INDEX near;
 -- differs from Cassandra: A plain index on a regular column is global, with tablets of its own.
 -- keyspace_name text | type text | name text | create_statement text
 -- '$KS'              | 'index'   | 'near'    | 'CREATE INDEX near ON $KS.t ((p), b);'
-CREATE INDEX ON t (v) USING 'sai';
--- differs from Cassandra: Vector indexes are not supported yet.
--- error INVALID: vector indexes are not supported yet (line 1:19 'v') [errors#definition]
-CREATE INDEX ON t (v) USING 'vector_index';
--- differs from Cassandra: Vector indexes are not supported yet.
--- error INVALID: vector indexes are not supported yet (line 1:19 'v') [errors#definition]
 INSERT INTO t (p, c, a, b, g, x) VALUES (1, 1, 1, 1, 1, 'one');
 -- ok
 INSERT INTO t (p, c, a, b, g, x) VALUES (1, 2, 2, 1, 2, 'two');
@@ -66,3 +60,33 @@ SELECT p FROM long WHERE v = 2;
 -- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
 -- p int
 -- 1
+
+# Vector indexes: ScyllaDB's class, our option, and those of a graph.
+CREATE CUSTOM INDEX ON t (a) USING 'vector_index';
+-- differs from Cassandra: Vector indexes are not graphs.
+-- error INVALID: SAI ANN indexes are only allowed on vector columns with float elements (line 1:26 'a') [errors#definition]
+CREATE INDEX ON t (v) USING 'sai' WITH OPTIONS = {'search_width': '0'};
+-- differs from Cassandra: Vector indexes are not graphs.
+-- error INVALID: search_width must be a number from 0.1 to 100, not 0 (line 1:50 ''search_width'') [errors#definition]
+CREATE CUSTOM INDEX ON t (v) USING 'vector_index' WITH OPTIONS = {'search_width': '2.5', 'maximum_node_connections': '32'};
+-- differs from Cassandra: Vector indexes are not graphs.
+-- updated table $KS.t
+-- warning: the index option 'maximum_node_connections' has no effect, as the index is not a graph; use 'search_width' to trade speed for recall
+UPDATE t SET v = [1, 2] WHERE p = 1 AND c = 2;
+-- ok
+SELECT c FROM t WHERE g = 2 ORDER BY v ANN OF [1, 1] LIMIT 2;
+-- differs from Cassandra: Vector indexes are not graphs.
+-- c int
+-- 2
+EXPLAIN SELECT c FROM t WHERE a = 2 ORDER BY v ANN OF [1, 1] LIMIT 2;
+-- differs from Cassandra: Vector indexes are not graphs.
+-- plan text
+-- 'read $KS.t'
+-- 'index: t_a_idx (attached) serves the equality on a; no other index applies'
+-- 'vector index: t_v_idx proposes the nearest rows by v, which are scored exactly'
+-- 'partitions: those that the index names'
+-- 'rows: whole partition'
+-- 'filter: a (tested on every row read)'
+-- 'columns: keys, a, v'
+-- 'stops at LIMIT'
+-- 'replica 127.0.0.1: shard 0, 1'

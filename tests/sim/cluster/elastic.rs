@@ -5,6 +5,7 @@ mod moves;
 mod nodes;
 mod repair;
 mod strong;
+mod vectors;
 mod view_check;
 mod views;
 

@@ -64,7 +64,8 @@ pub fn lookups(table: &Table, command: &ReadCommand) -> Vec<Lookup> {
     if command.rows.is_some() || !(is_range || has_wide_slices) {
         return lookups;
     }
-    for index in table.indexes().iter().filter(|index| index.is_attached()) {
+    let has_terms = |index: &&Index| index.is_attached() && index.vector().is_none();
+    for index in table.indexes().iter().filter(has_terms) {
         let Some(column) = table.column_by_id(index.column) else {
             continue;
         };

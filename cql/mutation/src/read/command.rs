@@ -7,8 +7,8 @@ use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, TableId, Token, Uuid};
 
 use super::{
-    ColumnSet, Comparison, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, PageLimit,
-    Position,
+    ColumnSet, Comparison, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, Nearest,
+    PageLimit, Position,
 };
 use crate::clustering::Slices;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_signed, put_varint};
@@ -16,6 +16,8 @@ use crate::digest::digest_128;
 
 /// The format byte of an encoded read command.
 const COMMAND_FORMAT: u8 = 1;
+/// The same, followed by a [`Nearest`]. Only a table with a vector index gets it.
+const NEAREST_FORMAT: u8 = 2;
 
 const FLAG_REVERSE: u8 = 0x01;
 const FLAG_DISTINCT: u8 = 0x02;
@@ -65,6 +67,8 @@ pub struct ReadCommand {
     /// For a comparison of replicas: an index may skip rows only by this comparison of the filter and
     /// [those with it](ReadCommand::comparisons_with). The rows that satisfy them and fail another are part of the digest.
     pub driving: Option<u16>,
+    /// `ANN OF`: the `row_limit` nearest rows are wanted. A replica responds with their [`Ranking`](super::Ranking).
+    pub nearest: Option<Arc<Nearest>>,
     /// `BYPASS CACHE`. It is not encoded here, because older releases would refuse the command.
     pub bypass_cache: bool,
 }
@@ -131,6 +135,7 @@ impl ReadCommand {
             narrowing: None,
             rows: None,
             driving: None,
+            nearest: None,
             bypass_cache: false,
         }
     }
@@ -232,7 +237,12 @@ impl ReadCommand {
             | flag(self.narrowing.is_some(), FLAG_NARROWING)
             | flag(self.rows.is_some(), FLAG_NAMED_ROWS)
             | flag(self.driving.is_some(), FLAG_DRIVING);
-        out.extend_from_slice(&[COMMAND_FORMAT, flags]);
+        let format = if self.nearest.is_some() {
+            NEAREST_FORMAT
+        } else {
+            COMMAND_FORMAT
+        };
+        out.extend_from_slice(&[format, flags]);
         out.extend_from_slice(self.table.0.as_bytes());
         encode_partitions(&self.partitions, out);
         self.slices.encode(out);
@@ -272,6 +282,9 @@ impl ReadCommand {
             (None, _) => {}
         }
         out.extend(self.driving.into_iter().flat_map(u16::to_le_bytes));
+        if let Some(nearest) = &self.nearest {
+            nearest.encode(out);
+        }
     }
 
     /// Reads a command that fills `bytes`; what is allocated is bounded by a small multiple of them.
@@ -282,7 +295,7 @@ impl ReadCommand {
         const WHAT: &str = "a read command";
         let mut reader = Reader::new(bytes);
         let format = reader.byte().or_truncated(WHAT)?;
-        if format != COMMAND_FORMAT {
+        if format != COMMAND_FORMAT && format != NEAREST_FORMAT {
             return Err(DecodeError::UnknownFormat {
                 what: WHAT,
                 found: format,
@@ -335,6 +348,10 @@ impl ReadCommand {
             0 => None,
             _ => Some(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
         };
+        let nearest = match format {
+            NEAREST_FORMAT => Some(Nearest::decode(&mut reader)?.into()),
+            _ => None,
+        };
         reader.finish(WHAT)?;
         let order = match flags & FLAG_REVERSE {
             0 => Order::Forward,
@@ -358,6 +375,7 @@ impl ReadCommand {
             narrowing,
             rows,
             driving,
+            nearest,
             bypass_cache: false,
         })
     }

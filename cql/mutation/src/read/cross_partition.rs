@@ -5,12 +5,11 @@ use std::ops::Range;
 
 use cql_schema::Table;
 use cql_types::{
-    BoundKind, bound_bytes, decode_clustering, encode_clustering_prefix, length_u32, length_usize,
+    BoundKind, bound_bytes, decode_clustering, encode_clustering_prefix, length_usize,
 };
 
-use super::result::{ITEM_PARTITION, ITEM_ROW, ITEM_STATIC_ONLY};
+use super::items::Items;
 use super::{Order, ReadResult, ResultRow, ResultRows};
-use crate::codec::put_bytes;
 
 /// How the rows of several partitions are ordered and limited together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,45 +100,6 @@ impl<'a> CrossPartitionMerge<'a> {
         match self.across.order {
             Order::Forward => number,
             Order::Reverse => usize::MAX - number,
-        }
-    }
-}
-
-/// Rows of an answer in the making.
-#[derive(Default)]
-struct Items<'a> {
-    bytes: Vec<u8>,
-    rows: u64,
-    partition: Option<&'a [u8]>,
-}
-
-impl<'a> Items<'a> {
-    fn push(&mut self, row: &ResultRow<'a>) {
-        let items = &mut self.bytes;
-        self.rows += 1;
-        if self.partition != Some(row.partition.key) {
-            self.partition = Some(row.partition.key);
-            items.push(ITEM_PARTITION);
-            items.extend_from_slice(&row.partition.token.0.to_le_bytes());
-            put_bytes(items, row.partition.key);
-            let static_row = row.partition.static_row;
-            put_bytes(items, static_row.map_or(&[][..], |row| row.as_bytes()));
-        }
-        let Some((clustering, cells)) = row.clustering.zip(row.row) else {
-            items.push(ITEM_STATIC_ONLY);
-            return;
-        };
-        items.push(ITEM_ROW);
-        put_bytes(items, clustering);
-        items.extend_from_slice(&length_u32(cells.as_bytes().len()).to_le_bytes());
-        items.extend_from_slice(cells.as_bytes());
-    }
-
-    fn finish(self) -> ReadResult {
-        ReadResult {
-            items: self.bytes.into(),
-            rows: self.rows,
-            ..ReadResult::default()
         }
     }
 }

@@ -207,37 +207,45 @@ impl Comparison {
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
-        let (kind, number) = match self.column {
-            FilterColumn::PartitionKey(position) => (0, position),
-            FilterColumn::Clustering(position) => (1, position),
-            FilterColumn::Cell(number) => (2, number.0),
-        };
-        out.push(kind);
-        out.extend_from_slice(&number.to_le_bytes());
+        encode_column(self.column, out);
         self.predicate.encode(out);
     }
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        const WHAT: &str = "a comparison";
-        let kind = reader.byte().or_truncated(WHAT)?;
-        let number = u16::from_le_bytes(reader.array().or_truncated(WHAT)?);
-        let column = match kind {
-            0 => FilterColumn::PartitionKey(number),
-            1 => FilterColumn::Clustering(number),
-            2 => FilterColumn::Cell(ColumnNumber(number)),
-            _ => {
-                return Err(DecodeError::Invalid {
-                    what: "unknown kind of filtered column",
-                });
-            }
-        };
+        let column = decode_column(reader)?;
         let predicate = Predicate::decode(reader, 0)?;
         Ok(Self { column, predicate })
     }
 }
 
+pub(super) fn encode_column(column: FilterColumn, out: &mut Vec<u8>) {
+    let (kind, number) = match column {
+        FilterColumn::PartitionKey(position) => (0, position),
+        FilterColumn::Clustering(position) => (1, position),
+        FilterColumn::Cell(number) => (2, number.0),
+    };
+    out.push(kind);
+    out.extend_from_slice(&number.to_le_bytes());
+}
+
+pub(super) fn decode_column(reader: &mut Reader<'_>) -> Result<FilterColumn, DecodeError> {
+    const WHAT: &str = "a comparison";
+    let kind = reader.byte().or_truncated(WHAT)?;
+    let number = u16::from_le_bytes(reader.array().or_truncated(WHAT)?);
+    Ok(match kind {
+        0 => FilterColumn::PartitionKey(number),
+        1 => FilterColumn::Clustering(number),
+        2 => FilterColumn::Cell(ColumnNumber(number)),
+        _ => {
+            return Err(DecodeError::Invalid {
+                what: "unknown kind of filtered column",
+            });
+        }
+    })
+}
+
 /// The column's definition and its serialized value; `None` if it is null or does not exist.
-fn column_value<'a>(
+pub(super) fn column_value<'a>(
     id: FilterColumn,
     table: &'a Table,
     subject: &FilterRow<'a>,

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::{
     CellRef, CellValue, ColumnRef, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder,
-    Deletion, Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Operator, Order, PageLimit,
-    PartitionAction, PartitionHead, PartitionUpdate, Partitions, Position, Predicate, Progress,
-    RangeChunks, RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder, RowCopies,
-    RowPart, RowRef, RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
+    Deletion, Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Nearest, Operator, Order,
+    PageLimit, PartitionAction, PartitionHead, PartitionUpdate, Partitions, Position, Predicate,
+    Progress, RangeChunks, RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder,
+    RowCopies, RowPart, RowRef, RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::{PartitionKey, Seconds, WriteTime};
+use cql_types::{PartitionKey, Seconds, Token, WriteTime};
+use cql_vector::Similarity;
 use proptest::prelude::*;
 
 use crate::generate::{update, writes};
@@ -381,6 +382,12 @@ proptest! {
         ]
         .map(|predicate| Comparison { column: FilterColumn::Clustering(3), predicate })
         .to_vec().into();
+        command.nearest = command.row_limit.map(|limit| Nearest {
+            column: FilterColumn::Clustering(3),
+            similarity: Similarity::ALL[usize::from(limit.to_le_bytes()[0]) % 3].1,
+            vector: operand(),
+            ranges: vec![(Token::MIN, Token(-1)), (Token(0), Token(0))],
+        }.into());
         let mut bytes = Vec::new();
         command.encode(&mut bytes);
         prop_assert_eq!(ReadCommand::decode(&bytes), Ok(command));

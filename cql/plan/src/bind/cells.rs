@@ -201,6 +201,14 @@ impl Operation {
                     self.add_elements(&bytes, ListEnd::Back, cells, row)
                 }
                 Bound::Value(bytes) => {
+                    if let Some((index, name)) = self.index.as_deref()
+                        && let Err(error) = index.check(&bytes)
+                        && !bytes.is_empty()
+                    {
+                        return Err(PlanError::invalid(format!(
+                            "Cannot index this vector in column {name}: {error}"
+                        )));
+                    }
                     row.cell(self.number, cells.stamp.live(&bytes));
                     Ok(())
                 }

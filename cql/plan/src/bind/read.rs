@@ -103,7 +103,7 @@ impl ReadPlan {
             }
             (true, None) | (false, _) => (row_limit, per_partition_limit),
         };
-        Ok(ReadCommand {
+        let mut command = ReadCommand {
             table: self.table.id,
             partitions,
             slices,
@@ -131,8 +131,13 @@ impl ReadPlan {
             narrowing: None,
             rows: None,
             driving: None,
+            nearest: None,
             bypass_cache: self.bypass_cache,
-        })
+        };
+        if let Some(nearest) = &self.nearest {
+            nearest.bind(&mut command, values, ctx)?;
+        }
+        Ok(command)
     }
 
     /// How the rows of the answer must be put into order, if the command does not see to it.

@@ -78,7 +78,9 @@ fn analyzed(filter: &FilterTerm, table: &Table, allows_filtering: bool) -> Optio
         FilterTest::Like(pattern) => {
             let mut sasi = indexes.clone().filter_map(|index| match index.class {
                 IndexClass::Sasi(mode) => Some((mode, index.analysis)),
-                IndexClass::Plain | IndexClass::Local | IndexClass::Sai => None,
+                IndexClass::Plain | IndexClass::Local | IndexClass::Sai | IndexClass::Vector(_) => {
+                    None
+                }
             });
             let best = sasi
                 .clone()

@@ -90,7 +90,24 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     let table = &*plan.table;
     let restrictions = &plan.restrictions;
     let mut lines = vec![format!("read {}", name(table))];
-    let indexes = access::explain(restrictions, table, plan.order == Order::Forward);
+    // A search cannot start from a global index.
+    let mut indexes = access::explain(
+        restrictions,
+        table,
+        plan.order == Order::Forward && !plan.is_search(),
+    );
+    if let Some(nearest) = &plan.nearest {
+        let index = table
+            .indexes()
+            .iter()
+            .filter(|index| index.number == nearest.number);
+        indexes.extend(index.map(|index| {
+            format!(
+                "vector index: {} proposes the nearest rows by {}, which are scored exactly",
+                index.name, nearest.column.name
+            )
+        }));
+    }
     let has_index = !indexes.is_empty();
     lines.extend(indexes);
     lines.push(if restrictions.names_partitions() {

@@ -76,7 +76,7 @@ pub(crate) fn insert(
                 }
             }
             ColumnKind::Static | ColumnKind::Regular => {
-                operations.push(Operation::new(column, Action::Set(term)));
+                operations.push(Operation::new(table, column, Action::Set(term)));
             }
         }
     }
@@ -234,7 +234,7 @@ pub(crate) fn update(
             .kind(PlanErrorKind::Syntax)
             .at(assignment.span));
         }
-        operations.push(Operation::new(column, action));
+        operations.push(Operation::new(table, column, action));
     }
     let restrictions = written_rows(&update.relations, table, update.table.span(), variables)?;
     let only_statics = is_only_static(&operations, conditions.as_ref());
@@ -290,6 +290,7 @@ pub(crate) fn delete(
     for target in &delete.targets {
         let column = assigned(table, target)?;
         operations.push(Operation::new(
+            table,
             column,
             delete_action(column, target, variables)?,
         ));

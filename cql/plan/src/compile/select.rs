@@ -11,7 +11,7 @@ use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
 use crate::compile::selector::Masks;
-use crate::compile::{access, fragments};
+use crate::compile::{access, fragments, nearest};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
@@ -103,14 +103,17 @@ fn plan(
         )
         .at(limit.span));
     }
-    let order = order(select, &restrictions, table).with_code(DiagnosticCode::OrderBy)?;
-    let ordered_across = select
-        .order_by
-        .iter()
-        .filter_map(|part| table.column(part.column.as_str()))
-        .map(|column| usize::from(column.position) + 1)
-        .max()
+    let nearest = nearest::nearest(select, &projection, table, variables)
+        .with_code(DiagnosticCode::OrderBy)?;
+    let order_by = if nearest.is_some() {
+        &[]
+    } else {
+        &select.order_by[..]
+    };
+    let order = order(order_by, &restrictions, table).with_code(DiagnosticCode::OrderBy)?;
+    let ordered_across = ordered_columns(order_by, table)
         .filter(|_| !restrictions.names_one_partition() && !is_one_row);
+    let ranked = nearest.as_ref().map(|nearest| &nearest.column);
     let int = |name| Receiver {
         name,
         ty: &CqlType::Int,
@@ -125,7 +128,7 @@ fn plan(
         .as_ref()
         .map(|expr| Term::compile(expr, int("[limit]"), variables))
         .transpose()?;
-    let (columns, statics) = read_columns(&projection, &restrictions, table);
+    let (columns, statics) = read_columns(&projection, &restrictions, ranked, table);
     let warnings = warnings(&projection, &restrictions);
     let result = projection.result_columns(table);
     // Groups by a function of a column tell in which interval its values lie.
@@ -139,6 +142,7 @@ fn plan(
         restricted_masks: restrictions
             .columns(table)
             .chain(by_function.and_then(|by| table.clustering().get(by.columns)))
+            .chain(ranked)
             .filter(|column| column.mask.is_some())
             .map(|column| Arc::clone(&column.name))
             .collect(),
@@ -151,6 +155,7 @@ fn plan(
         bypass_cache: select.bypass_cache.is_some(),
         order,
         ordered_across,
+        nearest: nearest.map(Box::new),
         limit,
         per_partition_limit,
         timeout: UsingClause::compile(&select.using, variables)?.timeout,
@@ -162,12 +167,18 @@ fn plan(
 fn read_columns(
     projection: &Projection,
     restrictions: &Restrictions,
+    ranked: Option<&Column>,
     table: &Table,
 ) -> (ColumnSet, Statics) {
     let mut columns = projection.columns();
-    for filter in &restrictions.filters {
-        match filter.column.kind {
-            ColumnKind::Static | ColumnKind::Regular => columns.insert(filter.column.number),
+    for column in restrictions
+        .filters
+        .iter()
+        .map(|filter| &filter.column)
+        .chain(ranked)
+    {
+        match column.kind {
+            ColumnKind::Static | ColumnKind::Regular => columns.insert(column.number),
             ColumnKind::PartitionKey | ColumnKind::Clustering => {}
         }
     }
@@ -309,6 +320,12 @@ fn check_restrictions(
             .collect();
         return Err(if restrictions.filters.is_empty() {
             error.help(format!("or restrict {} too", missing.join(", ")))
+        } else if select
+            .order_by
+            .iter()
+            .any(|part| matches!(part.by, OrderBy::Nearest(_)))
+        {
+            error.help("or index the filtered columns USING 'sai'")
         } else if let Some(key) = restrictions.suggested_key(table) {
             error.help(format!("or store the rows in a table with {key}"))
         } else {
@@ -319,8 +336,12 @@ fn check_restrictions(
 }
 
 /// ORDER BY: the clustering order or its exact reverse.
-fn order(select: &Select, restrictions: &Restrictions, table: &Table) -> Result<Order, PlanError> {
-    let Some(first) = select.order_by.first() else {
+fn order(
+    order_by: &[OrderByColumn],
+    restrictions: &Restrictions,
+    table: &Table,
+) -> Result<Order, PlanError> {
+    let Some(first) = order_by.first() else {
         return Ok(Order::Forward);
     };
     let span = first.column.span;
@@ -332,12 +353,12 @@ fn order(select: &Select, restrictions: &Restrictions, table: &Table) -> Result<
     }
     let mut expected = 0;
     let mut reversed = None;
-    for part in last_of_each(&select.order_by) {
+    for part in last_of_each(order_by) {
         let column = column(table, &part.column)?;
         let wanted = match &part.by {
             OrderBy::Ascending => ComponentOrder::Asc,
             OrderBy::Descending => ComponentOrder::Desc,
-            OrderBy::Nearest(expr) => return Err(PlanError::unsupported("ANN OF", expr.span)),
+            OrderBy::Nearest(_) => unreachable!("ANN OF stands alone, and is planned apart"),
         };
         let position = usize::from(column.position);
         // Columns with one value do not matter for the order.
@@ -369,6 +390,14 @@ fn order(select: &Select, restrictions: &Restrictions, table: &Table) -> Result<
         Some(true) => Order::Reverse,
         Some(false) | None => Order::Forward,
     })
+}
+
+/// How many clustering columns, from the first on, ORDER BY covers.
+fn ordered_columns(order_by: &[OrderByColumn], table: &Table) -> Option<usize> {
+    let columns = order_by
+        .iter()
+        .filter_map(|part| table.column(part.column.as_str()));
+    columns.map(|column| usize::from(column.position) + 1).max()
 }
 
 /// ORDER BY without the columns that come again: their last direction counts.

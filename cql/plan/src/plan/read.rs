@@ -3,11 +3,35 @@
 use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
-use cql_schema::Table;
+use cql_schema::{Column, Table, VectorIndex};
 
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::Term;
 use crate::plan::projection::Projection;
 use crate::plan::restrictions::Restrictions;
+
+/// `ORDER BY column ANN OF vector`.
+#[derive(Debug)]
+pub(crate) struct NearestTerm {
+    pub(crate) column: Column,
+    /// Of the column's index.
+    pub(crate) number: u32,
+    pub(crate) index: VectorIndex,
+    pub(crate) vector: Term,
+}
+
+impl NearestTerm {
+    /// As in Cassandra; the rows come in one page.
+    pub(crate) const LIMIT_MAX: u64 = 1_000;
+
+    pub(crate) fn bad_limit() -> PlanError {
+        let why = format!(
+            "Use of ANN OF in an ORDER BY clause requires a LIMIT that is not greater than {}",
+            Self::LIMIT_MAX
+        );
+        PlanError::invalid(why).with_code(DiagnosticCode::Limit)
+    }
+}
 
 /// A planned SELECT.
 #[derive(Debug)]
@@ -23,6 +47,7 @@ pub struct ReadPlan {
     pub(crate) order: Order,
     /// By how many clustering columns the rows of all partitions are ordered together: ORDER BY where IN may name several.
     pub(crate) ordered_across: Option<usize>,
+    pub(crate) nearest: Option<Box<NearestTerm>>,
     pub(crate) limit: Option<Term>,
     pub(crate) per_partition_limit: Option<Term>,
     pub(crate) timeout: Option<Term>,
@@ -67,6 +92,13 @@ impl ReadPlan {
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
+    }
+
+    /// Whether it is a vector search, whose rows come in one page.
+    #[must_use]
+    #[inline]
+    pub const fn is_search(&self) -> bool {
+        self.nearest.is_some()
     }
 
     /// Whether a row of the answer stands for many: these go to [`ReadPlan::groups`].

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_mutation::ColumnSet;
-use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
+use cql_schema::{Column, ColumnKind, ColumnNumber, Table, VectorIndex};
 use cql_syntax::{JsonDefault, Span};
 use cql_types::CqlType;
 
@@ -122,6 +122,8 @@ pub(crate) struct Operation {
     pub(crate) is_static: bool,
     pub(crate) ty: CqlType,
     pub(crate) action: Action,
+    /// The vector index of the column, with the name of the column.
+    pub(crate) index: Option<Box<(VectorIndex, Arc<str>)>>,
 }
 
 /// The change of a column.
@@ -161,8 +163,10 @@ pub(crate) enum ListEnd {
 }
 
 impl Operation {
-    pub(crate) fn new(column: &Column, action: Action) -> Self {
+    pub(crate) fn new(table: &Table, column: &Column, action: Action) -> Self {
+        let index = table.vector_index(column.id());
         Self {
+            index: index.map(|(_, index)| Box::new((index, Arc::clone(&column.name)))),
             number: column.number,
             is_static: column.kind == ColumnKind::Static,
             ty: column.ty.clone(),

@@ -242,6 +242,9 @@ fn default_name(keyspace: &Keyspace, table: &Table, column: &Column) -> String {
 
 /// Two storage-attached indexes on one target would leave open which analysis a query gets.
 fn is_duplicate(new: &Index, old: &Index) -> bool {
+    if new.vector().and(old.vector()).is_some() {
+        return new.column == old.column;
+    }
     let is_same_target = (new.column, new.target, new.class) == (old.column, old.target, old.class);
     is_same_target && (new.class == IndexClass::Sai || new.options == old.options)
 }

@@ -5,6 +5,7 @@ use cql_types::CqlType;
 use crate::column::{Column, ColumnKind};
 use crate::error::SchemaError;
 use crate::index::analysis::{Analysis, Case, Language, Tokenizer};
+use crate::index::vector::{self, VectorIndex};
 use crate::options::OptionMap;
 
 const SASI_PACKAGE: &str = "org.apache.cassandra.index.sasi.";
@@ -15,12 +16,6 @@ const SASI_CLASS: &str = "org.apache.cassandra.index.sasi.SASIIndex";
 pub(crate) const LEGACY_CLASS: &str = "legacy_local_table";
 
 const SAI_TEXT_OPTIONS: [&str; 3] = ["case_sensitive", "normalize", "ascii"];
-const SAI_VECTOR_OPTIONS: [&str; 4] = [
-    "similarity_function",
-    "maximum_node_connections",
-    "construction_beam_width",
-    "optimize_for",
-];
 const SASI_OPTIONS: [&str; 14] = [
     "mode",
     "analyzed",
@@ -49,6 +44,8 @@ pub enum IndexClass {
     Sai,
     /// A SASI index.
     Sasi(SasiMode),
+    /// A storage-attached index on a vector, for `ANN OF`.
+    Vector(VectorIndex),
 }
 
 /// The `mode` of a SASI index.
@@ -74,7 +71,8 @@ pub(super) fn read(
         .iter()
         .any(|name| class.eq_ignore_ascii_case(name));
     if class == "vector_index" || (is_sai && matches!(column.ty, CqlType::Vector { .. })) {
-        return Err(SchemaError::invalid("vector indexes are not supported yet").at(&column.name));
+        let index = VectorIndex::read(options, column, warnings)?;
+        return Ok((IndexClass::Vector(index), Analysis::default()));
     }
     let is_text = matches!(term, Some(CqlType::Text | CqlType::Ascii));
     if is_sai {
@@ -109,7 +107,7 @@ fn sai(options: &OptionMap, column: &Column, is_text: bool) -> Result<Analysis, 
         .keys()
         .find(|name| !SAI_TEXT_OPTIONS.contains(&name.as_str()))
     {
-        return Err(if SAI_VECTOR_OPTIONS.contains(&name.as_str()) {
+        return Err(if vector::OPTIONS.contains(&name.as_str()) {
             SchemaError::invalid(format!("{name} is only valid for an index on a vector")).at(name)
         } else {
             SchemaError::config(format!(

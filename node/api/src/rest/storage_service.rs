@@ -14,7 +14,8 @@ use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::gossip::Pair;
 use super::services::Services;
 use crate::admin::{
-    AdminError, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Placement, TabletMove, Target,
+    AdminError, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Placement, RecallRequest,
+    TabletMove, Target,
 };
 use crate::error::ApiError;
 use crate::status::Mode;
@@ -148,6 +149,15 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         }),
     )
     .with(&[Parameter::required("index", "comma-separated indexes")]),
+    Endpoint::get(
+        "/storage_service/index_recall/{keyspace}/{index}",
+        "measures recall@10 of a vector index, by searches for stored vectors and one scan of the whole table",
+        Handler::Waiting(|services, arguments| match recall_request(services, arguments) {
+            Ok(request) => services.admin().index_recall(request).map(|recall| json(recall?)).boxed(),
+            Err(error) => ready(Err(error)).boxed(),
+        }),
+    )
+    .with(&[Parameter::optional("samples", "how many searches, from 1 to 200; 50 by default")]),
     Endpoint::post(
         "/storage_service/tablets/move",
         "moves a tablet to another shard or node; returns when the move has ended, and fails if it was rolled back",
@@ -290,6 +300,19 @@ fn index_rebuild(services: &Services, arguments: &Arguments) -> Result<IndexRebu
             .map(str::to_owned)
             .collect(),
         keyspace: keyspace.name,
+    })
+}
+
+fn recall_request(services: &Services, arguments: &Arguments) -> Result<RecallRequest, ApiError> {
+    let samples = arguments.parsed("samples", 50)?;
+    if !(1..=200).contains(&samples) {
+        let why = format!("samples must be from 1 to 200, not {samples}");
+        return Err(AdminError::Rejected { why }.into());
+    }
+    Ok(RecallRequest {
+        keyspace: keyspace(services, arguments.required("keyspace")?)?.name,
+        index: arguments.required("index")?.to_owned(),
+        samples,
     })
 }
 

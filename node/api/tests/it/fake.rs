@@ -10,11 +10,11 @@ use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::reports::{MonitorRequest, Selection};
 use node_api::{
-    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
-    LogLevel, LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow,
-    Placement, Progress, RaftAdminOp, Series, Services, ShardStatus, Stream, StreamTotals, Tablet,
-    TabletMove, Target, Task, TaskModule, TaskState, TopologyStatus, UnknownLogger,
-    ViewBuildStatus, ViewCheckResult,
+    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, IndexRecall, Keyspace, KeyspaceOwner,
+    Liveness, LogLevel, LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind,
+    OptionRow, Placement, Progress, RaftAdminOp, RecallRequest, Series, Services, ShardStatus,
+    Stream, StreamTotals, Tablet, TabletMove, Target, Task, TaskModule, TaskState, TopologyStatus,
+    UnknownLogger, ViewBuildStatus, ViewCheckResult,
 };
 use node_env::injection::InjectionPoint;
 use node_env::metrics::Histogram;
@@ -342,6 +342,19 @@ impl AdminApi for FakeNode {
 
     fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("{wanted:?}"))
+    }
+
+    fn index_recall(
+        &self,
+        request: RecallRequest,
+    ) -> BoxFuture<'static, Result<IndexRecall, AdminError>> {
+        let recall = IndexRecall {
+            samples: request.samples.into(),
+            recall: Some(0.975),
+        };
+        self.work(format!("{request:?}"))
+            .map(move |done| done.map(|()| recall))
+            .boxed()
     }
 
     fn move_tablet(

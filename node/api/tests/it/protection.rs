@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 10] = [
+const PROTECTED_READS: [&str; 11] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -46,6 +46,7 @@ const PROTECTED_READS: [&str; 10] = [
     "/messina/schema/{keyspace}/{table}",
     "/messina/top_partitions",
     "/raft/tablet_recovery",
+    "/storage_service/index_recall/{keyspace}/{index}",
     "/v2/error_injection/injection/{name}",
 ];
 

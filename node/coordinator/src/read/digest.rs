@@ -86,7 +86,7 @@ impl ReplicatedReader {
         rows
     }
 
-    fn plan<'r>(
+    pub(super) fn plan<'r>(
         &self,
         ReadHosts { hosts, pending }: &ReadHosts,
         table: &'r Arc<Table>,

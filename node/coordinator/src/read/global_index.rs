@@ -10,7 +10,7 @@ use cql_types::PartitionKey;
 use node_replica::{ReadError, ReadPage, ReadPermit, ShardView, check_tombstones};
 
 use super::indexed::candidate_count;
-use super::page_reader::PageReader;
+use super::page_reader::{PageReader, split};
 
 /// Where a global index has the entries of a read.
 pub(super) struct IndexLookup {
@@ -91,13 +91,5 @@ impl IndexLookup {
             }
             command.resume = page.more.take();
         }
-    }
-}
-
-/// One permit serves all reads of the page: waiting for a second one while holding the first could deadlock.
-fn split(mut page: ReadPage) -> (ReadPage, ReadPermit) {
-    match page.permit.take() {
-        Some(permit) => (page, permit),
-        None => unreachable!("a pager returns its permit with the page"),
     }
 }

@@ -66,3 +66,11 @@ impl PageReader<'_> {
         pager.read_page(command, parts, permit).await
     }
 }
+
+/// One permit serves all reads of the page: waiting for a second one while holding the first could deadlock.
+pub(super) fn split(mut page: ReadPage) -> (ReadPage, ReadPermit) {
+    match page.permit.take() {
+        Some(permit) => (page, permit),
+        None => unreachable!("a pager returns its permit with the page"),
+    }
+}

@@ -17,6 +17,7 @@ use system_tables::system::{batchlog, batchlog_v2};
 use super::batchlog_v1;
 use super::executor::ReplicatedReader;
 use super::global_index::IndexLookup;
+use super::nearest;
 use super::outcome::PendingRead;
 use super::page_reader::PageReader;
 use crate::options::{CoordinatorOptions, RequestOptions};
@@ -88,6 +89,19 @@ impl PagedReader {
                 scope,
                 deadline,
             };
+            if let Some(vector) = &command.nearest {
+                let search = Box::pin(nearest::read_page(
+                    &pages,
+                    &table,
+                    (&command, vector),
+                    permit,
+                ));
+                return deadline
+                    .at
+                    .run(search)
+                    .await
+                    .map_err(|_| deadline.timed_out())?;
+            }
             let page = match lookup {
                 Some(lookup) => {
                     deadline

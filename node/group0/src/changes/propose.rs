@@ -11,7 +11,7 @@ use node_auth::{
 };
 use node_cluster::{
     ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, REPAIR_FEATURE, STRONG_CONSISTENCY_FEATURE,
-    TokenRanges, ViewBuild, rows_of_delta, truncation_id,
+    TokenRanges, VECTOR_SEARCH_FEATURE, ViewBuild, rows_of_delta, truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -521,6 +521,12 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
             tables().any(|table| {
                 table.has_masks() || table.view.is_some() || !table.indexes().is_empty()
             }),
+        ),
+        (
+            VECTOR_SEARCH_FEATURE,
+            tables()
+                .flat_map(|table| table.indexes())
+                .any(|index| index.vector().is_some()),
         ),
         (MIGRATION_FEATURE, delta.uses_tablet_options()),
         (

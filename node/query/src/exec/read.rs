@@ -29,7 +29,8 @@ impl Execution<'_> {
         select: &Select,
         limits: &QueryLimits,
     ) -> Result<ReadCommand, PlanError> {
-        let is_paged = self.parameters.page_size.is_some() || select.plan.is_aggregate();
+        let is_paged = self.parameters.page_size.is_some() && !select.plan.is_search()
+            || select.plan.is_aggregate();
         select
             .plan
             .bind(&self.values, &self.context, &self.paging(is_paged, limits))
@@ -75,7 +76,7 @@ pub(super) fn fetch(
         recorder.classify(RequestClass::Scan);
     }
     let table = reply.select.plan.table();
-    if table.view.is_some() || !table.views().is_empty() {
+    if (table.view.is_some() || !table.views().is_empty()) && command.nearest.is_none() {
         reply.unbuilt = unbuilt_warning(&state, table, command);
     }
     if let Some(groups) = reply.groups.take() {

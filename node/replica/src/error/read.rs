@@ -82,6 +82,11 @@ pub enum ReadCause {
          select fewer columns, or single elements, such as m['key']"
     )]
     RowTooLarge(u64),
+    /// The rows of a vector search exceed so many bytes.
+    #[error(
+        "the rows of a vector search come in one page, and these exceed {0} bytes; lower the LIMIT, or select fewer columns"
+    )]
+    SearchTooLarge(u64),
     /// The response of a replica exceeds this node's message size limit.
     #[error(
         "node {0} cannot send {1}; select fewer columns, or single elements, such as m['key'], or give this node more `memory`"

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{ReadCommand, ReadResult};
+use cql_mutation::{Ranking, ReadCommand, ReadResult};
 use cql_schema::Table;
+use cql_types::{ShardId, length_usize};
+use futures_util::future::try_join_all;
 use node_env::Deadline;
 use node_storage::LogPosition;
 
@@ -11,7 +13,9 @@ use super::LocalShards;
 use crate::error::{FetchError, ReadError};
 use crate::paging::{Pager, ReadDeadline};
 use crate::read_memory::ReadMode;
-use crate::read_routing::{ReadHosts, Scope, read_owner, route_read};
+use crate::read_routing::{ReadHosts, Scope, not_routed, read_owner, route_read};
+use crate::request::{Read, ReplicaRequest};
+use crate::search_routing::route_search;
 
 impl LocalShards {
     /// Reads a part of a page, and waits until it is durable. It may end anywhere.
@@ -30,6 +34,9 @@ impl LocalShards {
     ) -> Result<ReadResult, ReadError> {
         let (result, depends_on) = match self.read_local_now(table, command, mode)? {
             Some(response) => response,
+            None if command.nearest.is_some() => {
+                Box::pin(self.search_shards(table, command, deadline)).await?
+            }
             // On the heap, so that the reads that need none of it stay small.
             None => Box::pin(self.read_shards(table, command, mode, deadline)).await?,
         };
@@ -57,6 +64,81 @@ impl LocalShards {
         self.tracer.note_read(self.shard(), &found.result);
         mode.check_size(|| found.result.byte_count() as u64)?;
         Ok(Some((found.result, found.depends_on)))
+    }
+
+    /// Reads once from a shard of this node, which was found by the tablets after so many moves.
+    pub(crate) async fn read_shard(
+        &self,
+        shard: ShardId,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        (moves, deadline): (u64, Deadline),
+    ) -> Result<(ReadResult, LogPosition), FetchError> {
+        if shard == self.shard() {
+            let response = self.replica.read(table, command, moves).await?;
+            return Ok((response.result, response.depends_on));
+        }
+        let read = Box::new(Read {
+            table: Arc::clone(table),
+            command: command.clone(),
+            moves,
+        });
+        let read = match command.nearest {
+            None => ReplicaRequest::Read(read),
+            Some(_) => ReplicaRequest::Search(read, deadline),
+        };
+        let response = self.shard_client.call(shard, read, deadline).await;
+        let rows = response.map_err(FetchError::NoResponse)?.rows()?;
+        // The other shard responds when what it read is durable there.
+        Ok((rows, LogPosition::NONE))
+    }
+
+    /// A vector search on all shards that have some of its partitions, side by side.
+    async fn search_shards(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<(ReadResult, LogPosition), ReadError> {
+        let late = ReadDeadline {
+            at: deadline,
+            timeout: deadline.remaining(),
+        };
+        let _permit = self.memory.acquire(command.page.bytes, deadline).await?;
+        let responses = loop {
+            let state = self.state();
+            let route = state.route(table.id);
+            let parts = route
+                .and_then(|route| route_search(&route, table, command, |token| route.owner(token)));
+            let (parts, moves) = (
+                parts.ok_or_else(|| not_routed(&state, table))?,
+                state.tablets.moves(),
+            );
+            drop(state);
+            let searches = parts.iter().map(async |(shard, part)| {
+                let response = self
+                    .read_shard(*shard, table, &part.command(command), (moves, deadline))
+                    .await;
+                response.inspect(|(rows, _)| self.tracer.note_read(*shard, rows))
+            });
+            match deadline
+                .run(try_join_all(searches))
+                .await
+                .map_err(|_| late.timed_out())?
+            {
+                Err(FetchError::Moved) if deadline.has_passed() => return Err(late.timed_out()),
+                Err(FetchError::Moved) => tokio::task::yield_now().await,
+                found => {
+                    break found.map_err(|error| ReadError::from_fetch(error, &command.page))?;
+                }
+            }
+        };
+        let rankings = responses.iter().map(|(ranking, _)| ranking);
+        let mut merged =
+            Ranking::of_responses(rankings.clone(), length_usize(command.rows_left())).encode();
+        rankings.for_each(|ranking| merged.stats.add(ranking.stats));
+        let depends_on = responses.iter().map(|(_, position)| *position).max();
+        Ok((merged, depends_on.unwrap_or(LogPosition::NONE)))
     }
 
     async fn read_shards(

@@ -4,7 +4,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{
-    Narrowing, Partitions, ReadCommand, ReadResult, ReplicaRows, reconcile_narrowed,
+    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, reconcile_narrowed,
 };
 use cql_types::Seconds;
 use system_tables::system::messina_hints::TABLE;
@@ -37,7 +37,9 @@ pub fn bodies(bytes: &Bytes) {
             narrowing: Some(Narrowing::new(1 << 10).into()),
             ..command()
         };
-        drop(ReadResult::decode_response(&content, &command));
+        if let Ok(rows) = ReadResult::decode_response(&content, &command) {
+            drop(Ranking::of_responses([&rows], 10).encode());
+        }
         if let Ok(rows) = ReplicaRows::decode(&content, &command, TABLE.schema()) {
             drop(reconcile_narrowed(
                 &command,
@@ -52,8 +54,9 @@ pub fn bodies(bytes: &Bytes) {
 mod tests {
     use std::io::Write as _;
 
-    use cql_mutation::{PartitionRows, reconcile};
-    use cql_types::{Uuid, WriteTime};
+    use cql_mutation::{Nearest, PartitionRows, reconcile};
+    use cql_schema::{ColumnId, ColumnNumber};
+    use cql_types::{Token, Uuid, WriteTime};
     use system_tables::system::messina_hints::{Key, Row, insert};
 
     use super::*;
@@ -97,6 +100,17 @@ mod tests {
         let rows = reconcile(&command(), TABLE.schema(), &versions).result;
         let read = response::encode_read(Ok(rows.clone()), ReadResult::encode);
 
+        let nearest = Nearest {
+            column: ColumnId::Cell(ColumnNumber(1)),
+            similarity: Default::default(),
+            vector: Bytes::from_static(&[0x3f, 0x80, 0, 0]),
+            ranges: vec![(Token::MIN, Token(7))],
+        };
+        let search = ReadCommand {
+            nearest: Some(nearest.into()),
+            ..command()
+        };
+
         let mut mint = goldenfile::Mint::new("testdata");
         let mut file = mint.new_goldenfile("verbs.txt").unwrap();
         for (name, bytes) in [
@@ -106,6 +120,10 @@ mod tests {
             (
                 "read, digest, versions",
                 &read::encode(None, Some(WriteTime(9)), &command(), |_| true),
+            ),
+            (
+                "read of a vector search",
+                &read::encode(None, None, &search, |_| true),
             ),
             ("answer to read", &read),
             (

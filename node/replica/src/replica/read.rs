@@ -71,7 +71,11 @@ impl Replica {
         moves: u64,
     ) -> Result<ReadOutput, FetchError> {
         let route = self.await_route(table, command, moves).await?;
-        let output = self.store.read(table, command, route.ranges()).await;
+        let output = match command.nearest {
+            None => self.store.read(table, command, route.ranges()).await,
+            // On the heap, so that other reads do not carry it.
+            Some(_) => Box::pin(self.store.search(table, command, route.ranges())).await,
+        };
         self.check_still_stored(table, &route)?;
         Ok(output?)
     }

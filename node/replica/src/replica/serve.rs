@@ -166,6 +166,11 @@ impl ShardServer {
                 let rows = replica.read_durable(&read).await;
                 responder.respond(ReplicaResponse::Rows(rows));
             }),
+            ReplicaRequest::Search(read, deadline) => self.spawn(async move {
+                let late = Err(FetchError::NoResponse(NoResponse::TimedOut));
+                let rows = deadline.run(replica.read_durable(&read)).await;
+                responder.respond(ReplicaResponse::Rows(rows.unwrap_or(late)));
+            }),
             ReplicaRequest::Update(update, deadline) => self.update(update, deadline, responder),
         }
     }

@@ -65,6 +65,7 @@ pub const VERSIONS: Versions = Versions {
         "topology_barrier",
         "traces",
         "truncation_fence",
+        node_cluster::VECTOR_SEARCH_FEATURE,
     ],
 };
 

@@ -324,6 +324,12 @@ fn spawn_background_work(
         Rc::clone(coordinator).run_view_updates(),
     )?;
     if coordinator.shard() == ShardId(0) {
+        let measuring = shared.recall.clone().serve(Rc::clone(coordinator));
+        spawn_until_stopped(
+            tasks,
+            "index recall",
+            scheduler().scope(Arc::default(), measuring),
+        )?;
         let building = view_builds::run(shared.clone(), Rc::clone(coordinator));
         spawn_until_stopped(
             tasks,

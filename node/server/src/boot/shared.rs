@@ -26,6 +26,7 @@ use super::clock_readings::ClockSkews;
 use super::options::BalancerOptions;
 use super::recovery_handle::RecoveryHandle;
 use super::unsynced_file::UnsyncedFile;
+use crate::index_recall::RecallQueue;
 use crate::monitor_queue::MonitorQueue;
 use crate::table_storage::TableStorage;
 use crate::view_checks::tasks::ViewChecks;
@@ -87,6 +88,7 @@ pub struct NodeShared {
     /// The view checks that it runs.
     pub view_checks: Arc<ViewChecks>,
     pub(crate) monitor: MonitorQueue,
+    pub(crate) recall: RecallQueue,
     pub(crate) table_storage: Arc<TableStorage>,
     /// Cancelled when it must stop serving clients, because it leaves.
     pub closes_clients: CancellationToken,

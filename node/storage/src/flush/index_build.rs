@@ -141,6 +141,7 @@ impl IndexBuilder {
         let is_dropped = |id: &&IndexId| indexes.is_dropped(**id) || rules.is_dropped(id.space);
         for &id in indexes.marks().keys().filter(is_dropped) {
             let (start, end) = id.bounds();
+            context.indexes.vectors.forget(id);
             if !self.discarded.contains(&id) {
                 context.engine.discard_range(&start, Some(&end))?;
                 context.compactor.wake();

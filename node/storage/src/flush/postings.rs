@@ -10,21 +10,30 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_mutation::{Posting, Postings};
+use cql_mutation::{Posting, Postings, VECTOR_TERM};
 use cql_schema::{Index, Table};
 use cql_types::{Space, length_u32};
 use node_env::{InjectedBugs, injected_bug};
 
+use super::FlushContext;
+use super::vectors::{Entries, VectorChanges};
 use crate::backpressure::CpuPriority;
 use crate::error::StorageError;
 use crate::index::catalog::{IndexCatalog, Indexes, attached};
-use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey};
+use crate::index::layout::{
+    ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey, StoredPosting,
+};
 use crate::index::mark::Mark;
+use crate::index::vector::layout::{Member, header_key};
 use crate::layout::key::parse_space_token;
+use crate::layout::long_keys::Reader;
 use crate::stats::NodeCounters;
 
 /// About a quarter of a millisecond of sorting.
 const COMPARISONS_PER_YIELD: u64 = 1 << 14;
+
+/// A build of a vector index ends its slice at so many vectors: about half a second.
+const SLICE_VECTORS: usize = 8_192;
 
 /// A put or delete that waits.
 struct Change {
@@ -41,6 +50,7 @@ struct Change {
 struct Changes {
     keys: Vec<u8>,
     changes: Vec<Change>,
+    vectors: VectorChanges,
 }
 
 impl Changes {
@@ -155,6 +165,10 @@ impl PostingsBuffer {
     /// Whether a build has gathered enough for one ingest.
     pub(super) fn is_half_full(&self) -> bool {
         self.put_bytes + self.deleted_bytes >= self.catalog.buffer_bytes / 2
+            || self
+                .changes
+                .values()
+                .any(|changes| changes.vectors.len() >= SLICE_VECTORS)
     }
 
     /// An entry of a table gets another value.
@@ -229,6 +243,19 @@ impl PostingsBuffer {
         let changes = self.changes.entry(id).or_default();
         let [partition, kind, clustering] = row.position();
         let mut push = |mut posting: Posting<'_>, is_put: bool| {
+            if index.vector().is_some() && posting.term == VECTOR_TERM {
+                let position = &row.position().concat();
+                return match (
+                    Member::of(&StoredPosting { posting, position }),
+                    self.newer.vector(),
+                ) {
+                    (Some(member), Some(vector)) if is_put => {
+                        changes.vectors.put(id, member, vector)
+                    }
+                    (Some(member), _) => changes.vectors.delete(member.posting_key(id)),
+                    (None, _) => unreachable!("the path of {posting:?} is no digest"),
+                };
+            }
             if injected_bug!(self.bugs, PostingWithoutPath) {
                 posting.path = &[];
             }
@@ -269,32 +296,77 @@ impl PostingsBuffer {
 
     /// Deletes a posting by its key.
     pub(super) fn delete(&mut self, id: IndexId, key: &[u8]) {
-        let key = key.get(PREFIX_BYTES..).unwrap_or_default();
-        self.deleted_bytes += self
-            .changes
-            .entry(id)
-            .or_default()
-            .push([key, &[], &[], &[], &[]], None);
+        let rest = key.get(PREFIX_BYTES..).unwrap_or_default();
+        let is_vector = self
+            .indexes
+            .definition(id)
+            .is_some_and(|(_, index)| index.vector().is_some());
+        let changes = self.changes.entry(id).or_default();
+        self.deleted_bytes += if is_vector && rest.starts_with(VECTOR_TERM) {
+            changes.vectors.delete(key.to_vec())
+        } else {
+            changes.push([rest, &[], &[], &[], &[]], None)
+        };
+    }
+
+    /// The entries of the vector indexes. One that is damaged begins anew, as rows must not wait for it.
+    fn vector_entries(
+        &mut self,
+        context: &FlushContext,
+        (reader, strict): (&Reader, Option<&Reader>),
+    ) -> Result<BTreeMap<IndexId, Entries>, StorageError> {
+        let mut entries = BTreeMap::new();
+        for (&id, changes) in &mut self.changes {
+            let vectors = std::mem::take(&mut changes.vectors);
+            let definition = self.indexes.definition(id).filter(|_| vectors.len() > 0);
+            let Some((table, index, options)) =
+                definition.and_then(|(table, index)| Some((table, index, index.vector()?)))
+            else {
+                continue;
+            };
+            // A rebuild does not end a loss, but it has written all that was lost again.
+            let lists = strict
+                .filter(|_| !self.indexes.was_damaged(id))
+                .unwrap_or(reader);
+            let changed = match vectors.apply(id, (table, index, options), context, [reader, lists])
+            {
+                Err(error) if error.is_damage_or_loss() => {
+                    self.catalog.report_damage(id);
+                    tracing::error!(keyspace = %table.keyspace, index = %index.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
+                    self.marks.insert(id, Some(Mark::stale()));
+                    Entries::from([(header_key(id), None)])
+                }
+                changed => changed?,
+            };
+            entries.insert(id, changed);
+        }
+        Ok(entries)
     }
 
     /// Writes everything, in key order.
     pub(super) fn write(
         &mut self,
-        priority: &CpuPriority,
+        context: &FlushContext,
+        (reader, strict): (&Reader, Option<&Reader>),
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
+        let mut vectors = self.vector_entries(context, (reader, strict))?;
         for (id, mark) in &self.marks {
             write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
         }
         for (id, changes) in std::mem::take(&mut self.changes) {
-            changes.write(id, priority, &mut |key, value| {
+            let mut counted = |key: &[u8], value: Option<&[u8]>| {
                 *if value.is_some() {
                     &mut self.counts.0
                 } else {
                     &mut self.counts.1
                 } += 1;
                 write(key, value)
-            })?;
+            };
+            changes.write(id, &context.cpu_priority, &mut counted)?;
+            for (key, value) in vectors.remove(&id).unwrap_or_default() {
+                counted(&key, value.as_deref())?;
+            }
         }
         Ok(())
     }

@@ -310,8 +310,12 @@ impl Sink {
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;
         }
+        let (reader, strict) = (
+            self.reader.clone(),
+            self.strict.clone().map(|(strict, _)| strict),
+        );
         let mut written = 0;
-        postings.write(&context.cpu_priority, &mut |key, value| {
+        postings.write(context, (&reader, strict.as_ref()), &mut |key, value| {
             context.cpu_priority.count_entry(&mut written);
             self.write(key, value)
         })?;

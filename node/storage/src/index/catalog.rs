@@ -13,6 +13,8 @@ use tokio::sync::Notify;
 
 use super::layout::IndexId;
 use super::mark::Mark;
+use super::vector::cache::VectorCache;
+use crate::options::StorageOptions;
 
 /// How far an attached index is built on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,6 +92,10 @@ impl Indexes {
         self.rebuilds.contains(&id)
     }
 
+    pub(crate) fn was_damaged(&self, id: IndexId) -> bool {
+        self.damaged.contains(&id)
+    }
+
     fn is_built(&self, id: IndexId) -> bool {
         self.marks.get(&id).is_some_and(Mark::is_built) && !self.must_rebuild(id)
     }
@@ -131,10 +137,11 @@ pub(crate) struct IndexCatalog {
     pub(crate) was_defined: Notify,
     /// The bytes that postings may take in one memtable, or while they wait for the end of one merge.
     pub(crate) buffer_bytes: usize,
+    pub(crate) vectors: VectorCache,
 }
 
 impl IndexCatalog {
-    pub(crate) fn new(marks: BTreeMap<IndexId, Mark>, buffer_bytes: usize) -> Self {
+    pub(crate) fn new(marks: BTreeMap<IndexId, Mark>, options: &StorageOptions) -> Self {
         Self {
             is_changed: AtomicBool::new(!marks.is_empty()),
             indexes: Mutex::new(Arc::new(Indexes {
@@ -142,7 +149,8 @@ impl IndexCatalog {
                 ..Indexes::default()
             })),
             was_defined: Notify::new(),
-            buffer_bytes,
+            buffer_bytes: options.postings_bytes(),
+            vectors: VectorCache::new(options.cache_bytes / 2),
         }
     }
 

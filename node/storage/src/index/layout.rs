@@ -5,6 +5,7 @@
 //! position   [token][partition key] 00                 the static row
 //!            [token][partition key] 02 [clustering]    a row
 //! value      43, length of the term (u16), length of the path (u8), expiry (i64) if there is one
+//!            45, the same lengths, expiry, payload      in a vector index
 //! ```
 
 use cql_mutation::{IndexedRow, PartitionHeader, Posting, RowRef, prefix_end};
@@ -16,8 +17,9 @@ use crate::error::StorageError;
 use crate::layout::key::{Kind, STATIC_ROW, SUB_PART, SUB_ROW};
 
 const POSTING_FORMAT: u8 = 67;
+const PAYLOAD_FORMAT: u8 = 69;
 
-/// Other kinds are left for the entries of vector indexes.
+/// The other kinds are those of [vector indexes](super::vector::layout).
 const KIND_POSTING: u8 = 0;
 
 /// Bytes of a key before the term.
@@ -67,11 +69,15 @@ impl IndexId {
 
     /// The key of a posting, or its beginning: the parts follow each other behind the prefix.
     pub(crate) fn key(self, parts: &[&[u8]]) -> Vec<u8> {
+        self.key_of_kind(KIND_POSTING, parts)
+    }
+
+    pub(super) fn key_of_kind(self, kind: u8, parts: &[&[u8]]) -> Vec<u8> {
         let mut key =
             Vec::with_capacity(PREFIX_BYTES + parts.iter().map(|part| part.len()).sum::<usize>());
         key.extend(Space::POSTINGS.0.to_be_bytes());
         key.extend(self.encode());
-        key.push(KIND_POSTING);
+        key.push(kind);
         parts.iter().for_each(|part| key.extend_from_slice(part));
         key
     }
@@ -106,6 +112,22 @@ impl PostingValue {
             out.extend(self.expires_at.0.to_le_bytes());
         }
     }
+
+    pub(super) fn with_payload(self, payload: &[u8]) -> Vec<u8> {
+        let [low, high] = self.term_bytes.to_le_bytes();
+        let front = [PAYLOAD_FORMAT, low, high, self.path_bytes];
+        [&front[..], &self.expires_at.0.to_le_bytes(), payload].concat()
+    }
+
+    /// Empty in the posting of an index of terms.
+    pub(super) fn payload(value: &[u8]) -> &[u8] {
+        match value {
+            [PAYLOAD_FORMAT, _, _, _, rest @ ..] => {
+                rest.get(size_of::<i64>()..).unwrap_or_default()
+            }
+            _ => &[],
+        }
+    }
 }
 
 /// A posting as the engine has it.
@@ -119,12 +141,14 @@ impl<'a> StoredPosting<'a> {
     /// Checks the lengths; the position is checked by [`RowKey::of_position`].
     #[inline]
     pub(crate) fn parse(key: &'a [u8], value: &[u8]) -> Option<Self> {
-        let [POSTING_FORMAT, low, high, path_bytes, ref expiry @ ..] = *value else {
+        let [format, low, high, path_bytes, ref rest @ ..] = *value else {
             return None;
         };
-        let expires_at = match expiry {
-            [] => Posting::NEVER,
-            _ => Seconds(i64::from_le_bytes(expiry.try_into().ok()?)),
+        let expires_at = match (format, rest) {
+            (POSTING_FORMAT, []) => Posting::NEVER,
+            (POSTING_FORMAT, expiry) => Seconds(i64::from_le_bytes(expiry.try_into().ok()?)),
+            (PAYLOAD_FORMAT, rest) => Seconds(i64::from_le_bytes(*rest.first_chunk()?)),
+            _ => return None,
         };
         let (term, rest) = key
             .get(PREFIX_BYTES..)?
@@ -145,7 +169,7 @@ impl<'a> StoredPosting<'a> {
     }
 }
 
-pub(super) const fn damaged_posting() -> StorageError {
+pub(crate) const fn damaged_posting() -> StorageError {
     StorageError::corrupt("a posting of an index")
 }
 

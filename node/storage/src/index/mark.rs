@@ -122,7 +122,7 @@ impl Mark {
     }
 
     /// The mark in a snapshot; `None` if it has none that can be read.
-    pub(super) fn read(reader: &Reader, id: IndexId) -> Result<Option<Self>, StorageError> {
+    pub(crate) fn read(reader: &Reader, id: IndexId) -> Result<Option<Self>, StorageError> {
         Ok(reader
             .get(&Self::key(id))?
             .and_then(|value| Self::decode(&value)))

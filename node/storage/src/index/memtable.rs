@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_mutation::{LongCell, PartitionUpdate, Postings, RowRef};
-use cql_schema::Table;
+use cql_schema::{Index, Table};
 use cql_types::{PartitionKey, Space, Token, encode_partition_key, encode_token};
 use parking_lot::Mutex;
 
 use super::catalog::{IndexCatalog, attached};
 use super::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, ShortKey};
+use super::vector::memtable::{MemtableVectors, VectorSet};
 
 /// About what an entry of a set takes, with its share of a node that is two thirds full.
 const ENTRY_BYTES: usize = (size_of::<ShortKey>() + size_of::<usize>()) * 3 / 2;
@@ -18,14 +19,32 @@ const ENTRY_BYTES: usize = (size_of::<ShortKey>() + size_of::<usize>()) * 3 / 2;
 /// is flushed.
 pub(crate) type PostingSet = Arc<Mutex<BTreeMap<ShortKey, usize>>>;
 
+/// What a memtable keeps for one index.
+#[derive(Debug)]
+enum IndexSet {
+    Terms(PostingSet),
+    Vectors(VectorSet),
+}
+
+impl IndexSet {
+    fn new(index: &Index) -> Self {
+        match index.vector() {
+            Some(vector) => Self::Vectors(Arc::new(Mutex::new(MemtableVectors::new(vector)))),
+            None => Self::Terms(PostingSet::default()),
+        }
+    }
+}
+
 /// The posting sets of one memtable.
 #[derive(Debug, Default)]
 pub(crate) struct MemtablePostings {
     /// `None` in a memtable that nobody reads.
     catalog: Option<Arc<IndexCatalog>>,
     /// For each space the table as of its first write, and a set for each of its attached indexes.
-    spaces: BTreeMap<Space, (Arc<Table>, Vec<PostingSet>)>,
+    spaces: BTreeMap<Space, (Arc<Table>, Vec<IndexSet>)>,
     bytes: usize,
+    /// Whether it has as many vectors as a search should scan.
+    pub(crate) is_full: bool,
     partition: Vec<u8>,
     postings: Postings,
 }
@@ -44,7 +63,7 @@ impl MemtablePostings {
         let Some(table) = indexes.as_ref().and_then(|indexes| indexes.table(space)) else {
             return;
         };
-        let sets = Vec::from_iter(attached(table).map(|_| PostingSet::default()));
+        let sets = Vec::from_iter(attached(table).map(IndexSet::new));
         if !sets.is_empty() {
             self.spaces.insert(space, (Arc::clone(table), sets));
         }
@@ -56,6 +75,25 @@ impl MemtablePostings {
     }
 
     pub(crate) fn set(&self, id: IndexId) -> Option<&PostingSet> {
+        match self.index_set(id)? {
+            IndexSet::Terms(set) => Some(set),
+            IndexSet::Vectors(_) => None,
+        }
+    }
+
+    pub(crate) fn vectors(&self, id: IndexId) -> Option<&VectorSet> {
+        match self.index_set(id)? {
+            IndexSet::Vectors(set) => Some(set),
+            IndexSet::Terms(_) => None,
+        }
+    }
+
+    /// Whether the index is older than the first write to its space.
+    pub(crate) fn covers(&self, id: IndexId) -> bool {
+        self.index_set(id).is_some()
+    }
+
+    fn index_set(&self, id: IndexId) -> Option<&IndexSet> {
         let (table, sets) = self.spaces.get(&id.space)?;
         let (_, set) = attached(table)
             .zip(sets)
@@ -92,6 +130,21 @@ impl MemtablePostings {
                 part: None,
             };
             for (index, set) in attached(table).zip(sets) {
+                let set = match set {
+                    IndexSet::Terms(set) => set,
+                    IndexSet::Vectors(set) => {
+                        self.postings
+                            .set(table, index, &key.with_row(row), usize::MAX);
+                        if let Some(vector) = self.postings.vector() {
+                            let mut set = set.lock();
+                            let before = set.heap_bytes();
+                            set.add(&key.position().concat(), vector);
+                            self.bytes += set.heap_bytes().saturating_sub(before);
+                            self.is_full |= set.is_full();
+                        }
+                        continue;
+                    }
+                };
                 // One batch of long texts must not multiply the memtable: without room, rows get overflow postings.
                 let room = catalog
                     .buffer_bytes

@@ -15,7 +15,7 @@ use crate::layout::key::{SpaceToken, first_key};
 use crate::space::SpaceRange;
 
 /// A read that began this many seconds ago still sees what had not expired then.
-pub(super) const OLDEST_READ_S: u32 = 60;
+pub(crate) const OLDEST_READ_S: u32 = 60;
 
 /// The options of a space's table that purging depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -40,7 +40,7 @@ pub(crate) fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKe
         lookups += slices.len().max(1);
         lookups <= LOOKUPS_MAX && slices.iter().all(|slice| slice.single_row().is_some())
     });
-    (is_single && command.resume.is_none()).then_some(keys)
+    (is_single && command.resume.is_none() && command.nearest.is_none()).then_some(keys)
 }
 
 /// Answers such a command now; `None` if its rows are large.

@@ -65,10 +65,7 @@ impl IndexRead {
             return Ok(());
         }
         self.candidates = match self.search(shard, table, command, owned_ranges).await {
-            Err(error)
-                if error.is_damage()
-                    || matches!(error, StorageError::Engine(backend::Error::Lost { .. })) =>
-            {
+            Err(error) if error.is_damage_or_loss() => {
                 self.report_damage(shard, table, owned_ranges, &error);
                 None
             }

@@ -79,8 +79,7 @@ impl Shard {
             let defined = self.node.indexes.was_defined.notified();
             let is_older = self.node.indexes.load().defined().any(|id| {
                 let active = self.active.borrow();
-                active.postings().set(id).is_none()
-                    && active.has_some_of(&[SpaceRange::whole(id.space)])
+                !active.postings().covers(id) && active.has_some_of(&[SpaceRange::whole(id.space)])
             });
             if is_older {
                 self.seal();

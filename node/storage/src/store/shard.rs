@@ -121,7 +121,9 @@ impl Shard {
                     active.drop_shadowed_rows(space, token);
                 }
             }
-            self.budget.is_full(active.bytes() as u64) || active.has_heavy_partition()
+            self.budget.is_full(active.bytes() as u64)
+                || active.has_heavy_partition()
+                || active.postings().is_full
         };
         if is_full {
             self.seal();

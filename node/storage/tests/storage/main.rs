@@ -33,4 +33,5 @@ mod spaces;
 mod start;
 mod syncs;
 mod tombstone_gc;
+mod vectors;
 mod world;

@@ -1,0 +1,232 @@
+//! Turns the postings that a merge changes in a vector index into changes of its lists.
+//!
+//! Splits happen here too, so they are atomic with the rows, and writers wait for them as for any flush.
+
+use std::collections::BTreeMap;
+
+use backend::Direction;
+use cql_mutation::Postings;
+use cql_schema::{Index, Table, VectorIndex};
+use cql_types::{Seconds, decode_token};
+use cql_vector::{Code, Directory, Growth, Store, padded, rotate};
+
+use super::FlushContext;
+use crate::error::StorageError;
+use crate::index::layout::{IndexId, RowKey};
+use crate::index::vector::layout::{
+    Member, centroid_key, encode_centroid, encode_header, header_key, visit_members,
+};
+use crate::layout::long_keys::Reader;
+use crate::purge::rules::{OLDEST_READ_S, SpaceRules};
+
+/// About what a change takes beside its position and its vector.
+const CHANGE_BYTES: usize = 128;
+
+/// About a quarter of a millisecond of work.
+const VECTORS_PER_YIELD: usize = 16;
+
+/// Keys with their values, or without to delete them.
+pub(super) type Entries = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+/// A new posting, and the value of its cell.
+type Put = (Member, Box<[u8]>);
+
+/// The postings of one index that wait for the end of a merge. A put wins over a delete.
+#[derive(Default)]
+pub(super) struct VectorChanges {
+    /// By the key of the posting.
+    postings: BTreeMap<Vec<u8>, Option<Put>>,
+}
+
+impl VectorChanges {
+    pub(super) fn len(&self) -> usize {
+        self.postings.len()
+    }
+
+    /// Returns the bytes that it takes.
+    pub(super) fn put(&mut self, id: IndexId, member: Member, vector: &[u8]) -> usize {
+        let bytes = CHANGE_BYTES + 2 * member.position.len() + vector.len();
+        self.postings
+            .insert(member.posting_key(id), Some((member, vector.into())));
+        bytes
+    }
+
+    /// Returns the bytes that it takes.
+    pub(super) fn delete(&mut self, key: Vec<u8>) -> usize {
+        let bytes = CHANGE_BYTES + key.len();
+        self.postings.entry(key).or_default();
+        bytes
+    }
+
+    /// All that changes in the index. Both readers have the engine as it was before the merge; `lists` fails for lost entries.
+    pub(super) fn apply(
+        &self,
+        id: IndexId,
+        (table, index, options): (&Table, &Index, VectorIndex),
+        context: &FlushContext,
+        [reader, lists]: [&Reader; 2],
+    ) -> Result<Entries, StorageError> {
+        let dimension = padded(options.dimension.into());
+        let header = context.indexes.vectors.header(lists, id, dimension)?;
+        let before = header.as_ref().map(|header| header.directory.clone());
+        let before = before.unwrap_or_else(|| Directory::new(Vec::new(), dimension));
+        // Ids follow the clock, so that they do not return after a header is lost.
+        let now = context.clock.request_time().0.max(0).cast_unsigned();
+        let last_id = header
+            .as_ref()
+            .map_or(now, |header| header.last_id.max(now));
+        let mut store = StoredVectors {
+            id,
+            definition: (table, index, options),
+            changes: self,
+            reader,
+            lists,
+            purged_until: context.clock.purge_seconds().before(OLDEST_READ_S),
+            rules: &context.spaces.rules(),
+            postings: Postings::default(),
+        };
+        let mut growth = Growth::new(&mut store, before, last_id);
+        let mut entries = Entries::new();
+        for key in self.postings.keys() {
+            if let Some(value) = reader.get(key)? {
+                entries.insert(key.clone(), None);
+                if let Some((member, list)) = Member::of_posting(key, &value) {
+                    growth.remove(list, member);
+                }
+            }
+        }
+        for (number, (member, value)) in self.postings.values().flatten().enumerate() {
+            match options.decode(value) {
+                Ok(vector) => growth.insert(member.clone(), &rotate(&vector))?,
+                Err(_) => context.counters.vectors_skipped.add(1),
+            }
+            if number % VECTORS_PER_YIELD == 0 {
+                context.cpu_priority.yield_unless_behind();
+            }
+        }
+        let (after, changes, last_id) = growth.finish()?;
+        for (list, members) in changes {
+            for (member, code) in members {
+                let keys = [member.posting_key(id), member.member_key(id, list)];
+                match code {
+                    Some(code) => {
+                        let values = [member.posting_value(list), member.member_value(list, &code)];
+                        entries.extend(keys.into_iter().zip(values.map(Some)));
+                    }
+                    None => {
+                        for key in keys {
+                            entries.entry(key).or_default();
+                        }
+                    }
+                }
+            }
+        }
+        let before = header.as_ref().map(|header| &header.directory);
+        for list in before
+            .iter()
+            .flat_map(|before| before.lists())
+            .filter(|list| after.get(list.id).is_none())
+        {
+            entries.insert(centroid_key(id, list.id), None);
+        }
+        for list in after
+            .lists()
+            .iter()
+            .filter(|list| before.is_none_or(|before| before.get(list.id).is_none()))
+        {
+            entries.insert(
+                centroid_key(id, list.id),
+                Some(encode_centroid(&list.centroid)),
+            );
+        }
+        entries.insert(header_key(id), Some(encode_header(last_id, after.lists())));
+        Ok(entries)
+    }
+}
+
+/// The lists before a merge, and the vectors before and in it.
+struct StoredVectors<'a> {
+    id: IndexId,
+    definition: (&'a Table, &'a Index, VectorIndex),
+    changes: &'a VectorChanges,
+    reader: &'a Reader,
+    lists: &'a Reader,
+    /// Compactions may have removed the postings that expired by then, and their rows may have been written again.
+    purged_until: Seconds,
+    rules: &'a SpaceRules,
+    postings: Postings,
+}
+
+impl StoredVectors<'_> {
+    /// Whether an entry has the vector of a member, which is then in `postings`.
+    fn has_vector(&mut self, key: &RowKey<'_>, value: &[u8], member: &Member) -> bool {
+        let (table, index, _) = self.definition;
+        key.with_value(value).is_some_and(|row| {
+            self.postings.set(table, index, &row, usize::MAX);
+            self.postings
+                .iter()
+                .any(|posting| posting.path == member.digest)
+        })
+    }
+
+    /// Whether the stored row of a member has its vector, which is then in `postings`.
+    fn find(&mut self, member: &Member) -> Result<bool, StorageError> {
+        let token = member.position.first_chunk().copied().map(decode_token);
+        let is_alive = token.is_some_and(|token| !self.rules.is_dead(self.id.space, token));
+        let Some(row) = RowKey::of_position(&member.position).filter(|_| is_alive) else {
+            return Ok(false);
+        };
+        let Some(value) = self.reader.get(&row.entry_key(self.id.space))? else {
+            return Ok(false);
+        };
+        if self.has_vector(&row, &value, member) {
+            return Ok(true);
+        }
+        if row
+            .with_value(&value)
+            .is_some_and(|found| found.row.is_head())
+        {
+            let (start, end) = row.parts(self.id.space);
+            let mut parts = self.reader.scan(start, end, Direction::Forward)?;
+            while let Some((key, value)) = parts.next()? {
+                if RowKey::of_entry(self.definition.0, &key)
+                    .is_some_and(|part| self.has_vector(&part, &value, member))
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+}
+
+impl Store for StoredVectors<'_> {
+    type Key = Member;
+    type Error = StorageError;
+
+    fn members(&mut self, list: u64) -> Result<Vec<(Member, Code)>, StorageError> {
+        let dimension = padded(self.definition.2.dimension.into());
+        let mut members = Vec::new();
+        visit_members(self.lists, self.id, list, |stored, code| {
+            if stored.posting.expires_at > self.purged_until {
+                members.push((Member::of(stored)?, Code::from_bytes(code, dimension)?));
+            }
+            Some(())
+        })?;
+        Ok(members)
+    }
+
+    fn vector(&mut self, member: &Member) -> Result<Option<Vec<f32>>, StorageError> {
+        let changes = self.changes;
+        let value = match changes.postings.get(&member.posting_key(self.id)) {
+            Some(put) => put
+                .as_ref()
+                .filter(|(put, _)| put == member)
+                .map(|(_, value)| &value[..]),
+            None if self.find(member)? => self.postings.vector(),
+            None => None,
+        };
+        let vector = value.and_then(|value| self.definition.2.decode(value).ok());
+        Ok(vector.map(|vector| rotate(&vector)))
+    }
+}

@@ -1,0 +1,525 @@
+//! The vector search of a shard. It scores rows in the order of their codes, until no code promises a nearer one.
+//!
+//! A filter takes one of three ways. If few rows pass it, all of them are scored. If most of the nearest rows do, it is tested on
+//! those. Otherwise its indexes name the rows, and only the codes of these are scanned.
+
+use std::collections::BTreeSet;
+
+use backend::ReadOptions;
+use bytes::Bytes;
+use cql_mutation::{
+    Nearest, PageLimit, Partitions, Position, Ranking, ReadCommand, ReadStats, Scorer,
+};
+use cql_schema::Table;
+use cql_types::{PartitionKey, Token, decode_partition_key, decode_token, length_usize};
+use node_env::injected_bug;
+
+use super::index_read::IndexRead;
+use super::shard::Shard;
+use crate::commitlog::LogPosition;
+use crate::error::StorageError;
+use crate::index::layout::{IndexId, RowKey, ShortKey, damaged_posting};
+use crate::index::vector::probe::{Probe, Probed, Unusable, VectorSnapshot};
+use crate::index::vector::row_set::{RowSet, clustering_hash};
+use crate::read::{CandidatesEnd, ReadOutput, space_of};
+use crate::space::SpaceRange;
+use crate::yield_now::yield_now;
+
+/// So many rows are scored rather than chosen among, so that a small table gets exact results.
+const EXACT_ROWS: usize = 200;
+
+/// Of a search in some partitions, so many rows are scanned before it turns to the index.
+const PARTITION_ROWS: u64 = 512;
+
+/// The rows that the indexes of a filter are asked for at first, and then at a time.
+const FILTER_ROWS: (u64, u64) = (1_024, 8_192);
+
+/// A filter may reject so many of the nearest rows before its indexes name all rows.
+const REJECTED_MAX: usize = 96;
+
+/// A search that would keep more candidates scans instead, which takes no memory.
+const CANDIDATES_MAX: usize = 32_768;
+
+/// Candidates that are read together.
+const BATCH: usize = 8;
+
+/// Of a page of a scan.
+const PAGE: (u64, u64) = (2_048, 1 << 20);
+
+/// Reads a plain command in some of the shard's ranges.
+pub(super) trait Read:
+    AsyncFn(&ReadCommand, &[SpaceRange]) -> Result<ReadOutput, StorageError>
+{
+}
+
+impl<R: AsyncFn(&ReadCommand, &[SpaceRange]) -> Result<ReadOutput, StorageError>> Read for R {}
+
+pub(super) async fn search(
+    shard: &Shard,
+    table: &Table,
+    command: &ReadCommand,
+    owned_ranges: &[SpaceRange],
+    read: impl Read,
+) -> Result<ReadOutput, StorageError> {
+    let Some(nearest) = command.nearest.as_deref() else {
+        unreachable!("a read without a vector was taken for a search")
+    };
+    let invalid = |_| StorageError::corrupt("the vector of a search");
+    let limit = length_usize(command.rows_left()).clamp(1, Ranking::LIMIT_MAX);
+    let mut search = Search {
+        shard,
+        table,
+        command,
+        nearest,
+        ranges: searched_ranges(table, command, nearest, owned_ranges)?,
+        read,
+        scorer: Scorer::new(table, nearest, command.now).map_err(invalid)?,
+        limit,
+        ranking: Ranking::new(limit),
+        seen: BTreeSet::new(),
+        accepted: 0,
+        stats: ReadStats::default(),
+        depends_on: LogPosition::NONE,
+    };
+    shard.counters.vector_searches.add(1);
+    search.run().await?;
+    let mut result = search.ranking.encode();
+    result.stats = ReadStats {
+        tombstones: 0,
+        ..search.stats
+    };
+    Ok(ReadOutput {
+        result,
+        depends_on: search.depends_on,
+    })
+}
+
+/// The parts of the shard's ranges that a command searches, ascending.
+fn searched_ranges(
+    table: &Table,
+    command: &ReadCommand,
+    nearest: &Nearest,
+    owned_ranges: &[SpaceRange],
+) -> Result<Vec<SpaceRange>, StorageError> {
+    let mut ranges = Vec::new();
+    match &command.partitions {
+        Partitions::Keys(keys) => {
+            for token in keys.iter().map(|key| table.token(key)) {
+                let space =
+                    space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
+                ranges.push(SpaceRange {
+                    space,
+                    first: token,
+                    last: token,
+                });
+            }
+        }
+        Partitions::Range { .. } => {
+            for owned in owned_ranges {
+                let later = nearest.ranges.iter().skip(
+                    nearest
+                        .ranges
+                        .partition_point(|(_, last)| *last < owned.first),
+                );
+                ranges.extend(later.take_while(|(first, _)| *first <= owned.last).map(
+                    |&(first, last)| SpaceRange {
+                        space: owned.space,
+                        first: first.max(owned.first),
+                        last: last.min(owned.last),
+                    },
+                ));
+            }
+        }
+    }
+    ranges.sort_by_key(|range| range.first);
+    ranges.dedup();
+    Ok(ranges)
+}
+
+/// What the indexes of a filter say.
+enum Filtered {
+    /// Nothing.
+    Unknown,
+    /// So few rows pass that all are scored.
+    Few(RowSet),
+    /// Only these may.
+    Rows(RowSet),
+    /// More than they were asked for may.
+    Many,
+}
+
+/// Why the scoring of candidates ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scored {
+    /// The next one promises no nearer row.
+    Enough,
+    All,
+    TooManyRejected,
+}
+
+struct Search<'a, R> {
+    shard: &'a Shard,
+    table: &'a Table,
+    command: &'a ReadCommand,
+    nearest: &'a Nearest,
+    ranges: Vec<SpaceRange>,
+    read: R,
+    scorer: Scorer<'a>,
+    limit: usize,
+    ranking: Ranking,
+    /// The positions of the candidates that were read.
+    seen: BTreeSet<ShortKey>,
+    /// The rows that they had with a vector, and that passed the filter.
+    accepted: usize,
+    stats: ReadStats,
+    depends_on: LogPosition,
+}
+
+impl<R: Read> Search<'_, R> {
+    async fn run(&mut self) -> Result<(), StorageError> {
+        let filtered = self.filtered(false).await?;
+        let has_keys = matches!(self.command.partitions, Partitions::Keys(_));
+        let visits = match filtered {
+            Filtered::Few(_) => Some(PARTITION_ROWS + 2 * self.limit as u64),
+            Filtered::Unknown if has_keys => Some(PARTITION_ROWS),
+            Filtered::Unknown | Filtered::Rows(_) | Filtered::Many => None,
+        };
+        if let Some(visits) = visits
+            && self.scan(visits).await?
+        {
+            return Ok(());
+        }
+        match self.search_index(filtered, has_keys).await? {
+            Ok(()) => return Ok(()),
+            Err(unusable) => self.stats.is_index_building = unusable == Unusable::Building,
+        }
+        self.scan(u64::MAX).await.map(drop)
+    }
+
+    /// The command without its vector, for one page.
+    fn plain_read(&self) -> ReadCommand {
+        let (visits, bytes) = PAGE;
+        ReadCommand {
+            nearest: None,
+            resume: None,
+            row_limit: None,
+            page: PageLimit {
+                visits,
+                bytes,
+                row_bytes: self.command.page.row_bytes,
+                ..PageLimit::NONE
+            },
+            ..self.command.clone()
+        }
+    }
+
+    /// Ranks the rows of a command, unless that takes more visits. Returns whether it has all.
+    async fn rank(
+        &mut self,
+        mut command: ReadCommand,
+        mut visits: u64,
+    ) -> Result<bool, StorageError> {
+        loop {
+            command.page.visits = visits.min(PAGE.0);
+            let ReadOutput {
+                mut result,
+                depends_on,
+            } = (self.read)(&command, &self.ranges).await?;
+            self.depends_on = self.depends_on.max(depends_on);
+            self.stats.add(result.stats);
+            for neighbour in self.scorer.neighbours(&result) {
+                self.accepted += 1;
+                self.ranking.add(neighbour);
+            }
+            visits = visits.saturating_sub(result.stats.visits());
+            command.resume = result.more.take();
+            if command.resume.is_none() || visits == 0 {
+                return Ok(command.resume.is_none());
+            }
+            yield_now().await;
+        }
+    }
+
+    /// Scores all rows, unless that takes more visits; then it keeps none.
+    async fn scan(&mut self, visits: u64) -> Result<bool, StorageError> {
+        self.ranking = Ranking::new(self.limit);
+        let has_all = self.rank(self.plain_read(), visits).await?;
+        if has_all {
+            self.shard.counters.vector_scans.add(1);
+        } else {
+            (self.ranking, self.accepted) = (Ranking::new(self.limit), 0);
+        }
+        Ok(has_all)
+    }
+
+    /// Asks the indexes of the filter for its first rows, or for all.
+    async fn filtered(&self, wants_all: bool) -> Result<Filtered, StorageError> {
+        if self.command.filter.is_empty() {
+            return Ok(Filtered::Unknown);
+        }
+        let mut command = self.plain_read();
+        command.page = PageLimit {
+            rows: if wants_all {
+                FILTER_ROWS.1
+            } else {
+                FILTER_ROWS.0
+            },
+            ..PageLimit::NONE
+        };
+        let Some(mut indexed) = IndexRead::new(self.table, &command) else {
+            return Ok(Filtered::Unknown);
+        };
+        let (mut rows, mut count) = (RowSet::new(!wants_all), 0);
+        let is_per_partition = self.nearest.is_per_partition(self.table);
+        loop {
+            indexed
+                .advance(self.shard, self.table, &mut command, &self.ranges)
+                .await?;
+            let Some(mut found) = indexed.candidates.take() else {
+                return Ok(Filtered::Unknown);
+            };
+            if found.end != CandidatesEnd::Complete && !wants_all {
+                return Ok(Filtered::Many);
+            }
+            for partition in &found.partitions {
+                count += partition.rows.as_ref().map_or(1, |rows| rows.len());
+                match partition.rows.as_ref().filter(|_| !is_per_partition) {
+                    Some(named) => named
+                        .iter()
+                        .for_each(|row| rows.add(partition.token, clustering_hash(Some(row)))),
+                    None => rows.add(partition.token, 0),
+                }
+            }
+            let last = found
+                .partitions
+                .pop_back()
+                .filter(|_| found.end != CandidatesEnd::Complete);
+            let Some(last) = last else {
+                return Ok(if count <= EXACT_ROWS.max(self.limit) && !wants_all {
+                    Filtered::Few(rows)
+                } else {
+                    Filtered::Rows(rows)
+                });
+            };
+            command.resume = Some(Box::new(Position {
+                token: last.token,
+                key: last.key,
+                clustering: last
+                    .rows
+                    .and_then(|mut rows| rows.pop())
+                    .filter(|_| found.end == CandidatesEnd::Row),
+                partition_has_rows: true,
+                remaining_rows: None,
+                remaining_in_partition: None,
+            }));
+            yield_now().await;
+        }
+    }
+
+    fn snapshot(&self) -> Result<Result<VectorSnapshot, Unusable>, StorageError> {
+        let index = self
+            .table
+            .vector_index(self.nearest.column)
+            .filter(|(_, index)| {
+                index.similarity == self.nearest.similarity
+                    && usize::from(index.dimension) == self.scorer.query().len()
+            });
+        let Some(index) = index else {
+            return Ok(Err(Unusable::Building));
+        };
+        let catalog = &self.shard.node.indexes;
+        self.shard
+            .with_memtables(ReadOptions::default(), |memtables, reader| {
+                let skips = injected_bug!(self.shard.node.env.bugs, SearchWithoutSealedMemtables);
+                let memtables = memtables.get(..1).filter(|_| skips).unwrap_or(memtables);
+                VectorSnapshot::new(
+                    index,
+                    &self.ranges,
+                    (memtables, reader),
+                    (&catalog.load(), &catalog.vectors),
+                )
+            })
+    }
+
+    /// Widens the search until it has the nearest rows that are alive and pass the filter, or has seen all.
+    async fn search_index(
+        &mut self,
+        mut filtered: Filtered,
+        has_keys: bool,
+    ) -> Result<Result<(), Unusable>, StorageError> {
+        let snapshot = match self.unless_damaged(self.snapshot())?.flatten() {
+            Ok(snapshot) => snapshot,
+            Err(unusable) => return Ok(Err(unusable)),
+        };
+        let (mut count, mut capacity) = (self.limit, EXACT_ROWS + 4 * self.limit);
+        let mut before = (0, 0);
+        loop {
+            let rows = match &filtered {
+                Filtered::Few(rows) | Filtered::Rows(rows) => Some(rows),
+                Filtered::Unknown | Filtered::Many => None,
+            };
+            let (query, now, is_narrow) = (
+                self.scorer.query(),
+                self.command.now,
+                has_keys || rows.is_some(),
+            );
+            let probe = Probe {
+                query,
+                count,
+                capacity,
+                rows,
+                is_narrow,
+                now,
+            };
+            let probed = snapshot
+                .probe(&probe, &self.shard.node.indexes.vectors)
+                .await;
+            let probed = match self.unless_damaged(probed)? {
+                Ok(probed) => probed,
+                Err(unusable) => return Ok(Err(unusable)),
+            };
+            self.shard.counters.vector_codes.add(probed.codes as u64);
+            self.shard
+                .counters
+                .vector_list_misses
+                .add(probed.lists_read);
+            let may_give_up = matches!(filtered, Filtered::Many);
+            let scored = self.score(&probed, may_give_up).await?;
+            if scored == Scored::TooManyRejected {
+                filtered = self.filtered(true).await?;
+                before = (self.seen.len(), self.accepted);
+                continue;
+            }
+            // The wanted rows are about so far down among all that have a code.
+            let rank = self.limit.saturating_mul(self.seen.len() - before.0)
+                / (self.accepted - before.1).max(1);
+            let has_candidates = scored == Scored::Enough || probed.is_complete;
+            let has_lists =
+                probed.has_all_lists || (self.ranking.threshold().is_some() && rank <= 3 * count);
+            if has_candidates && has_lists {
+                return Ok(Ok(()));
+            }
+            if !has_candidates {
+                capacity = capacity.saturating_mul(4);
+            }
+            if capacity.max(self.seen.len()) > CANDIDATES_MAX {
+                return Ok(Err(Unusable::Incomplete));
+            }
+            if !has_lists {
+                count = rank.max(count.saturating_mul(4)).min(u32::MAX as usize);
+            }
+            yield_now().await;
+        }
+    }
+
+    async fn score(&mut self, probed: &Probed, may_give_up: bool) -> Result<Scored, StorageError> {
+        let mut candidates = probed.candidates.iter().peekable();
+        let mut batches = 0_usize;
+        while candidates.peek().is_some() {
+            let threshold = self
+                .ranking
+                .threshold()
+                .filter(|_| probed.codes > EXACT_ROWS);
+            let mut rows = Vec::with_capacity(BATCH);
+            while rows.len() < BATCH
+                && let Some(candidate) =
+                    candidates.next_if(|next| threshold.is_none_or(|last| next.bound < last))
+            {
+                let position = self.position(probed.position(candidate))?;
+                if !self.seen.contains(&position) {
+                    rows.push(row_of(&position).ok_or_else(damaged_posting)?);
+                    self.seen.insert(position);
+                }
+            }
+            if rows.is_empty() {
+                return Ok(if candidates.peek().is_some() {
+                    Scored::Enough
+                } else {
+                    Scored::All
+                });
+            }
+            self.shard.counters.vector_rows.add(rows.len() as u64);
+            // Partitions that were not asked for may have the token of one that was.
+            if let Partitions::Keys(keys) = &self.command.partitions {
+                rows.retain(|(_, key, _)| keys.contains(key));
+            }
+            let named = rows
+                .iter()
+                .map(|(token, key, row)| (*token, key, row.as_deref()));
+            let mut read = self.nearest.read_of(self.table, self.command, named);
+            read.page = PageLimit {
+                bytes: PAGE.1,
+                row_bytes: read.page.row_bytes,
+                ..PageLimit::NONE
+            };
+            self.rank(read, u64::MAX).await?;
+            if may_give_up
+                && self.seen.len().saturating_sub(self.accepted) > REJECTED_MAX + 3 * self.accepted
+            {
+                return Ok(Scored::TooManyRejected);
+            }
+            batches += 1;
+            if batches.is_multiple_of(BATCH) {
+                yield_now().await;
+            }
+        }
+        Ok(Scored::All)
+    }
+
+    /// What is read for a candidate: its row, or its partition if all rows of that have one vector.
+    fn position(&self, position: ShortKey) -> Result<ShortKey, StorageError> {
+        if !self.nearest.is_per_partition(self.table) {
+            return Ok(position);
+        }
+        let row = RowKey::of_position(&position).ok_or_else(damaged_posting)?;
+        Ok(RowKey {
+            clustering: None,
+            ..row
+        }
+        .position()
+        .concat()
+        .into())
+    }
+
+    /// Has the index rebuilt if a read of it has met damage.
+    fn unless_damaged<T>(
+        &self,
+        read: Result<T, StorageError>,
+    ) -> Result<Result<T, Unusable>, StorageError> {
+        let error = match read {
+            Err(error) if error.is_damage_or_loss() => error,
+            read => return read.map(Ok),
+        };
+        let number = self
+            .table
+            .vector_index(self.nearest.column)
+            .map(|(number, _)| number);
+        let ids = self.ranges.iter().filter_map(|range| {
+            Some(IndexId {
+                space: range.space,
+                number: number?,
+            })
+        });
+        if ids
+            .filter(|id| self.shard.node.indexes.report_damage(*id))
+            .count()
+            > 0
+        {
+            tracing::error!(keyspace = %self.table.keyspace, table = %self.table.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
+            self.shard.node.flush_worker.wake();
+        }
+        Ok(Err(Unusable::Building))
+    }
+}
+
+fn row_of(position: &[u8]) -> Option<(Token, PartitionKey, Option<ShortKey>)> {
+    let row = RowKey::of_position(position)?;
+    let (token, key) = row.partition.split_first_chunk()?;
+    let (key, _) = decode_partition_key(key).ok()?;
+    let key = PartitionKey::from_bytes(Bytes::from(key)).ok()?;
+    Some((
+        decode_token(*token),
+        key,
+        row.clustering.map(ShortKey::from),
+    ))
+}

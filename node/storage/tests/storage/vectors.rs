@@ -1,0 +1,537 @@
+//! A vector index finds the rows that a scan ranks first, whatever happens to its table.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use backend_memory::{Fault, Operation};
+use cql_mutation::{
+    CellRef, Deletion, Mutation, Nearest, Neighbour, Operator, PartitionUpdateBuilder, Partitions,
+    Predicate, Ranking, ReadCommand, RowBuilder, Statics,
+};
+use cql_schema::{Analysis, Index, IndexClass, IndexTarget, OptionMap, Table, VectorIndex};
+use cql_types::{ComponentOrder, CqlType, Space, Token, WriteTime};
+use cql_vector::{SearchWidth, Similarity};
+use node_env::simulation::run;
+use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
+use node_storage::{PART_BYTES, SpaceRange, WriteBatch};
+use rstest::rstest;
+
+use crate::index_model::{alter, await_builds, postings};
+use crate::indexed_table::{clustering, comparison, int, key, number, read_all};
+use crate::world::{Instance, SPACE, World, shard_of};
+
+/// Scans all lists and trusts no code, so that every difference from a scan is a fault.
+const EXHAUSTIVE: SearchWidth = SearchWidth(100_000);
+
+const DIMENSION: u16 = 48;
+const TOPICS: u64 = 40;
+
+/// The kinds of entries of a vector index.
+const POSTING: u8 = 0;
+const MEMBER: u8 = 1;
+const CENTROID: u8 = 2;
+
+fn plain_table() -> Table {
+    let vector = |dimensions| CqlType::Vector {
+        element: Arc::new(CqlType::Float),
+        dimensions,
+    };
+    Table::builder("ks", "t")
+        .partition_key("a", CqlType::Int)
+        .partition_key("b", CqlType::Int)
+        .clustering("c", CqlType::Int, ComponentOrder::Desc)
+        .clustering("d", CqlType::Int, ComponentOrder::Asc)
+        .static_column("s", vector(3))
+        .regular("pad", CqlType::Blob)
+        .regular("tag", CqlType::Int)
+        .regular("v", vector(DIMENSION))
+        .build()
+        .unwrap()
+}
+
+/// With new indexes on `v`, `s` and `tag`, in this order.
+fn indexed(table: &Table, similarity: Similarity, width: SearchWidth) -> Arc<Table> {
+    let mut table = table.clone();
+    table.dependents.indexes.clear();
+    let vector = |dimension| {
+        IndexClass::Vector(VectorIndex {
+            similarity,
+            width,
+            dimension,
+        })
+    };
+    for (name, class) in [
+        ("v", vector(DIMENSION)),
+        ("s", vector(3)),
+        ("tag", IndexClass::Sai),
+    ] {
+        table.dependents.indexes.push(Index {
+            name: name.into(),
+            number: table.dependents.next_index,
+            column: table.column(name).unwrap().id(),
+            target: IndexTarget::Whole,
+            class,
+            analysis: Analysis::default(),
+            options: OptionMap::default(),
+            table: None,
+        });
+        table.dependents.next_index += 1;
+    }
+    Arc::new(table)
+}
+
+struct Run {
+    world: World,
+    instance: Instance,
+    rng: SeededRng,
+    similarity: Similarity,
+    width: SearchWidth,
+    shards: u32,
+    time: i64,
+}
+
+impl Run {
+    async fn new(
+        mut world: World,
+        similarity: Similarity,
+        width: SearchWidth,
+        shards: u32,
+    ) -> Self {
+        world.segment_bytes = 256 << 10;
+        world.table = indexed(&plain_table(), similarity, width);
+        let instance = world.boot(shards).await.unwrap();
+        await_builds(&instance).await;
+        let rng = world.rng.fork("vectors");
+        Self {
+            world,
+            instance,
+            rng,
+            similarity,
+            width,
+            shards,
+            time: 100,
+        }
+    }
+
+    async fn with_defaults() -> Self {
+        let mut world = World::new(1);
+        world.memtable_bytes = 8 << 20;
+        Self::new(world, Similarity::Cosine, SearchWidth::default(), 1).await
+    }
+
+    /// Near the centre of a topic.
+    fn vector(&mut self, topic: u64, dimension: u16) -> Vec<u8> {
+        let mut centre = SeededRng::new(topic).fork("topic");
+        let draw = |rng: &mut SeededRng| rng.below(2_001) as f32 / 1_000.0 - 1.0;
+        (0..dimension)
+            .flat_map(|_| (draw(&mut centre) + 0.7 * draw(&mut self.rng)).to_be_bytes())
+            .collect()
+    }
+
+    fn deletion(&mut self) -> Deletion {
+        self.time += 1;
+        Deletion {
+            timestamp: WriteTime(self.time),
+            deleted_at: self.instance.env.clock.expiry_seconds(),
+        }
+    }
+
+    async fn apply(&self, partition: u64, update: &mut PartitionUpdateBuilder) {
+        let mutation = Mutation::new(
+            &self.instance.table,
+            key(partition, 0),
+            std::mem::take(update).finish(),
+        );
+        let store = &self.instance.shards[shard_of(mutation.token, self.shards) as usize];
+        let batch = WriteBatch::of(SPACE, mutation);
+        store.admit(batch.encoded_len()).await.unwrap();
+        store.apply(batch).unwrap();
+    }
+
+    async fn put(&mut self, (partition, row): (u64, u64), tag: u64, vector: &[u8]) {
+        let (table, time) = (Arc::clone(&self.instance.table), self.deletion().timestamp);
+        let mut cells = RowBuilder::new();
+        cells
+            .set(number(&table, "tag"), time, &int(tag))
+            .set(number(&table, "v"), time, vector);
+        self.apply(
+            partition,
+            PartitionUpdateBuilder::new().row(clustering(&table, row, 0), cells.take()),
+        )
+        .await;
+    }
+
+    async fn write_at_random(&mut self) {
+        let (table, at) = (Arc::clone(&self.instance.table), self.deletion());
+        let (partition, topic) = (self.rng.below(400), self.rng.below(TOPICS));
+        // One partition is too large to be scanned.
+        let (partition, row) = if self.rng.one_in(3) {
+            (0, self.rng.below(900))
+        } else {
+            (partition, self.rng.below(3))
+        };
+        let time = WriteTime(at.timestamp.0 - self.rng.below(300) as i64);
+        let ttl = if self.rng.one_in(8) { 100 } else { 0 };
+        let cell = |value| CellRef::expiring(time, ttl, at.deleted_at.after(ttl), value);
+        let (mut update, mut cells, row) = (
+            PartitionUpdateBuilder::new(),
+            RowBuilder::new(),
+            clustering(&table, row, 0),
+        );
+        let (long, short, tag) = (
+            self.vector(topic, DIMENSION),
+            self.vector(topic, 3),
+            int(topic),
+        );
+        let (pad, nan) = (vec![0; self.rng.index(2_000)], vec![0xff; long.len()]);
+        match self.rng.below(40) {
+            0 if partition > 0 => update.delete_partition(at),
+            1 => update.row(row, cells.delete_row(at).take()),
+            2 => update.row(
+                row,
+                cells
+                    .tombstone(number(&table, "v"), time, at.deleted_at)
+                    .take(),
+            ),
+            3 => update.row(row, cells.cell(number(&table, "v"), cell(&nan)).take()),
+            4..8 => update.row(row, cells.cell(number(&table, "pad"), cell(&pad)).take()),
+            8..14 => update.static_row(cells.cell(number(&table, "s"), cell(&short)).take()),
+            _ => update.row(
+                row,
+                cells
+                    .cell(number(&table, "tag"), cell(&tag))
+                    .cell(number(&table, "v"), cell(&long))
+                    .take(),
+            ),
+        };
+        self.apply(partition, &mut update).await;
+    }
+
+    async fn flush(&self) {
+        for store in &self.instance.shards {
+            drop(store.flush().await);
+        }
+    }
+
+    fn search(&self, column: &str, vector: Vec<u8>, limit: u64) -> ReadCommand {
+        let table = &self.instance.table;
+        let mut command = read_all(table, self.instance.env.clock.expiry_seconds());
+        command.row_limit = Some(limit);
+        command.nearest = Some(Arc::new(Nearest {
+            column: table.column(column).unwrap().id(),
+            similarity: self.similarity,
+            vector: vector.into(),
+            ranges: vec![(Token::MIN, Token::MAX)],
+        }));
+        command
+    }
+
+    fn with_tags_below(&self, mut command: ReadCommand, tag: u64) -> ReadCommand {
+        command.filter = vec![comparison(
+            &self.instance.table,
+            "tag",
+            Predicate::Compare(Operator::Lt, int(tag)),
+        )]
+        .into();
+        command.statics = Statics::Fetch;
+        command
+    }
+
+    /// What the index finds on a shard, and what a scan does.
+    async fn both(&self, shard: usize, command: &ReadCommand) -> [Vec<Neighbour>; 2] {
+        let (store, ranges) = (
+            &self.instance.shards[shard],
+            self.instance.owned_ranges(shard),
+        );
+        let found = async |table| {
+            let response = store.search(&table, command, &ranges).await.unwrap().result;
+            Ranking::of_responses([&response], usize::MAX)
+                .rows()
+                .to_vec()
+        };
+        [
+            found(Arc::clone(&self.instance.table)).await,
+            found(Arc::new(plain_table())).await,
+        ]
+    }
+
+    async fn compare(&mut self) -> Result<(), String> {
+        let (column, dimension) = if self.rng.one_in(4) {
+            ("s", 3)
+        } else {
+            ("v", DIMENSION)
+        };
+        let (topic, limit) = (self.rng.below(TOPICS), [1, 10, 100][self.rng.index(3)]);
+        let vector = self.vector(topic, dimension);
+        let (mut command, mut shard) = (self.search(column, vector, limit), self.rng.index(2));
+        if self.rng.one_in(2) {
+            let tag = 1 + self.rng.below(TOPICS);
+            command = self.with_tags_below(command, tag);
+        }
+        if self.rng.one_in(4) {
+            command.partitions = Partitions::Keys(vec![key(0, 0)]);
+            shard = shard_of(self.instance.table.token(&key(0, 0)), self.shards) as usize;
+        }
+        let [found, expected] = self.both(shard, &command).await;
+        let difference = (0..limit as usize).find(|at| found.get(*at) != expected.get(*at));
+        difference.map_or(Ok(()), |at| {
+            Err(format!(
+                "row {at} by {column} is {:?}, not {:?}",
+                found.get(at),
+                expected.get(at)
+            ))
+        })
+    }
+
+    async fn step(mut self) -> Self {
+        let storage = self.instance.storage.clone();
+        match self.rng.below(16) {
+            0..3 => self.flush().await,
+            3 => {
+                let fault = Fault::Crash {
+                    seed: self.rng.next_u64(),
+                };
+                self.world
+                    .disk
+                    .inject(Operation::Install, self.rng.below(3), fault);
+                drop(tokio::time::timeout(Duration::from_millis(200), self.flush()).await);
+                self.world.cut_power(Some(self.instance));
+                self.instance = self.world.boot(self.shards).await.unwrap();
+            }
+            4 => tokio::time::sleep(Duration::from_secs(70)).await,
+            5 => storage.compact().await.unwrap(),
+            6 => {
+                let table = indexed(&self.instance.table, self.similarity, self.width);
+                alter(&mut self.world, &mut self.instance, table);
+            }
+            7 => storage.rebuild_index(
+                self.instance.table.id,
+                self.instance.table.indexes()[0].number,
+            ),
+            _ => {
+                for _ in 0..300 {
+                    self.write_at_random().await;
+                }
+            }
+        }
+        self
+    }
+
+    async fn rest(&self) {
+        self.flush().await;
+        await_builds(&self.instance).await;
+        tokio::time::sleep(Duration::from_secs(300)).await;
+        self.instance.storage.purge_tombstones().await.unwrap();
+        self.instance.storage.compact().await.unwrap();
+    }
+
+    /// The keys of one kind in the index on `v`, without the kind.
+    fn entries(&self, kind: u8) -> Vec<Vec<u8>> {
+        let all = postings(&self.instance, self.instance.table.indexes()[0].number);
+        all.iter()
+            .filter_map(|(key, _)| Some(key.strip_prefix(&[kind])?.to_vec()))
+            .collect()
+    }
+
+    /// Checks that postings, members and centroids agree, and returns the vectors that they name.
+    fn members(&self) -> BTreeSet<Vec<u8>> {
+        let (members, lists) = (self.entries(MEMBER), self.entries(CENTROID));
+        assert!(
+            members
+                .iter()
+                .all(|key| lists.iter().any(|list| key.starts_with(list)))
+        );
+        let named = BTreeSet::from_iter(members.iter().map(|key| key[8..].to_vec()));
+        assert_eq!(named.len(), members.len(), "a vector is in two lists");
+        let postings = self.entries(POSTING);
+        assert!(
+            postings
+                .iter()
+                .filter_map(|key| key.strip_prefix(cql_mutation::VECTOR_TERM))
+                .eq(&named)
+        );
+        named
+    }
+
+    /// Recall@10 among the rows with a smaller tag, and the rows that a search has read.
+    async fn recall(&mut self, tags: Option<u64>) -> (f64, u64) {
+        let (mut hits, before) = (0, self.instance.shards[0].counters().vector_rows.get());
+        for topic in 0..20 {
+            let vector = self.vector(topic, DIMENSION);
+            let command = self.search("v", vector, 10);
+            let command = tags.map_or(command.clone(), |tags| self.with_tags_below(command, tags));
+            let [found, expected] = self.both(0, &command).await;
+            assert_eq!(found.len(), 10);
+            hits += found
+                .iter()
+                .filter(|row| row.distance <= expected[9].distance)
+                .count();
+        }
+        (
+            hits as f64 / 200.0,
+            (self.instance.shards[0].counters().vector_rows.get() - before) / 20,
+        )
+    }
+}
+
+/// Returns the codes that the last run of the node has scanned, and the lists at its end.
+async fn check(seed: u64, bugs: InjectedBugs) -> Result<(u64, usize), String> {
+    let mut world = World::new(seed);
+    world.bugs = bugs;
+    // Vectors that are whole, in parts of their rows, and in pieces.
+    world.part_bytes = [PART_BYTES, 256, PART_BYTES, 24][seed as usize % 4];
+    world.memtable_bytes = [128 << 10, 2 << 20][world.rng.index(2)];
+    world.gc_grace_s = [0, 864_000][world.rng.index(2)];
+    let mut run = Run::new(world, Similarity::ALL[seed as usize % 3].1, EXHAUSTIVE, 2).await;
+    for _ in 0..24 {
+        run = run.step().await;
+        for _ in 0..3 {
+            run.compare().await?;
+        }
+    }
+    run.rest().await;
+    let (grown, lists) = (run.members(), run.entries(CENTROID).len());
+    let table = indexed(&run.instance.table, run.similarity, run.width);
+    alter(&mut run.world, &mut run.instance, table);
+    run.rest().await;
+    assert!(
+        grown == run.members(),
+        "seed {seed}: a new index has other vectors"
+    );
+    Ok((
+        run.instance
+            .shards
+            .iter()
+            .map(|store| store.counters().vector_codes.get())
+            .sum(),
+        lists,
+    ))
+}
+
+#[test]
+fn a_search_gives_the_rows_that_a_scan_ranks_first() {
+    let runs = Vec::from_iter((0..8).map(|seed| {
+        run(check(seed, InjectedBugs::NONE)).unwrap_or_else(|error| panic!("seed {seed}: {error}"))
+    }));
+    assert!(
+        runs.iter()
+            .filter(|(codes, lists)| *codes > 1_000 && *lists > 1)
+            .count()
+            > 3,
+        "{runs:?}"
+    );
+}
+
+#[test]
+fn a_search_that_misses_sealed_memtables_gives_other_rows() {
+    let bug = InjectedBugs::only(InjectedBug::SearchWithoutSealedMemtables);
+    assert!((0..40).any(|seed| run(check(seed, bug)).is_err()));
+}
+
+#[test]
+fn filters_keep_the_recall_and_read_few_rows() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..10_000 {
+            // The filters exclude the topics that are searched for.
+            let vector = run.vector(TOPICS - 1 - row * TOPICS / 10_000, DIMENSION);
+            run.put((row, 0), row / 10, &vector).await;
+        }
+        for tags in [None, Some(1), Some(50), Some(500), Some(999)] {
+            let (recall, rows) = run.recall(tags).await;
+            assert!(
+                recall >= 0.95 && rows < 1_000,
+                "{tags:?}: {recall}, {rows} rows"
+            );
+        }
+    });
+}
+
+#[test]
+fn deleted_rows_widen_a_search_until_it_has_its_limit() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..2_000 {
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        run.flush().await;
+        for partition in 12..2_000 {
+            let deletion = run.deletion();
+            run.apply(
+                partition,
+                PartitionUpdateBuilder::new().delete_partition(deletion),
+            )
+            .await;
+        }
+        assert!(run.recall(None).await.0 >= 0.95);
+        run.rest().await;
+        assert_eq!((run.members().len(), run.entries(CENTROID).len()), (12, 1));
+    });
+}
+
+#[test]
+fn vectors_go_with_their_tablet_and_their_table() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..1_000 {
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        run.flush().await;
+        run.instance
+            .storage
+            .drop_range(SpaceRange {
+                last: Token(0),
+                ..SpaceRange::whole(SPACE)
+            })
+            .await
+            .unwrap();
+        run.rest().await;
+        let kept = (0..1_000).filter(|row| run.instance.table.token(&key(*row, 0)) > Token(0));
+        assert_eq!(run.members().len(), kept.count());
+        run.instance
+            .storage
+            .drop_range(SpaceRange::whole(SPACE))
+            .await
+            .unwrap();
+        run.instance.storage.compact().await.unwrap();
+        assert_eq!(postings(&run.instance, 0), BTreeSet::new());
+    });
+}
+
+#[rstest]
+fn a_damaged_index_is_scanned_around_and_rebuilt(
+    #[values(MEMBER, CENTROID, 3)] kind: u8,
+    #[values(false, true)] is_flushed_first: bool,
+) {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..1_200 {
+            if row == 700 {
+                run.flush().await;
+                let prefix = [Space::POSTINGS.0, SPACE.0, 0]
+                    .map(u32::to_be_bytes)
+                    .concat();
+                let mut ingest = run.instance.storage.engine().ingest().unwrap();
+                ingest
+                    .put(
+                        &[&prefix[..], &[kind], &run.entries(kind)[0]].concat(),
+                        b"?",
+                    )
+                    .unwrap();
+                ingest.finish().unwrap();
+            }
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        if is_flushed_first {
+            run.flush().await;
+        }
+        assert!(run.recall(None).await.0 >= 0.95);
+        run.rest().await;
+        let (recall, rows) = run.recall(None).await;
+        assert!(recall >= 0.95 && rows >= 10, "{recall}, {rows} rows");
+    });
+}

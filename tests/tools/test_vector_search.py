@@ -1,0 +1,51 @@
+"""Vector search through the Python driver, on a process that is killed."""
+
+import json
+import random
+from urllib.error import HTTPError
+from urllib.request import urlopen
+
+import pytest
+from cassandra.concurrent import execute_concurrent_with_args
+
+DIMENSION = 40
+
+
+def vector(seed):
+    generator = random.Random(seed)
+    return [generator.uniform(-1, 1) for _ in range(DIMENSION)]
+
+
+def test_searches_find_current_vectors_after_kill_9(start, connect):
+    with start(commitlog_sync="batch", smp=2) as cluster:
+        node = cluster.nodes[0]
+        address = f"{node.address}:{node.port}"
+        with connect(address) as session:
+            session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+            session.execute(f"CREATE TABLE k.t (p int PRIMARY KEY, v vector<float, {DIMENSION}>)")
+            session.execute("CREATE INDEX near ON k.t (v) USING 'sai'")
+            insert = session.prepare("INSERT INTO k.t (p, v) VALUES (?, ?)")
+            execute_concurrent_with_args(session, insert, [(p, vector(p)) for p in range(1_200)])
+            node.nodetool("flush")
+            session.execute(insert, (1, vector(-5_000)))
+            session.execute("DELETE FROM k.t WHERE p = 2")
+        node.kill()
+        cluster.start()
+        with connect(address) as session:
+            search = session.prepare("SELECT p FROM k.t ORDER BY v ANN OF ? LIMIT ?")
+            # The rows come in one page, whatever its size.
+            search.fetch_size = 2
+
+            def nearest(seed):
+                rows = session.execute(search, (vector(seed), 5))
+                assert len(rows.current_rows) == 5 and not rows.has_more_pages
+                return [row.p for row in rows]
+
+            assert [nearest(seed)[0] for seed in (0, 700, -5_000)] == [0, 700, 1]
+            assert 1 not in nearest(1) and 2 not in nearest(2)
+
+        recall = f"http://{node.address}:{node.api_port}/storage_service/index_recall/k/"
+        measured = json.load(urlopen(recall + "near?samples=20"))
+        assert measured["samples"] == 20 and 0.9 <= measured["recall"] <= 1
+        with pytest.raises(HTTPError, match="400"):
+            urlopen(recall + "far")
