@@ -17,6 +17,7 @@ from versus.scale_out import command as scale_out
 from versus.servers import Messina, Server
 from versus.speed import command as speed
 from versus.tables import Tables
+from versus.vectors import command as vectors
 from versus.workloads import WORKLOADS
 
 PLOT_TIMEOUT_S = 300
@@ -48,6 +49,8 @@ def main() -> int:
         return indexes.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["speed"]:
         return speed.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["vectors"]:
+        return vectors.main(sys.argv[2:], cpus)
     if sys.argv[1:2] == ["raft-groups"]:
         return raft_groups.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)

@@ -41,7 +41,7 @@ def cassandra() -> Path:
         goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=lib"]
         run("Maven", ["mvn", "--batch-mode", "--quiet", *goal], home, DOWNLOAD_TIMEOUT_S)
 
-    return _cached(f"cassandra-{CASSANDRA_VERSION}", download) / "lib"
+    return cached(f"cassandra-{CASSANDRA_VERSION}", download) / "lib"
 
 
 def latte() -> Path:
@@ -61,7 +61,7 @@ def latte() -> Path:
         run("cargo install", command, home, COMPILE_TIMEOUT_S, profile)
         shutil.rmtree(home / "target")
 
-    return _cached(f"latte-{LATTE_VERSION}", compile_crate) / "bin/latte"
+    return cached(f"latte-{LATTE_VERSION}", compile_crate) / "bin/latte"
 
 
 def matplotlib() -> Path:
@@ -72,10 +72,10 @@ def matplotlib() -> Path:
         command = [str(home / "bin/pip"), "install", f"matplotlib=={MATPLOTLIB_VERSION}"]
         run("pip", command, home, DOWNLOAD_TIMEOUT_S)
 
-    return _cached(f"matplotlib-{MATPLOTLIB_VERSION}", create_venv) / "bin/python"
+    return cached(f"matplotlib-{MATPLOTLIB_VERSION}", create_venv) / "bin/python"
 
 
-def _cached(name: str, install: Callable[[Path], None]) -> Path:
+def cached(name: str, install: Callable[[Path], None]) -> Path:
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "messina/versus"
     home = cache / name
     marker = home / "installed"

@@ -17,6 +17,7 @@ from versus.scale_out.data import KEYSPACE
 class Admin:
     cluster: Cluster
     port: int
+    timeout_s: int = WAIT_TIMEOUT_S
 
     def get(self, node: int, path: str) -> Any:
         return self._request(node, "GET", path)
@@ -70,7 +71,7 @@ class Admin:
 
     def _request(self, node: int, method: str, path: str) -> Any:
         child, address = self.cluster.nodes[node], self.cluster.options.address_of(node)
-        connection = http.client.HTTPConnection(address, self.port, timeout=WAIT_TIMEOUT_S)
+        connection = http.client.HTTPConnection(address, self.port, timeout=self.timeout_s)
         try:
             with contextlib.closing(connection):
                 connection.request(method, path)

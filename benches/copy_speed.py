@@ -1,17 +1,12 @@
 """COPY FROM and COPY TO of `messina cql` beside those of cqlsh, on one running node."""
 
-import sys
-
-# Run as a script, this folder comes first in the path, and the standard library imports its own `copy`.
-if __name__ == "__main__" and not sys.flags.safe_path:
-    del sys.path[0]
-
 import argparse
 import os
 import random
 import resource
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 import uuid
