@@ -27,6 +27,29 @@ def test_one_node(messina_node, connect, write_and_read):
     write_and_read(connect([messina_node.address], messina_node.port), 1)
 
 
+def test_from_schema_files_to_a_vector_search(messina_node, tmp_path):
+    def run(*arguments):
+        address = ["--host", f"{messina_node.address}:{messina_node.port}"]
+        command = [Path(sys.executable).with_name("messina"), *arguments, *address]
+        return subprocess.check_output(command, cwd=tmp_path, text=True, stdin=subprocess.DEVNULL)
+
+    def describe(*lines):
+        table = "\n".join(["table geo.cities {", "partition name text", *lines, "}"])
+        (tmp_path / "geo.tables").write_text(f"keyspace geo {{ replication = 1 }}\n{table}\n")
+
+    describe("column people int?")
+    run("schema", "apply", "geo.tables")
+    (tmp_path / "cities.csv").write_bytes(b"\xef\xbb\xbfPeople;Name\r\n218000;Messina\r\n709000;Oslo\r\n")
+    run("cql", "-e", "COPY geo.cities FROM 'cities.csv'")
+    describe("column people int?", "column place vector<float, 2>?", "index by_place on place using sai")
+    assert "ALTER TABLE geo.cities ADD place vector<float, 2>" in run("schema", "plan", "geo.tables")
+    run("schema", "apply", "geo.tables")
+    for name, place in ("Messina", [38.2, 15.6]), ("Oslo", [59.9, 10.7]):
+        run("cql", "-e", f"UPDATE geo.cities SET place = {place} WHERE name = '{name}'")
+    search = "SELECT name, people FROM geo.cities ORDER BY place ANN OF [37.5, 15.1] LIMIT 1"
+    assert run("cql", "--format", "csv", "-e", search).split() == ["name,people", "Messina,218000"]
+
+
 def test_three_nodes_survive_the_loss_of_one(messina_cluster, connect, write_and_read):
     session = connect(messina_cluster.contact_points, messina_cluster.port)
     assert len(session.cluster.metadata.all_hosts()) == 3

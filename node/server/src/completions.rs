@@ -26,6 +26,9 @@ pub(crate) fn script(arguments: impl IntoIterator<Item = OsString>) -> Result<St
         .subcommands([
             node_api::nodetool::command(),
             crate::local::command(),
+            cql_shell::command().name("cql"),
+            cql_transfer::command(),
+            schema_dsl::cli::command().name("schema"),
             command(),
         ])
         .subcommands(node_backup::commands());

@@ -40,6 +40,13 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
         Some(command) if command == "local" => return run_local(engines),
+        Some(command) if command == "cql" => return cql_shell::main(std::env::args_os().skip(1)),
+        Some(command) if command == "copy" => {
+            return cql_transfer::main(std::env::args_os().skip(1));
+        }
+        Some(command) if command == "schema" => {
+            return schema_dsl::cli::main_as("messina schema", std::env::args_os().skip(2));
+        }
         Some(command) if command == "backup" || command == "restore" => return backup(),
         Some(command) if command == "completions" => return print_completions(),
         _ => {}
