@@ -85,8 +85,8 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
             for server in servers:
                 # It has a client of its own, so latte is never run.
                 with bench.start(server, Path("latte"), options) as running:
-                    patient = replace(running, admin=replace(running.admin, timeout_s=COMPACTION_S))
-                    Run(patient, vectors, results.setdefault(server.name, Results())).measure()
+                    waiting = replace(running, admin=replace(running.admin, timeout_s=COMPACTION_S))
+                    Run(waiting, vectors, results.setdefault(server.name, Results())).measure()
         finally:  # A failed or interrupted run reports what it has.
             text = f"{setup}\n\n{render(results)}\n"
             measured = {name: asdict(each) for name, each in results.items()}

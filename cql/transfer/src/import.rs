@@ -196,7 +196,7 @@ impl Import<'_> {
 
     async fn finish(self) -> Result<Summary, Error> {
         let mut tally = self.tally.into_inner();
-        // The next statement must not be older than the last row.
+        // The next statement must not be older than the last row. Once the clock has passed that, there is no wait.
         let ahead = u64::try_from(tally.time - now()).unwrap_or(0);
         tokio::time::sleep(Duration::from_micros(ahead)).await;
         if let (count @ 1.., place) = &tally.repeated {

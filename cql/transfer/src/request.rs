@@ -139,7 +139,7 @@ pub(crate) fn replicas(cluster: &ClusterState, keyspace: &str, table: &str, toke
 
 /// What became of a request that failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// It would fail again.
     Refused,
     /// It had no effect, and may succeed later.
@@ -148,7 +148,7 @@ pub(crate) enum Fate {
     Unknown,
 }
 
-impl Fate {
+impl WriteOutcome {
     pub(crate) fn of(error: &ExecutionError) -> Self {
         use scylla::errors::PrepareError::AllAttemptsFailed;
         let attempt = match error {
@@ -197,7 +197,7 @@ impl Default for Retry {
 impl Retry {
     /// Whether another attempt follows the one of this number, counted from zero. If so, it has waited for it.
     pub(crate) async fn again(self, attempt: u32, error: &ExecutionError) -> bool {
-        let again = attempt + 1 < self.0 && Fate::of(error) != Fate::Refused;
+        let again = attempt + 1 < self.0 && WriteOutcome::of(error) != WriteOutcome::Refused;
         if again {
             // Requests that failed together do not return together.
             let millis = 100_u64 << attempt.min(6);
@@ -296,7 +296,7 @@ impl<'a> Scan<'a> {
                     attempt += 1;
                     // Wide rows and tombstones make a page time out.
                     let rows = self.statement.get_page_size();
-                    if Fate::of(&error) == Fate::Unknown && rows > 20 {
+                    if WriteOutcome::of(&error) == WriteOutcome::Unknown && rows > 20 {
                         self.statement.set_page_size(rows / 2);
                     }
                 }
@@ -348,18 +348,19 @@ mod tests {
 
     #[test]
     fn only_a_request_that_never_began_is_known_not_to_be_applied() {
-        let fate = |error| Fate::of(&RequestAttemptError::DbError(error, String::new()).into());
+        let outcome =
+            |error| WriteOutcome::of(&RequestAttemptError::DbError(error, String::new()).into());
         let unavailable = DbError::Unavailable {
             consistency: Consistency::One,
             required: 1,
             alive: 0,
         };
-        assert_eq!(fate(unavailable), Fate::NotApplied);
-        assert_eq!(fate(DbError::Overloaded), Fate::Unknown);
-        assert_eq!(fate(DbError::Invalid), Fate::Refused);
+        assert_eq!(outcome(unavailable), WriteOutcome::NotApplied);
+        assert_eq!(outcome(DbError::Overloaded), WriteOutcome::Unknown);
+        assert_eq!(outcome(DbError::Invalid), WriteOutcome::Refused);
         assert_eq!(
-            Fate::of(&ExecutionError::RequestTimeout(Duration::ZERO)),
-            Fate::Unknown
+            WriteOutcome::of(&ExecutionError::RequestTimeout(Duration::ZERO)),
+            WriteOutcome::Unknown
         );
     }
 }

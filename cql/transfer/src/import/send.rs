@@ -15,7 +15,7 @@ use scylla::statement::prepared::PreparedStatement;
 use super::convert::Converted;
 use super::detect::Target;
 use crate::error::Error;
-use crate::request::{Bound, Fate, Retry, prepare, write};
+use crate::request::{Bound, Retry, WriteOutcome, prepare, write};
 use crate::table::{Column, Kind, joined};
 
 pub(super) struct Sender<'a> {
@@ -125,8 +125,8 @@ impl<'a> Sender<'a> {
             let Err(error) = self.attempts(converted, first, part, &mut repeats).await else {
                 continue;
             };
-            let (why, fate) = (describe_failure(&error), Fate::of(&error));
-            if fate == Fate::Refused && part.len() > 1 {
+            let (why, outcome) = (describe_failure(&error), WriteOutcome::of(&error));
+            if outcome == WriteOutcome::Refused && part.len() > 1 {
                 if why.to_lowercase().contains("batch") {
                     self.batch_rows.fetch_min(part.len() / 2, Ordering::Relaxed);
                 }
@@ -134,14 +134,17 @@ impl<'a> Sender<'a> {
                 parts.extend([right, left]);
                 continue;
             }
-            let outcome = match fate {
-                Fate::Unknown if self.counter_order.is_some() => {
+            let consequence = match outcome {
+                WriteOutcome::Unknown if self.counter_order.is_some() => {
                     "the increment may have been applied, so it was not repeated; read the counter before importing this row again"
                 }
-                Fate::Unknown => "the row may not have been written",
-                Fate::Refused | Fate::NotApplied => "the row was not written",
+                WriteOutcome::Unknown => "the row may not have been written",
+                WriteOutcome::Refused | WriteOutcome::NotApplied => "the row was not written",
             };
-            failed.extend(part.iter().map(|at| (*at, format!(": {outcome}: {why}"))));
+            failed.extend(
+                part.iter()
+                    .map(|at| (*at, format!(": {consequence}: {why}"))),
+            );
         }
         failed
     }
@@ -160,7 +163,7 @@ impl<'a> Sender<'a> {
             let Err(error) = self.once(converted, first + later, batch).await else {
                 return Ok(());
             };
-            let is_unknown = Fate::of(&error) == Fate::Unknown;
+            let is_unknown = WriteOutcome::of(&error) == WriteOutcome::Unknown;
             if is_unknown && self.counter_order.is_some()
                 || !self.retry.again(attempt, &error).await
             {

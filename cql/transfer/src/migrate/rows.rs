@@ -14,7 +14,9 @@ use super::state::State;
 use super::writes::{Write, Writes, is_list};
 use crate::error::{Error, counted, say};
 use crate::progress::{Progress, share};
-use crate::request::{BATCH_BYTES, Bound, Fate, RING, Retry, TokenRange, replicas, split, write};
+use crate::request::{
+    BATCH_BYTES, Bound, RING, Retry, TokenRange, WriteOutcome, replicas, split, write,
+};
 use crate::table::{Column, joined};
 
 const RANGES_PER_JOB: usize = 4;
@@ -23,7 +25,7 @@ const REQUESTS: usize = 8;
 const BATCH_STATEMENTS: usize = 100;
 /// With more, the cause is the table and not its rows.
 const REFUSED_MAX: u64 = 20;
-/// How long a write of unknown fate may still be under way. Servers give up after 2 s by default, and after 5 s for counters.
+/// How long a write with an unknown outcome may still be under way. Servers give up after 2 s by default, and after 5 s for counters.
 const SETTLING: Duration = Duration::from_secs(6);
 
 struct Copy<'a> {
@@ -201,7 +203,7 @@ impl Copy<'_> {
                 continue;
             }
             let why = describe_failure(&error);
-            if Fate::of(&error) != Fate::Refused
+            if WriteOutcome::of(&error) != WriteOutcome::Refused
                 || self.refused.fetch_add(1, Ordering::Relaxed) >= REFUSED_MAX
             {
                 return Err(self.to.cluster.blame(&why));
@@ -216,7 +218,7 @@ impl Copy<'_> {
 
     /// A write that arrives after its row is read back would be applied twice.
     async fn settle(&self, error: &ExecutionError) {
-        if self.needs_old_rows && Fate::of(error) == Fate::Unknown {
+        if self.needs_old_rows && WriteOutcome::of(error) == WriteOutcome::Unknown {
             tokio::time::sleep(SETTLING).await;
         }
     }

@@ -7,7 +7,7 @@ use scylla::value::{CqlValue, Row};
 
 use super::source::Cluster;
 use crate::error::{Error, excerpt, say};
-use crate::request::{Fate, Retry};
+use crate::request::{Retry, WriteOutcome};
 use crate::table::{Column, Table, joined};
 
 /// Those of Cassandra, ScyllaDB, DataStax Enterprise and Messina.
@@ -229,7 +229,9 @@ async fn execute(to: &Cluster, statement: &str) -> Result<Result<(), String>, Er
         .await
     {
         Ok(_) => Ok(Ok(())),
-        Err(error) if Fate::of(&error) == Fate::Refused => Ok(Err(describe_failure(&error))),
+        Err(error) if WriteOutcome::of(&error) == WriteOutcome::Refused => {
+            Ok(Err(describe_failure(&error)))
+        }
         Err(error) => Err(to.blame(&describe_failure(&error))),
     }
 }
