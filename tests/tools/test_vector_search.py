@@ -6,6 +6,7 @@ from urllib.error import HTTPError
 from urllib.request import urlopen
 
 import pytest
+from cassandra import InvalidRequest
 from cassandra.concurrent import execute_concurrent_with_args
 
 DIMENSION = 40
@@ -49,3 +50,14 @@ def test_searches_find_current_vectors_after_kill_9(start, connect):
         assert measured["samples"] == 20 and 0.9 <= measured["recall"] <= 1
         with pytest.raises(HTTPError, match="400"):
             urlopen(recall + "far")
+
+
+def test_a_vector_index_is_refused_while_a_node_lacks_the_feature(start, connect):
+    with start(error_injections_at_startup="[{name: suppress_features, value: vector_search}]") as cluster:
+        node = cluster.nodes[0]
+        with connect(f"{node.address}:{node.port}") as session:
+            session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+            session.execute("CREATE TABLE k.t (p int PRIMARY KEY, a int, v vector<float, 2>)")
+            session.execute("CREATE INDEX ON k.t (a) USING 'sai'")
+            with pytest.raises(InvalidRequest, match=f"vector_search; upgrade {node.address} first"):
+                session.execute("CREATE INDEX ON k.t (v) USING 'sai'")
