@@ -1,14 +1,18 @@
 //! Vector searches across nodes: with stale replicas, dead ones, and tablets that move.
 
+use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{All, One, Quorum};
-use node_env::InjectedBug;
 use node_env::injection::Action;
+use node_env::{Counter, InjectedBug};
+use node_storage::ShardCounters;
 use rstest::rstest;
-use tokio::time::sleep;
+use tokio::task::yield_now;
+use tokio::time::{advance, sleep};
 
 use super::injected_bugs::assert_needed;
 use super::{Cluster, Consistency, Member, SECOND, replication};
-use crate::machine::run;
+use crate::cluster::cluster_with;
+use crate::machine::{Machine, run};
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY, odd int, v vector<float, 2>)";
 
@@ -178,5 +182,96 @@ fn a_replica_that_is_never_repaired_hides_no_row_from_a_quorum() {
             cluster.node(3).run(Quorum, search).await,
             Vec::from_iter(2_490..2_500)
         );
+    });
+}
+
+#[test]
+fn every_shard_ends_a_search_that_has_timed_out() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        let member = cluster.node(1);
+        // So many that the runtime looks at its timers before a search ends.
+        fill(&cluster, 20_000).await;
+        member.run(One, "DROP INDEX k.t_odd_idx").await;
+        let counts = |count: fn(&ShardCounters) -> &Counter| {
+            let shards = member.node.shards.iter();
+            Vec::from_iter(shards.map(|shard| count(shard.replica.store().counters()).get()))
+        };
+        // No row passes, so each shard would score all of its own.
+        let search =
+            "SELECT p FROM k.t WHERE odd = 2 ORDER BY v ANN OF [0, 1] LIMIT 3 ALLOW FILTERING";
+        let expire = async {
+            while counts(|all| &all.vector_searches).contains(&0) {
+                yield_now().await;
+            }
+            advance(60 * SECOND).await;
+        };
+        let (response, ()) = tokio::join!(member.request(One, search), expire);
+        assert!(response.is_err(), "{:?}", counts(|all| &all.vector_rows));
+        sleep(SECOND).await;
+        let scored = counts(|all| &all.vector_rows);
+        assert!(
+            scored.len() == 2 && scored.iter().all(|rows| *rows < 8_000),
+            "{scored:?}"
+        );
+    });
+}
+
+#[test]
+fn only_the_rows_of_the_result_must_fit_its_page() {
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, odd int, pad text, v vector<float, 2>)";
+        let small_pages =
+            |_, machine: &mut Machine| machine.options.query.limits.unpaged_bytes = 20_000;
+        let (_network, members) = cluster_with(3, 1, &[table], small_pages).await;
+        let index = "CREATE INDEX ON k.t (v) USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'}";
+        members[0].run(One, index).await;
+        let pad = "x".repeat(4_000);
+        for p in 0..30 {
+            let insert = format!("INSERT INTO k.t (p, pad, v) VALUES ({p}, '{pad}', [{p}, 1])");
+            members[0].run(All, &insert).await;
+        }
+        // The stale replica names a deleted row, so the search widens to twenty.
+        members[2].inject("rpc_receive_write", Action::Fail);
+        members[0].run(Quorum, "DELETE FROM k.t WHERE p = 0").await;
+        members[2].end_injections();
+        let mut client = members[2].node.connect(0).await.unwrap();
+        let search = "SELECT p, pad FROM k.t ORDER BY v ANN OF [0, 1] LIMIT 3";
+        let response = client
+            .query_with(search, &OutgoingParameters::new(All))
+            .await;
+        let keys = response
+            .unwrap()
+            .cells()
+            .into_iter()
+            .map(|row| row[0].clone().unwrap());
+        assert_eq!(Vec::from_iter(keys), [1, 2, 3].map(i32::to_be_bytes));
+    });
+}
+
+#[test]
+fn explain_names_the_vector_index() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        fill(&cluster, 20).await;
+        let mut client = cluster.node(1).node.connect(0).await.unwrap();
+        let explain = "EXPLAIN SELECT p FROM k.t WHERE odd = 1 ORDER BY v ANN OF [1, 1] LIMIT 2";
+        let lines = client
+            .query(explain)
+            .await
+            .unwrap()
+            .cells()
+            .into_iter()
+            .flatten()
+            .flatten();
+        let plan = String::from_utf8(lines.flatten().collect()).unwrap();
+        for expected in [
+            "index: t_odd_idx (attached) serves the equality on odd",
+            "vector index: t_v_idx proposes the nearest rows by v, which are scored exactly",
+            "filter: odd (tested on every row read)",
+            "stops at LIMIT",
+        ] {
+            assert!(plan.contains(expected), "{plan}");
+        }
     });
 }
