@@ -204,6 +204,23 @@ impl MemoryDisk {
         false
     }
 
+    /// Turns one bit of the newest entry of a key over; false when there is none.
+    #[must_use]
+    pub fn damage_key(&self, directory: &Path, key: &[u8]) -> bool {
+        let mut state = self.lock();
+        let Some(directory) = state.directories.get_mut(directory) else {
+            return false;
+        };
+        let runs = &mut Arc::make_mut(&mut directory.version).runs;
+        let found = runs.iter_mut().find_map(|run| {
+            let nth = run.iter().position(|(stored, _)| stored == key)?;
+            Some((run, nth))
+        });
+        found
+            .map(|(run, nth)| Arc::make_mut(run).damage(nth, 0))
+            .is_some()
+    }
+
     /// Calls `body` while an install is held back, as if its sync took that long.
     ///
     /// For the conformance check of C16.

@@ -21,6 +21,12 @@ impl SearchWidth {
         default.saturating_mul(self.0 as usize).div_ceil(1_000)
     }
 
+    /// So many times as wide.
+    #[must_use]
+    pub const fn times(self, factor: u32) -> Self {
+        Self(self.0.saturating_mul(factor))
+    }
+
     /// How many of so many lists are scanned for `limit` rows.
     #[must_use]
     pub fn probes(self, lists: usize, limit: usize) -> usize {

@@ -313,7 +313,7 @@ impl PostingsBuffer {
     fn vector_entries(
         &mut self,
         context: &FlushContext,
-        (reader, strict): (&Reader, Option<&Reader>),
+        reader: &Reader,
     ) -> Result<BTreeMap<IndexId, Entries>, StorageError> {
         let mut entries = BTreeMap::new();
         for (&id, changes) in &mut self.changes {
@@ -325,9 +325,12 @@ impl PostingsBuffer {
                 continue;
             };
             // A rebuild does not end a loss, but it has written all that was lost again.
-            let lists = strict
-                .filter(|_| !self.indexes.was_damaged(id))
-                .unwrap_or(reader);
+            let strict = Reader::new(&*context.engine);
+            let lists = if self.indexes.was_damaged(id) {
+                reader
+            } else {
+                &strict
+            };
             let changed = match vectors.apply(id, (table, index, options), context, [reader, lists])
             {
                 Err(error) if error.is_damage_or_loss() => {
@@ -347,10 +350,10 @@ impl PostingsBuffer {
     pub(super) fn write(
         &mut self,
         context: &FlushContext,
-        (reader, strict): (&Reader, Option<&Reader>),
+        reader: &Reader,
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
-        let mut vectors = self.vector_entries(context, (reader, strict))?;
+        let mut vectors = self.vector_entries(context, reader)?;
         for (id, mark) in &self.marks {
             write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
         }

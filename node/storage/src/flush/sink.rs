@@ -310,12 +310,9 @@ impl Sink {
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;
         }
-        let (reader, strict) = (
-            self.reader.clone(),
-            self.strict.clone().map(|(strict, _)| strict),
-        );
+        let reader = self.reader.clone();
         let mut written = 0;
-        postings.write(context, (&reader, strict.as_ref()), &mut |key, value| {
+        postings.write(context, &reader, &mut |key, value| {
             context.cpu_priority.count_entry(&mut written);
             self.write(key, value)
         })?;

@@ -28,8 +28,8 @@ pub(super) struct Segment {
     sets: Vec<(u32, PostingSet)>,
     /// At most how many rows the memtables have of it.
     pub(super) unflushed_rows: usize,
-    tokens: SpaceRange,
-    key: Option<PartitionKey>,
+    pub(super) tokens: SpaceRange,
+    pub(super) key: Option<PartitionKey>,
 }
 
 fn partition_position(token: Token, key: &PartitionKey) -> Vec<u8> {

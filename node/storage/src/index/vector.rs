@@ -12,6 +12,7 @@
 //! * A code only proposes a row, which is scored by the vector that it has when it is read.
 
 pub(crate) mod cache;
+pub(crate) mod filter;
 pub(crate) mod layout;
 pub(crate) mod memtable;
 mod packed_list;

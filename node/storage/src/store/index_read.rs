@@ -14,6 +14,7 @@ use crate::index::POSTINGS_PER_ROW;
 use crate::index::layout::IndexId;
 use crate::index::search::Search;
 use crate::index::segment::IndexSnapshot;
+use crate::index::vector::filter::FilterRows;
 use crate::read::Candidates;
 use crate::space::SpaceRange;
 
@@ -87,15 +88,7 @@ impl IndexRead {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<Candidates>, StorageError> {
-        let snapshot = shard.with_memtables(ReadOptions::default(), |memtables, reader| {
-            let indexes = shard.node.indexes.load();
-            IndexSnapshot::new(
-                (table, command, owned_ranges),
-                &self.lookups,
-                (memtables, reader),
-                &indexes,
-            )
-        })?;
+        let snapshot = self.snapshot(shard, table, command, owned_ranges)?;
         if !snapshot.has_lookups() {
             self.is_building = snapshot.is_building;
             return Ok(None);
@@ -109,6 +102,51 @@ impl IndexRead {
         shard.counters.index_searches.add(1);
         shard.counters.postings_visited.add(work);
         Ok(candidates)
+    }
+
+    /// The rows that may pass, for a vector search; see [`FilterRows::read`].
+    pub(super) async fn filter_rows(
+        &self,
+        shard: &Shard,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+        (is_per_partition, least): (bool, usize),
+    ) -> Result<FilterRows, StorageError> {
+        let read = async {
+            let snapshot = self.snapshot(shard, table, command, owned_ranges)?;
+            FilterRows::read(&snapshot, is_per_partition, least).await
+        };
+        match read.await {
+            Ok((rows, work)) => {
+                shard.counters.index_searches.add(1);
+                shard.counters.postings_visited.add(work);
+                Ok(rows)
+            }
+            Err(error) if error.is_damage_or_loss() => {
+                self.report_damage(shard, table, owned_ranges, &error);
+                Ok(FilterRows::default())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn snapshot(
+        &self,
+        shard: &Shard,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<IndexSnapshot, StorageError> {
+        shard.with_memtables(ReadOptions::default(), |memtables, reader| {
+            let indexes = shard.node.indexes.load();
+            IndexSnapshot::new(
+                (table, command, owned_ranges),
+                &self.lookups,
+                (memtables, reader),
+                &indexes,
+            )
+        })
     }
 
     fn report_damage(

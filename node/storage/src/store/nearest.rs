@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use backend::ReadOptions;
 use bytes::Bytes;
 use cql_mutation::{
-    Nearest, PageLimit, Partitions, Position, Ranking, ReadCommand, ReadStats, Scorer,
+    Nearest, PageLimit, Partitions, Ranking, ReadCommand, ReadStats, Scorer, Slice,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, decode_partition_key, decode_token, length_usize};
@@ -19,9 +19,9 @@ use super::shard::Shard;
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
 use crate::index::layout::{IndexId, RowKey, ShortKey, damaged_posting};
+use crate::index::vector::filter::FilterRows;
 use crate::index::vector::probe::{Probe, Probed, Unusable, VectorSnapshot};
-use crate::index::vector::row_set::{RowSet, clustering_hash};
-use crate::read::{CandidatesEnd, ReadOutput, space_of};
+use crate::read::{ReadOutput, space_of};
 use crate::space::SpaceRange;
 use crate::yield_now::yield_now;
 
@@ -30,9 +30,6 @@ const EXACT_ROWS: usize = 200;
 
 /// Of a search in some partitions, so many rows are scanned before it turns to the index.
 const PARTITION_ROWS: u64 = 512;
-
-/// The rows that the indexes of a filter are asked for at first, and then at a time.
-const FILTER_ROWS: (u64, u64) = (1_024, 8_192);
 
 /// A filter may reject so many of the nearest rows before its indexes name all rows.
 const REJECTED_MAX: usize = 96;
@@ -136,18 +133,6 @@ fn searched_ranges(
     Ok(ranges)
 }
 
-/// What the indexes of a filter say.
-enum Filtered {
-    /// Nothing.
-    Unknown,
-    /// So few rows pass that all are scored.
-    Few(RowSet),
-    /// Only these may.
-    Rows(RowSet),
-    /// More than they were asked for may.
-    Many,
-}
-
 /// Why the scoring of candidates ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Scored {
@@ -177,12 +162,14 @@ struct Search<'a, R> {
 
 impl<R: Read> Search<'_, R> {
     async fn run(&mut self) -> Result<(), StorageError> {
-        let filtered = self.filtered(false).await?;
+        let filtered = self.filtered(0).await?;
         let has_keys = matches!(self.command.partitions, Partitions::Keys(_));
-        let visits = match filtered {
-            Filtered::Few(_) => Some(PARTITION_ROWS + 2 * self.limit as u64),
-            Filtered::Unknown if has_keys => Some(PARTITION_ROWS),
-            Filtered::Unknown | Filtered::Rows(_) | Filtered::Many => None,
+        let visits = if filtered.are_at_most(EXACT_ROWS.max(self.limit)) {
+            Some(PARTITION_ROWS + 2 * self.limit as u64)
+        } else {
+            // The sets know nothing of slices.
+            let has_slices = self.command.slices.as_slice() != [Slice::all()];
+            (has_keys && (filtered.sets.is_empty() || has_slices)).then_some(PARTITION_ROWS)
         };
         if let Some(visits) = visits
             && self.scan(visits).await?
@@ -252,68 +239,16 @@ impl<R: Read> Search<'_, R> {
         Ok(has_all)
     }
 
-    /// Asks the indexes of the filter for its first rows, or for all.
-    async fn filtered(&self, wants_all: bool) -> Result<Filtered, StorageError> {
-        if self.command.filter.is_empty() {
-            return Ok(Filtered::Unknown);
-        }
-        let mut command = self.plain_read();
-        command.page = PageLimit {
-            rows: if wants_all {
-                FILTER_ROWS.1
-            } else {
-                FILTER_ROWS.0
-            },
-            ..PageLimit::NONE
+    /// Asks the indexes of the filter for the rows of its narrow conditions, and of at least so many.
+    async fn filtered(&self, least: usize) -> Result<FilterRows, StorageError> {
+        let command = self.plain_read();
+        let Some(indexed) = IndexRead::new(self.table, &command) else {
+            return Ok(FilterRows::default());
         };
-        let Some(mut indexed) = IndexRead::new(self.table, &command) else {
-            return Ok(Filtered::Unknown);
-        };
-        let (mut rows, mut count) = (RowSet::new(!wants_all), 0);
-        let is_per_partition = self.nearest.is_per_partition(self.table);
-        loop {
-            indexed
-                .advance(self.shard, self.table, &mut command, &self.ranges)
-                .await?;
-            let Some(mut found) = indexed.candidates.take() else {
-                return Ok(Filtered::Unknown);
-            };
-            if found.end != CandidatesEnd::Complete && !wants_all {
-                return Ok(Filtered::Many);
-            }
-            for partition in &found.partitions {
-                count += partition.rows.as_ref().map_or(1, |rows| rows.len());
-                match partition.rows.as_ref().filter(|_| !is_per_partition) {
-                    Some(named) => named
-                        .iter()
-                        .for_each(|row| rows.add(partition.token, clustering_hash(Some(row)))),
-                    None => rows.add(partition.token, 0),
-                }
-            }
-            let last = found
-                .partitions
-                .pop_back()
-                .filter(|_| found.end != CandidatesEnd::Complete);
-            let Some(last) = last else {
-                return Ok(if count <= EXACT_ROWS.max(self.limit) && !wants_all {
-                    Filtered::Few(rows)
-                } else {
-                    Filtered::Rows(rows)
-                });
-            };
-            command.resume = Some(Box::new(Position {
-                token: last.token,
-                key: last.key,
-                clustering: last
-                    .rows
-                    .and_then(|mut rows| rows.pop())
-                    .filter(|_| found.end == CandidatesEnd::Row),
-                partition_has_rows: true,
-                remaining_rows: None,
-                remaining_in_partition: None,
-            }));
-            yield_now().await;
-        }
+        let wanted = (self.nearest.is_per_partition(self.table), least);
+        indexed
+            .filter_rows(self.shard, self.table, &command, &self.ranges, wanted)
+            .await
     }
 
     fn snapshot(&self) -> Result<Result<VectorSnapshot, Unusable>, StorageError> {
@@ -344,7 +279,7 @@ impl<R: Read> Search<'_, R> {
     /// Widens the search until it has the nearest rows that are alive and pass the filter, or has seen all.
     async fn search_index(
         &mut self,
-        mut filtered: Filtered,
+        mut filtered: FilterRows,
         has_keys: bool,
     ) -> Result<Result<(), Unusable>, StorageError> {
         let snapshot = match self.unless_damaged(self.snapshot())?.flatten() {
@@ -354,22 +289,14 @@ impl<R: Read> Search<'_, R> {
         let (mut count, mut capacity) = (self.limit, EXACT_ROWS + 4 * self.limit);
         let mut before = (0, 0);
         loop {
-            let rows = match &filtered {
-                Filtered::Few(rows) | Filtered::Rows(rows) => Some(rows),
-                Filtered::Unknown | Filtered::Many => None,
-            };
-            let (query, now, is_narrow) = (
-                self.scorer.query(),
-                self.command.now,
-                has_keys || rows.is_some(),
-            );
             let probe = Probe {
-                query,
+                query: self.scorer.query(),
                 count,
                 capacity,
-                rows,
-                is_narrow,
-                now,
+                is_filtered: !self.command.filter.is_empty(),
+                rows: &filtered.sets,
+                is_narrow: has_keys || !filtered.sets.is_empty(),
+                now: self.command.now,
             };
             let probed = snapshot
                 .probe(&probe, &self.shard.node.indexes.vectors)
@@ -383,10 +310,9 @@ impl<R: Read> Search<'_, R> {
                 .counters
                 .vector_list_misses
                 .add(probed.lists_read);
-            let may_give_up = matches!(filtered, Filtered::Many);
-            let scored = self.score(&probed, may_give_up).await?;
+            let scored = self.score(&probed, filtered.has_wide_lookups).await?;
             if scored == Scored::TooManyRejected {
-                filtered = self.filtered(true).await?;
+                filtered = self.filtered(filtered.sets.len() + 1).await?;
                 before = (self.seen.len(), self.accepted);
                 continue;
             }

@@ -1,6 +1,7 @@
 //! A vector index finds the rows that a scan ranks first, whatever happens to its table.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ const TOPICS: u64 = 40;
 const POSTING: u8 = 0;
 const MEMBER: u8 = 1;
 const CENTROID: u8 = 2;
+const HEADER: u8 = 3;
 
 fn plain_table() -> Table {
     let vector = |dimensions| CqlType::Vector {
@@ -79,6 +81,14 @@ fn indexed(table: &Table, similarity: Similarity, width: SearchWidth) -> Arc<Tab
         table.dependents.next_index += 1;
     }
     Arc::new(table)
+}
+
+/// The engine's key of an entry of the first index.
+fn entry_key(kind: u8, rest: &[u8]) -> Vec<u8> {
+    let prefix = [Space::POSTINGS.0, SPACE.0, 0]
+        .map(u32::to_be_bytes)
+        .concat();
+    [&prefix[..], &[kind], rest].concat()
 }
 
 struct Run {
@@ -227,11 +237,11 @@ impl Run {
         command
     }
 
-    fn with_tags_below(&self, mut command: ReadCommand, tag: u64) -> ReadCommand {
+    fn with_tag(&self, mut command: ReadCommand, operator: Operator, tag: u64) -> ReadCommand {
         command.filter = vec![comparison(
             &self.instance.table,
             "tag",
-            Predicate::Compare(Operator::Lt, int(tag)),
+            Predicate::Compare(operator, int(tag)),
         )]
         .into();
         command.statics = Statics::Fetch;
@@ -266,8 +276,11 @@ impl Run {
         let vector = self.vector(topic, dimension);
         let (mut command, mut shard) = (self.search(column, vector, limit), self.rng.index(2));
         if self.rng.one_in(2) {
-            let tag = 1 + self.rng.below(TOPICS);
-            command = self.with_tags_below(command, tag);
+            let tag = self.rng.below(TOPICS);
+            command = match self.rng.below(3) {
+                0 => self.with_tag(command, Operator::Eq, tag),
+                _ => self.with_tag(command, Operator::Lt, tag + 1),
+            };
         }
         if self.rng.one_in(4) {
             command.partitions = Partitions::Keys(vec![key(0, 0)]);
@@ -360,7 +373,9 @@ impl Run {
         for topic in 0..20 {
             let vector = self.vector(topic, DIMENSION);
             let command = self.search("v", vector, 10);
-            let command = tags.map_or(command.clone(), |tags| self.with_tags_below(command, tags));
+            let command = tags.map_or(command.clone(), |tags| {
+                self.with_tag(command, Operator::Lt, tags)
+            });
             let [found, expected] = self.both(0, &command).await;
             assert_eq!(found.len(), 10);
             hits += found
@@ -440,8 +455,9 @@ fn filters_keep_the_recall_and_read_few_rows() {
         }
         for tags in [None, Some(1), Some(50), Some(500), Some(999)] {
             let (recall, rows) = run.recall(tags).await;
+            let least = if tags.is_some() { 0.99 } else { 0.95 };
             assert!(
-                recall >= 0.95 && rows < 1_000,
+                recall >= least && rows < 1_000,
                 "{tags:?}: {recall}, {rows} rows"
             );
         }
@@ -503,7 +519,7 @@ fn vectors_go_with_their_tablet_and_their_table() {
 
 #[rstest]
 fn a_damaged_index_is_scanned_around_and_rebuilt(
-    #[values(MEMBER, CENTROID, 3)] kind: u8,
+    #[values(MEMBER, CENTROID, HEADER)] kind: u8,
     #[values(false, true)] is_flushed_first: bool,
 ) {
     run(async {
@@ -511,15 +527,9 @@ fn a_damaged_index_is_scanned_around_and_rebuilt(
         for row in 0..1_200 {
             if row == 700 {
                 run.flush().await;
-                let prefix = [Space::POSTINGS.0, SPACE.0, 0]
-                    .map(u32::to_be_bytes)
-                    .concat();
                 let mut ingest = run.instance.storage.engine().ingest().unwrap();
                 ingest
-                    .put(
-                        &[&prefix[..], &[kind], &run.entries(kind)[0]].concat(),
-                        b"?",
-                    )
+                    .put(&entry_key(kind, &run.entries(kind)[0]), b"?")
                     .unwrap();
                 ingest.finish().unwrap();
             }
@@ -533,5 +543,126 @@ fn a_damaged_index_is_scanned_around_and_rebuilt(
         run.rest().await;
         let (recall, rows) = run.recall(None).await;
         assert!(recall >= 0.95 && rows >= 10, "{recall}, {rows} rows");
+    });
+}
+
+#[test]
+fn a_flush_rebuilds_an_index_that_has_lost_its_header() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..1_200 {
+            if row == 700 {
+                run.flush().await;
+                let lost = entry_key(HEADER, &[]);
+                run.world.cut_power(Some(run.instance));
+                assert!(run.world.disk.damage_key(Path::new("/node/engine"), &lost));
+                run.instance = run.world.boot(1).await.unwrap();
+            }
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        run.flush().await;
+        assert!(run.recall(None).await.0 >= 0.95);
+        run.rest().await;
+        assert_eq!(run.members().len(), 1_200);
+    });
+}
+
+#[test]
+fn an_expired_member_does_not_replace_the_same_vector_written_again() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        let vectors = Vec::from_iter((0..5_000).map(|_| run.vector(0, DIMENSION)));
+        let (table, at) = (Arc::clone(&run.instance.table), run.deletion());
+        for (row, vector) in (0..2_000).zip(&vectors) {
+            let cell = CellRef::expiring(at.timestamp, 100, at.deleted_at.after(100), vector);
+            let cells = RowBuilder::new().cell(number(&table, "v"), cell).take();
+            run.apply(
+                row,
+                PartitionUpdateBuilder::new().row(clustering(&table, 0, 0), cells),
+            )
+            .await;
+        }
+        run.flush().await;
+        run.instance.storage.pause_compactions(true);
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        assert_eq!(run.entries(MEMBER).len(), 2_000);
+        // A compaction has dropped the expired postings, and not yet reached their members.
+        let mut ingest = run.instance.storage.engine().ingest().unwrap();
+        for posting in run.entries(POSTING) {
+            ingest.delete(&entry_key(POSTING, &posting)).unwrap();
+        }
+        ingest.finish().unwrap();
+        // Some go to another list than before, and later splits move both members.
+        for (row, vector) in (0..).zip(&vectors) {
+            run.put((row, 0), 0, vector).await;
+            if row % 1_000 == 999 {
+                run.flush().await;
+            }
+        }
+        run.instance.storage.pause_compactions(false);
+        run.rest().await;
+        assert_eq!(run.members().len(), vectors.len());
+    });
+}
+
+#[test]
+fn the_narrowest_condition_of_a_filter_names_its_rows() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        let mut table = Table::clone(&run.instance.table);
+        let mut index = table.indexes()[2].clone();
+        (index.name, index.number) = ("c".into(), table.dependents.next_index);
+        index.column = table.column("c").unwrap().id();
+        table.dependents.indexes.push(index);
+        table.dependents.next_index += 1;
+        alter(&mut run.world, &mut run.instance, Arc::new(table));
+        // Both conditions are wide, and the rows near topic 0 pass neither.
+        for row in 0..7_000 {
+            let vector = run.vector(if row < 1_000 { 0 } else { 1 + row % 9 }, DIMENSION);
+            run.put(
+                (row, u64::from(row >= 4_000)),
+                u64::from(row >= 1_000),
+                &vector,
+            )
+            .await;
+        }
+        run.rest().await;
+        let vector = run.vector(0, DIMENSION);
+        let mut command = run.with_tag(run.search("v", vector, 10), Operator::Eq, 1);
+        let equal = |name| {
+            comparison(
+                &run.instance.table,
+                name,
+                Predicate::Compare(Operator::Eq, int(1)),
+            )
+        };
+        command.filter = vec![equal("tag"), equal("c")].into();
+        let [found, expected] = run.both(0, &command).await;
+        assert_eq!((found.len(), &found), (10, &expected));
+        assert!(run.instance.shards[0].counters().vector_rows.get() < 500);
+    });
+}
+
+#[test]
+fn a_search_in_a_partition_reads_no_range_of_the_whole_table() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..6_000 {
+            let (place, tag) = if row < 1_000 {
+                ((0, row), row % 50)
+            } else {
+                ((row, 0), 0)
+            };
+            let vector = run.vector(row % 7, DIMENSION);
+            run.put(place, tag, &vector).await;
+        }
+        let vector = run.vector(0, DIMENSION);
+        let mut command = run.with_tag(run.search("v", vector, 10), Operator::Lt, 1);
+        command.partitions = Partitions::Keys(vec![key(0, 0)]);
+        let [found, expected] = run.both(0, &command).await;
+        assert_eq!((found.len(), &found), (10, &expected));
+        let postings = run.instance.shards[0].counters().postings_visited.get();
+        assert!(postings < 10_000, "{postings}");
     });
 }

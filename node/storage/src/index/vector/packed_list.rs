@@ -61,9 +61,11 @@ impl Positions {
     }
 
     #[inline]
-    pub(super) fn is_in_set(&self, at: usize, set: &RowSet) -> bool {
+    pub(super) fn is_in_sets(&self, at: usize, sets: &[RowSet]) -> bool {
         let row = self.tokens.get(at).zip(self.rows.get(at));
-        row.is_some_and(|(token, (clustering, _))| set.contains(*token, *clustering))
+        row.is_some_and(|(token, (clustering, _))| {
+            sets.iter().all(|set| set.contains(*token, *clustering))
+        })
     }
 
     /// The stretches that lie in ascending ranges, if the positions ascend.

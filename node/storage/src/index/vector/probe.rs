@@ -29,6 +29,10 @@ const READ_COST: usize = 16;
 /// A shard that has less than this part of the codes in the nearest lists goes on to farther ones.
 const SMALLEST_SHARE: usize = 16;
 
+/// The rows that pass a filter are often far from the query, where lists and codes tell them apart less well. So the width is
+/// multiplied: for four times the lists, and for twice the margin of a code.
+const FILTER_FACTORS: [u32; 2] = [4, 16];
+
 /// With more vectors that are too long for a code, the search scans.
 const UNCODED_MAX: usize = 1_024;
 
@@ -64,7 +68,9 @@ pub(crate) struct Probe<'a> {
     pub(crate) count: usize,
     /// How many candidates it keeps.
     pub(crate) capacity: usize,
-    pub(crate) rows: Option<&'a RowSet>,
+    pub(crate) is_filtered: bool,
+    /// It scans only the codes of rows that are in each.
+    pub(crate) rows: &'a [RowSet],
     /// Whether it scans as many codes of these rows, or of some partitions, as it would of all.
     pub(crate) is_narrow: bool,
     pub(crate) now: Seconds,
@@ -156,8 +162,7 @@ impl VectorSnapshot {
         let mut sources = Vec::new();
         for space in &self.spaces {
             let accepts = |positions: &Positions, at| {
-                positions.is_in_ranges(at, &space.ranges)
-                    && probe.rows.is_none_or(|rows| positions.is_in_set(at, rows))
+                positions.is_in_ranges(at, &space.ranges) && positions.is_in_sets(at, probe.rows)
             };
             for (number, set) in space.sets.iter().enumerate() {
                 if number > 0 {
@@ -184,11 +189,17 @@ impl VectorSnapshot {
         cache: &VectorCache,
     ) -> Result<Probed, StorageError> {
         let (index, rotated) = (self.index, rotate(probe.query));
-        let mut shortlist = Shortlist::new(index.similarity, &rotated, index.width, probe.capacity);
+        let factors = if probe.is_filtered {
+            FILTER_FACTORS
+        } else {
+            [1, 1]
+        };
+        let [width, margin] = factors.map(|factor| index.width.times(factor));
+        let mut shortlist = Shortlist::new(index.similarity, &rotated, margin, probe.capacity);
         let mut sources = self.scan_unlisted(probe, &mut shortlist).await;
         let headers = self.spaces.iter().filter_map(|space| space.header.as_ref());
         let list_count = headers.map(|header| header.directory.lists().len()).sum();
-        let probes = index.width.probes(list_count, probe.count);
+        let probes = width.probes(list_count, probe.count);
         let mut lists = self.nearest_lists(&rotated, probes);
         let members: usize = lists.iter().map(|(_, list)| list.size as usize).sum();
         let enough =
@@ -209,11 +220,14 @@ impl VectorSnapshot {
                 (sources.len(), &*list.centroid, &packed.codes),
                 &packed.positions,
             );
+            let ranges = positions.in_ranges(&space.ranges);
             match probe.rows {
-                None => shortlist.scan(codes, positions.in_ranges(&space.ranges), |_| true),
-                Some(rows) => shortlist.scan(codes, positions.in_ranges(&space.ranges), |at| {
-                    positions.is_in_set(at, rows)
+                [] => shortlist.scan(codes, ranges, |_| true),
+                // The usual case, without a loop for each code.
+                [rows] => shortlist.scan(codes, ranges, |at| {
+                    positions.is_in_sets(at, std::slice::from_ref(rows))
                 }),
+                rows => shortlist.scan(codes, ranges, |at| positions.is_in_sets(at, rows)),
             }
             work += packed.codes.len() * if was_read { READ_COST } else { 1 };
             lists_read += u64::from(was_read);
