@@ -9,6 +9,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, ValueHint, value_parser};
 use clap_complete::Shell;
+use cql_client::Environment;
 use cql_suggest::did_you_mean;
 
 use crate::breaking::{self, Category};
@@ -146,15 +147,20 @@ fn import_command() -> Command {
 
 /// Runs the program with the arguments and standard streams of the process.
 pub fn main() -> ExitCode {
-    main_as(PROGRAM, std::env::args_os().skip(1))
+    main_as(PROGRAM, None, std::env::args_os().skip(1))
 }
 
 /// Runs the commands as part of another program, such as `messina schema`. `arguments` excludes `program`.
 ///
-/// It starts a Tokio runtime of its own, so the caller must not be in one.
-pub fn main_as(program: &str, arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
+/// It starts a Tokio runtime of its own, so the caller must not be in one. Without an `environment`, no command reaches a cluster.
+pub fn main_as(
+    program: &str,
+    environment: Option<&'static dyn Environment>,
+    arguments: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
     let mut console = Console {
         program,
+        environment,
         out: &mut io::stdout(),
         problems: &mut io::stderr(),
     };
@@ -174,6 +180,7 @@ pub fn run(
 ) -> io::Result<Outcome> {
     let mut console = Console {
         program: PROGRAM,
+        environment: None,
         out,
         problems,
     };
@@ -287,11 +294,12 @@ fn check(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcom
         }
     }
     if diagnostics.is_empty() {
+        let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
         writeln!(
             console.out,
-            "{} tables in {} files, no problems found",
-            model.tables.len(),
-            sources.len()
+            "{} in {}, no problems found",
+            counted(model.tables.len(), "table"),
+            counted(sources.len(), "file")
         )?;
     }
     Ok(Outcome::of(&diagnostics))

@@ -9,9 +9,9 @@ use clap::ArgMatches;
 
 use crate::console::{Console, Outcome};
 use crate::definition::Schema;
-use crate::diagnostic::has_errors;
+use crate::diagnostic::{Severity, has_errors};
 use crate::source::Sources;
-use crate::{compile, import, plan};
+use crate::{codes, compile, import, plan};
 use connection::{Connection, Error};
 
 /// What to do with the difference between a cluster and the files.
@@ -36,6 +36,12 @@ pub(crate) fn synchronize(
     let (sources, mut diagnostics) = Sources::load(paths);
     let (model, found) = compile(&sources);
     diagnostics.extend(found);
+    for refused in diagnostics
+        .iter_mut()
+        .filter(|one| one.code == codes::S0221)
+    {
+        refused.severity = Severity::Error;
+    }
     let mut wanted = Schema::default();
     if !has_errors(&diagnostics) {
         let found;
@@ -117,10 +123,15 @@ fn connected(
     console: &mut Console<'_>,
     work: impl AsyncFnOnce(&Connection, &mut Console<'_>) -> Result<Outcome, Error>,
 ) -> io::Result<Outcome> {
+    let Some(environment) = console.environment else {
+        console.error("this program reads only files; to reach a cluster, give the same arguments to `messina schema`")?;
+        return Ok(Outcome::Impossible);
+    };
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let result = runtime.block_on(async { work(&Connection::open(flags).await?, console).await });
+    let result = runtime
+        .block_on(async { work(&Connection::open(environment, flags).await?, console).await });
     // A name lookup that has timed out must not keep the process.
     runtime.shutdown_background();
     match result {

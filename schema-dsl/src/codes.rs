@@ -227,6 +227,8 @@ codes! {
     S0220 "an invalid mask"
         "Masks are CQL's functions without their first argument: `@mask_default`, `@mask_null`, `@mask_replace(value)`,\n\
          `@mask_inner(begin, end)` and `@mask_outer(begin, end)` for text, `@mask_hash` for blobs."
+    S0221 "a value that a cluster refuses or ignores"
+        "Code and documents can be generated with it, so it is a warning. `plan` and `apply` refuse it."
     S0301 "an unknown type"
         "Valid types are those of CQL, and the tuples, enums and user-defined types of all files that are compiled together."
     S0302 "wrong type arguments"

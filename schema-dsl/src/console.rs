@@ -2,6 +2,8 @@
 
 use std::io::{self, Write};
 
+use cql_client::Environment;
+
 use crate::diagnostic::{Diagnostic, has_errors, render_as};
 use crate::names::printable;
 use crate::source::Sources;
@@ -40,6 +42,8 @@ impl Outcome {
 pub(crate) struct Console<'a> {
     /// As the user calls it, for the commands that messages suggest.
     pub(crate) program: &'a str,
+    /// What connections to a cluster need.
+    pub(crate) environment: Option<&'static dyn Environment>,
     pub(crate) out: &'a mut dyn Write,
     pub(crate) problems: &'a mut dyn Write,
 }

@@ -11,7 +11,7 @@ use crate::codes;
 use crate::diagnostic::Diagnostic;
 
 pub(crate) use normal::{effective, is_same, without_defaults};
-pub(crate) use rules::{BOOLEAN, Rule, check_entry};
+pub(crate) use rules::{BOOLEAN, Rule, check_entry, for_clusters_only};
 pub use spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
 
 /// What an `options` block belongs to.
@@ -83,7 +83,9 @@ pub fn check(settings: &[Setting], owner: Owner, diagnostics: &mut Vec<Diagnosti
         }
         match value(spec, &setting.value) {
             Ok(value) => {
-                rules::check(setting, &value, diagnostics);
+                let mut found = Vec::new();
+                rules::check(setting, &value, &mut found);
+                diagnostics.extend(found.into_iter().map(for_clusters_only));
                 options.set.push((spec, value));
             }
             Err(expected) => {

@@ -150,9 +150,7 @@ pub(crate) fn leaked_libraries(tree: &Tree) -> Vec<String> {
                 continue;
             }
             for (library, home) in WRAPPED_LIBRARIES {
-                // Clients know nothing of `node/`.
-                let is_client = (*library, folder(manifest)) == ("tokio-rustls", "cql/client");
-                if dependency.name == *library && folder(manifest) != *home && !is_client {
+                if dependency.name == *library && folder(manifest) != *home {
                     findings.push(format!(
                         "{}:{}: {library} is known to {home} only",
                         manifest.path, dependency.line

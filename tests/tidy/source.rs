@@ -31,15 +31,9 @@ const BANNED_WORDS: &[(&str, &str)] = &[
 
 /// Calls that bypass a simulated interface, and the folders that implement it.
 const BANNED_CALLS: &[(&str, &[&str])] = &[
-    ("SystemTime::now", &["node/env/", "cql/transfer/"]),
-    (
-        "Instant::now",
-        &["node/env/", "cql/transfer/", "cql/shell/"],
-    ),
-    (
-        "thread::spawn",
-        &["node/env/", "node/server/", "backends/", "cql/transfer/"],
-    ),
+    ("SystemTime::now", &["node/env/"]),
+    ("Instant::now", &["node/env/"]),
+    ("thread::spawn", &["node/env/", "node/server/", "backends/"]),
     ("thread::sleep", &["backends/"]),
     ("std::net::Tcp", &["node/server/", "node/api/"]),
     (
@@ -49,7 +43,6 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/api/",
             "node/backup/",
             "node/rpc/src/tcp.rs",
-            "cql/client/",
         ],
     ),
     (
@@ -60,12 +53,11 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/config/",
             "node/backup/",
             "node/snapshot/src/engine_files.rs",
-            "cql/transfer/",
             "backends/",
             "schema-dsl/",
-            "system-tables/build.rs",
             "cql/shell/",
-            "cql/client/",
+            "cql/transfer/",
+            "system-tables/build.rs",
         ],
     ),
     (

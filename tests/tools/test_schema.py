@@ -1,4 +1,4 @@
-"""`schema-dsl import`, `plan` and `apply` against a running cluster."""
+"""`messina schema import`, `plan` and `apply` against a running cluster."""
 
 import re
 import subprocess
@@ -79,6 +79,7 @@ class Project:
     def start(self, *arguments):
         command = [
             self.program,
+            "schema",
             *arguments,
             "--host",
             self.address,
@@ -118,10 +119,10 @@ class Project:
 
 
 @pytest.fixture
-def project(request, schema_dsl, connect, tmp_path):
+def project(request, binary, connect, tmp_path):
     address = request.getfixturevalue(getattr(request, "param", "address"))
     with connect(address) as session:
-        project = Project(schema_dsl, address, session, tmp_path)
+        project = Project(binary, address, session, tmp_path)
         yield project
         project.cql("DROP KEYSPACE IF EXISTS KS")
 
@@ -262,6 +263,31 @@ def test_a_keyspace_can_have_capitals(project):
         project.start("import", "-k", name.strip('"'))
     )
     project.cql(f"DROP KEYSPACE {name}")
+
+
+@pytest.mark.parametrize(
+    "replication, options",
+    [
+        ("1", "compaction = { enabled = false }"),
+        ("1", "caching = { unknown = 1 }"),
+        ('{ class = "SimpleStrategy", replication_factor = many }', "gc_grace = 1d"),
+    ],
+)
+def test_values_that_a_release_compiled_pass_the_check_and_are_not_applied(project, schema_dsl, replication, options):
+    project.write(
+        f"keyspace KS {{ replication = {replication} }}\n"
+        f"table KS.t {{\noptions {{ {options} }}\npartition id int\n}}"
+    )
+    checked = subprocess.run([schema_dsl, "check", project.file], capture_output=True, text=True, check=True)
+    assert "warning[S0221]" in checked.stderr
+    assert "error[S0221]" in project.run("apply", status=1)
+    assert project.cql("SELECT * FROM system_schema.keyspaces WHERE keyspace_name = 'KS'") == []
+
+
+def test_schema_dsl_names_the_command_that_reaches_a_cluster(project, schema_dsl):
+    project.write("keyspace KS { replication = 1 }")
+    planned = subprocess.run([schema_dsl, "plan", project.file], capture_output=True, text=True, check=False)
+    assert (planned.returncode, "`messina schema`" in planned.stderr) == (2, True)
 
 
 def test_errors_in_the_files_change_nothing(project):

@@ -15,23 +15,25 @@ use scylla::errors::{
 };
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::policies::timestamp_generator::MonotonicTimestampGenerator;
-use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use uuid::Uuid;
 
+use crate::environment::Environment;
 use crate::error::{Error, describe_failure};
 use crate::options::Options;
 use crate::quote::escape_controls;
 use crate::routing::{AnyOneNode, Router};
-use crate::tunnel::Tunnels;
 
 /// A session with the driver's defaults: `LOCAL_QUORUM`, token-aware routing, and waiting for schema agreement.
 /// Writes get their times from this machine's clock.
 ///
 /// # Errors
 /// [`Error`], whose text says what to do.
-pub async fn connect(options: &Options) -> Result<Session, Error> {
-    connect_with(options, |builder| builder).await
+pub async fn connect(
+    environment: &'static dyn Environment,
+    options: &Options,
+) -> Result<Session, Error> {
+    connect_with(environment, options, |builder| builder).await
 }
 
 /// As [`connect`], after `adjust` has changed what else the command needs.
@@ -39,16 +41,18 @@ pub async fn connect(options: &Options) -> Result<Session, Error> {
 /// # Errors
 /// As [`connect`].
 pub async fn connect_with(
+    environment: &'static dyn Environment,
     options: &Options,
     adjust: impl FnOnce(SessionBuilder) -> SessionBuilder,
 ) -> Result<Session, Error> {
-    let tls = options.tls.as_ref().map(|tls| tls.config(&options.host));
-    let tls = tls.transpose().map_err(Error::Options)?;
-    let contact_point = reach(options).await?;
+    let tunnels = (options.tls.as_ref()).map(|tls| environment.tunnels(tls, options));
+    let tunnels = tunnels.transpose().map_err(Error::Options)?;
+    let contact_point = reach(environment, options).await?;
     let mut router = Router {
+        environment,
         contact_point,
         host_id: None,
-        tunnels: tls.map(|config| Arc::new(Tunnels::new(config, options, contact_point))),
+        tunnels,
     };
     let entrance = router.entrance(contact_point).await;
     let mut builder = SessionBuilder::new()
@@ -100,13 +104,13 @@ fn silence(options: &Options) -> Error {
 }
 
 /// The first address of the host that accepts a connection.
-async fn reach(options: &Options) -> Result<SocketAddr, Error> {
-    let lookup = lookup_host((options.host.as_str(), options.port));
+async fn reach(environment: &dyn Environment, options: &Options) -> Result<SocketAddr, Error> {
+    let lookup = environment.resolve(&options.host, options.port);
     let lookup = timeout(options.connect_timeout, lookup).await;
     let mut error = failure(options, "the host name is unknown; check its spelling");
     for address in lookup.map_err(|_| silence(options))?.into_iter().flatten() {
-        error = match timeout(options.connect_timeout, TcpStream::connect(address)).await {
-            Ok(Ok(_)) => return Ok(address),
+        error = match timeout(options.connect_timeout, environment.probe(address)).await {
+            Ok(Ok(())) => return Ok(address),
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => failure(
                 options,
                 "connection refused; check that a node is running and serves CQL at this address and port",

@@ -4,15 +4,14 @@
 //! One that needs two clusters uses [`prefixed_args`] and [`Options::from_prefixed_matches`].
 
 mod connect;
+mod environment;
 mod error;
 mod options;
 mod quote;
 mod routing;
-mod tls;
-mod tunnel;
 
 pub use connect::{connect, connect_with};
+pub use environment::{Environment, Job, Tunnels, offload};
 pub use error::{Error, describe_failure, level_name};
-pub use options::{Address, Options, args, prefixed_args};
+pub use options::{Address, Options, Tls, Verify, args, prefixed_args};
 pub use quote::{escape_controls, quote_identifier, quote_literal, quote_table};
-pub use tls::{Tls, Verify};

@@ -9,7 +9,29 @@ use std::time::Duration;
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
 
 use crate::error::Error;
-use crate::tls::{Tls, Verify};
+
+/// What a node's certificate must satisfy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verify {
+    /// It is one of the trusted certificates itself, or it is signed by one and names the contact point or the node's IP address.
+    #[default]
+    Full,
+    /// It is one of the trusted certificates, or signed by one.
+    Certificate,
+    /// Nothing.
+    None,
+}
+
+/// Files in PEM.
+#[derive(Clone, Debug, Default)]
+pub struct Tls {
+    /// The trusted certificates; `None` for the system's.
+    pub authorities: Option<PathBuf>,
+    /// The client's certificate and its key.
+    pub identity: Option<(PathBuf, PathBuf)>,
+    /// What to check.
+    pub verify: Verify,
+}
 
 /// `HOST`, `HOST:PORT`, an IPv6 address, or `[IPV6]:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]

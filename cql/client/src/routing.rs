@@ -9,10 +9,9 @@ use scylla::cluster::metadata::Peer;
 use scylla::errors::TranslationError;
 use scylla::policies::address_translator::{AddressTranslator, UntranslatedPeer};
 use scylla::policies::host_filter::HostFilter;
-use tokio::net::TcpStream;
 use uuid::Uuid;
 
-use crate::tunnel::Tunnels;
+use crate::environment::{Environment, Tunnels};
 
 /// A node that takes longer to accept a connection is reached through the contact point.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -20,17 +19,18 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Leads to the contact point in place of its own node and of those that do not answer. Any node coordinates any request.
 #[derive(Clone)]
 pub(crate) struct Router {
+    pub(crate) environment: &'static dyn Environment,
     pub(crate) contact_point: SocketAddr,
     /// Of the contact point, once it is known to be dialled at its advertised address. Without it, every node leads there.
     pub(crate) host_id: Option<Uuid>,
-    pub(crate) tunnels: Option<Arc<Tunnels>>,
+    pub(crate) tunnels: Option<Arc<dyn Tunnels>>,
 }
 
 impl Router {
     /// What the driver must dial to reach `node`.
     pub(crate) async fn entrance(&self, node: SocketAddr) -> io::Result<SocketAddr> {
         match &self.tunnels {
-            Some(tunnels) => tunnels.entrance(node).await,
+            Some(tunnels) => tunnels.entrance(node, node == self.contact_point).await,
             None => Ok(node),
         }
     }
@@ -45,7 +45,7 @@ impl AddressTranslator for Router {
         let mut node = self.contact_point;
         if self.host_id.is_some_and(|id| id != peer.host_id()) {
             let advertised = SocketAddr::new(peer.untranslated_address().ip(), node.port());
-            let probe = tokio::time::timeout(PROBE_TIMEOUT, TcpStream::connect(advertised));
+            let probe = tokio::time::timeout(PROBE_TIMEOUT, self.environment.probe(advertised));
             if matches!(probe.await, Ok(Ok(_))) {
                 node = advertised;
             }

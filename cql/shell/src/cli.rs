@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
-use cql_client::{Address, Options};
+use cql_client::{Address, Environment, Options};
 
 use crate::commands;
 use crate::connection::Connection;
@@ -60,8 +60,11 @@ pub fn command() -> clap::Command {
 }
 
 /// Runs the shell. The first of `args` is the command's name.
-pub fn main(args: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> ExitCode {
-    match run(&command().get_matches_from(args)) {
+pub fn main(
+    environment: &'static dyn Environment,
+    args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+) -> ExitCode {
+    match run(environment, &command().get_matches_from(args)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if let Some(message) = failure.message() {
@@ -72,7 +75,7 @@ pub fn main(args: impl IntoIterator<Item = impl Into<OsString> + Clone>) -> Exit
     }
 }
 
-fn run(matches: &ArgMatches) -> Result<(), Failure> {
+fn run(environment: &'static dyn Environment, matches: &ArgMatches) -> Result<(), Failure> {
     let script = match (
         matches.get_one::<String>("execute"),
         matches.get_one::<PathBuf>("file"),
@@ -88,7 +91,7 @@ fn run(matches: &ArgMatches) -> Result<(), Failure> {
     if let Some(address) = matches.get_one("HOST") {
         options.set_address(address);
     }
-    let mut connection = Connection::open(options)?;
+    let mut connection = Connection::open(environment, options)?;
     if let Some(keyspace) = matches.get_one::<String>("keyspace") {
         connection.use_keyspace(keyspace)?;
     }

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use cql_client::{Options, connect_with, describe_failure, quote_identifier};
+use cql_client::{Environment, Options, connect_with, describe_failure, quote_identifier};
 use scylla::client::PoolSize;
 use scylla::client::session::Session;
 use scylla::errors::ExecutionError;
@@ -55,18 +55,22 @@ impl Drop for Waiter {
 }
 
 pub(crate) struct Connection {
+    pub(crate) environment: &'static dyn Environment,
     pub(crate) session: Arc<Session>,
     pub(crate) options: Options,
     pub(crate) waiter: Waiter,
 }
 
-async fn open_session(options: &Options) -> Result<Arc<Session>, Failure> {
+async fn open_session(
+    environment: &'static dyn Environment,
+    options: &Options,
+) -> Result<Arc<Session>, Failure> {
     // As in cqlsh, so that system.local and other tables of one node are those of the node that was named.
     let options = Options {
         single_coordinator: true,
         ..options.clone()
     };
-    let session = connect_with(&options, |builder| {
+    let session = connect_with(environment, &options, |builder| {
         builder
             .fetch_schema_metadata(false)
             .pool_size(PoolSize::PerHost(NonZeroUsize::MIN))
@@ -75,7 +79,10 @@ async fn open_session(options: &Options) -> Result<Arc<Session>, Failure> {
 }
 
 impl Connection {
-    pub(crate) fn open(options: Options) -> Result<Self, Failure> {
+    pub(crate) fn open(
+        environment: &'static dyn Environment,
+        options: Options,
+    ) -> Result<Self, Failure> {
         let runtime = Builder::new_multi_thread().enable_all().build();
         let runtime =
             runtime.map_err(|error| Failure::Setup(format!("cannot start threads: {error}")))?;
@@ -84,8 +91,9 @@ impl Connection {
             runtime: Some(runtime),
             interrupts: None,
         };
-        let session = waiter.wait(open_session(&options))??;
+        let session = waiter.wait(open_session(environment, &options))??;
         Ok(Self {
+            environment,
             session,
             options,
             waiter,
@@ -114,7 +122,9 @@ impl Connection {
     /// Replaces the session and keeps its keyspace. If that fails, the old one stays.
     pub(crate) fn reconnect(&mut self, options: Options) -> Result<(), Failure> {
         let keyspace = self.keyspace();
-        self.session = self.waiter.wait(open_session(&options))??;
+        self.session = self
+            .waiter
+            .wait(open_session(self.environment, &options))??;
         self.options = options;
         keyspace.map_or(Ok(()), |keyspace| self.use_keyspace(&keyspace))
     }

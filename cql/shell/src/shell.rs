@@ -242,11 +242,15 @@ impl Shell {
         let input = rows.map(|rows| -> Box<dyn Read + Send> { Box::new(Cursor::new(rows)) });
         let keyspace = self.connection.keyspace();
         let Connection {
-            options, waiter, ..
+            environment,
+            options,
+            waiter,
+            ..
         } = &mut self.connection;
         // A session of its own, which knows the schema and sends each row to a replica.
-        let session = waiter.wait(cql_client::connect(options))??;
-        let copy = cql_transfer::copy_with_input(
+        let session = waiter.wait(cql_client::connect(*environment, options))??;
+        let copy = cql_transfer::copy(
+            *environment,
             &session,
             keyspace.as_deref(),
             self.settings.consistency,

@@ -7,7 +7,6 @@ use scylla::errors::{DbError, ExecutionError, RequestAttemptError};
 use scylla::response::query_result::QueryResult;
 use scylla::response::{PagingState, PagingStateResponse};
 use scylla::statement::{Consistency, SerialConsistency, Statement};
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::connection::Connection;
@@ -55,9 +54,9 @@ pub(crate) fn run(
     let (mut state, mut traces, mut warnings) = (PagingState::start(), Vec::new(), Vec::new());
     let (mut elapsed, mut is_page_unread) = (Duration::ZERO, false);
     let is_complete = loop {
-        let started = Instant::now();
+        let started = connection.environment.monotonic();
         let response = connection.query(&statement, &state)?;
-        elapsed += started.elapsed();
+        elapsed += connection.environment.monotonic() - started;
         let (result, next) = response.map_err(|error| rejection(&error, text))?;
         traces.extend(result.tracing_id());
         for warning in result.warnings() {

@@ -5,8 +5,8 @@ mod output;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
+use cql_client::{Environment, offload};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use scylla::client::session::Session;
@@ -28,6 +28,7 @@ use output::Output;
 const RANGES_PER_REQUEST: usize = 8;
 
 struct Writer {
+    environment: &'static dyn Environment,
     encoder: Encoder,
     output: Mutex<Output>,
     threads: Semaphore,
@@ -38,7 +39,7 @@ impl Writer {
     async fn write(self: &Arc<Self>, page: QueryRowsResult) -> Result<(), Error> {
         let _thread = self.threads.acquire().await;
         let this = Arc::clone(self);
-        let work = tokio::task::spawn_blocking(move || {
+        let work = offload(self.environment, move || {
             let mut text = String::with_capacity(page.rows_bytes_size() * 2);
             each_row(&page, |row| {
                 this.encoder.row(row, &mut text);
@@ -49,18 +50,19 @@ impl Writer {
                 .fetch_add(page.rows_num() as u64, Ordering::Relaxed);
             Ok(())
         });
-        work.await.map_err(|error| error.to_string())?
+        work.await?
     }
 }
 
 pub(crate) async fn run(
+    environment: &'static dyn Environment,
     session: &Session,
     consistency: Consistency,
     statement: &Statement,
     options: Options,
     table: &Table,
 ) -> Result<Summary, Error> {
-    let started = Instant::now();
+    let started = environment.monotonic();
     let columns = table.select(&statement.columns)?;
     let select = format!(
         "SELECT {} FROM {}",
@@ -98,6 +100,7 @@ pub(crate) async fn run(
     let encoder = Encoder::new(columns, &options);
     output.write(&encoder.header())?;
     let writer = Arc::new(Writer {
+        environment,
         encoder,
         output: Mutex::new(output),
         threads: Semaphore::new(options.threads),
@@ -136,7 +139,7 @@ pub(crate) async fn run(
     Ok(Summary {
         is_import: false,
         rows: writer.rows.load(Ordering::Relaxed),
-        elapsed: started.elapsed(),
+        elapsed: environment.monotonic() - started,
         notes: options.notes,
     })
 }

@@ -20,8 +20,9 @@ use std::collections::HashSet;
 use std::io::Read;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use cql_client::{Environment, offload};
 use futures_util::{StreamExt, future, stream};
 use parking_lot::Mutex;
 use scylla::client::session::Session;
@@ -30,7 +31,6 @@ use scylla::statement::Consistency;
 use crate::error::{Error, counted, printable};
 use crate::options::Options;
 use crate::progress::Progress;
-use crate::request::now;
 use crate::statement::{Statement, path};
 use crate::summary::Summary;
 use crate::table::Table;
@@ -71,11 +71,13 @@ struct Import<'a> {
     target: Arc<Target>,
     sender: Sender<'a>,
     progress: Progress,
-    started: Instant,
+    environment: &'static dyn Environment,
+    started: Duration,
     tally: Mutex<Tally>,
 }
 
 pub(crate) async fn run(
+    environment: &'static dyn Environment,
     session: &Session,
     consistency: Consistency,
     statement: &Statement,
@@ -83,7 +85,7 @@ pub(crate) async fn run(
     table: &Table,
     input: Option<Box<dyn Read + Send>>,
 ) -> Result<Summary, Error> {
-    let started = Instant::now();
+    let started = environment.monotonic();
     let target = Arc::new(Target::new(table, &statement.columns, options)?);
     let options = &target.options;
     let files = Files::new(statement.file.as_deref(), input)?;
@@ -92,6 +94,7 @@ pub(crate) async fn run(
         target: Arc::clone(&target),
         sender: Sender::new(session, consistency, &target).await?,
         progress: Progress::new(&table.quoted(), files.bytes()),
+        environment,
         started,
         tally: Mutex::new(Tally {
             rejects: Rejects::new(path(options.error_file.as_ref().unwrap_or(&default_file))),
@@ -108,18 +111,18 @@ pub(crate) async fn run(
             notes: options.notes.clone(),
         }),
     };
-    let mut messages = files.read(Arc::clone(&target));
+    let mut messages = files.read(environment, Arc::clone(&target))?;
     let converted = stream::poll_fn(|context| messages.poll_recv(context))
         .map(|message| {
             let (target, cluster) = (Arc::clone(&target), session.get_cluster_state());
-            tokio::task::spawn_blocking(move || {
+            offload(environment, move || {
                 message.map(|chunk| convert(chunk, &target.table, &cluster))
             })
         })
         .buffered(options.threads);
     converted
         .take_while(|_| future::ready(import.tally.lock().stop.is_none()))
-        .then(|message| import.admit(message.unwrap_or_else(|e| Message::Failed(e.to_string()))))
+        .then(|message| import.admit(message.unwrap_or_else(Message::Failed)))
         .flat_map(stream::iter)
         .for_each_concurrent(options.requests, |batch| import.send(batch))
         .await;
@@ -135,7 +138,8 @@ impl Import<'_> {
         };
         if let Some(rate) = self.target.options.rate {
             let due = Duration::from_secs_f64(admitted as f64 / rate as f64);
-            tokio::time::sleep(due.saturating_sub(self.started.elapsed())).await;
+            tokio::time::sleep(due.saturating_sub(self.environment.monotonic() - self.started))
+                .await;
         }
         let mut tally = self.tally.lock();
         let mut converted = match message {
@@ -152,7 +156,7 @@ impl Import<'_> {
         tally.admit(&mut converted, &self.target);
         self.progress
             .advance(converted.chunk.progress, tally.written);
-        let first = time.max(now());
+        let first = time.max(self.environment.wall_micros());
         tally.time = first + converted.rows.len() as i64 * self.sender.stride;
         let batches = batches(
             &converted.rows,
@@ -197,7 +201,7 @@ impl Import<'_> {
     async fn finish(self) -> Result<Summary, Error> {
         let mut tally = self.tally.into_inner();
         // The next statement must not be older than the last row. Once the clock has passed that, there is no wait.
-        let ahead = u64::try_from(tally.time - now()).unwrap_or(0);
+        let ahead = u64::try_from(tally.time - self.environment.wall_micros()).unwrap_or(0);
         tokio::time::sleep(Duration::from_micros(ahead)).await;
         if let (count @ 1.., place) = &tally.repeated {
             let winner = if self.sender.has_timestamps {
@@ -225,7 +229,7 @@ impl Import<'_> {
         let summary = Summary {
             is_import: true,
             rows: tally.written,
-            elapsed: self.started.elapsed(),
+            elapsed: self.environment.monotonic() - self.started,
             notes: tally.notes,
         };
         match problems.join("\n") {

@@ -3,11 +3,6 @@
 //! Values stay the bytes of the native protocol from end to end; [`value`] turns them into text and back.
 //! Everything needs a Tokio runtime with timers. Dropping a future stops its transfer.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "a command-line tool is not simulated: it uses clocks, threads and files itself"
-)]
-
 mod error;
 mod export;
 pub mod fuzz;
@@ -23,6 +18,7 @@ pub mod value;
 
 use std::io::Read;
 
+use cql_client::Environment;
 use scylla::client::session::Session;
 use scylla::statement::Consistency;
 
@@ -35,24 +31,13 @@ use table::Table;
 
 /// Runs cqlsh's `COPY table [(columns)] FROM|TO 'file'|STDIN|STDOUT [WITH options]`.
 ///
-/// A progress bar is drawn if standard error is a terminal. `STDIN` is read up to a line `\.`.
+/// A progress bar is drawn if standard error is a terminal. `STDIN` is read up to a line `\.`,
+/// from `input` if the rows follow the statement in a script.
 ///
 /// # Errors
 /// Also if any row was rejected; the text then begins with the [`Summary`].
 pub async fn copy(
-    session: &Session,
-    keyspace: Option<&str>,
-    consistency: Consistency,
-    statement: &str,
-) -> Result<Summary, Error> {
-    copy_with_input(session, keyspace, consistency, statement, None).await
-}
-
-/// As [`copy`], with `input` in place of standard input, for rows that follow the statement in a script.
-///
-/// # Errors
-/// As [`copy`].
-pub async fn copy_with_input(
+    environment: &'static dyn Environment,
     session: &Session,
     keyspace: Option<&str>,
     consistency: Consistency,
@@ -65,9 +50,26 @@ pub async fn copy_with_input(
         .ok_or("no keyspace is in use: write COPY keyspace.table, or run USE first")?;
     let table = Table::load(session, keyspace, &statement.table).await?;
     if statement.is_import {
-        import::run(session, consistency, &statement, options, &table, input).await
+        import::run(
+            environment,
+            session,
+            consistency,
+            &statement,
+            options,
+            &table,
+            input,
+        )
+        .await
     } else {
-        export::run(session, consistency, &statement, options, &table).await
+        export::run(
+            environment,
+            session,
+            consistency,
+            &statement,
+            options,
+            &table,
+        )
+        .await
     }
 }
 

@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use cql_client::Environment;
 use scylla::statement::Consistency;
 
 use crate::error::{Error, counted, say};
@@ -84,24 +85,31 @@ pub fn command() -> Command {
 }
 
 /// Runs `messina copy`. The first argument is the command's name.
-pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+pub fn main(
+    environment: &'static dyn Environment,
+    args: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
     let matches = command().get_matches_from(args);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| Error::from(error.to_string()));
     runtime
-        .and_then(|runtime| runtime.block_on(run(&matches)))
+        .and_then(|runtime| runtime.block_on(run(environment, &matches)))
         .unwrap_or_else(|error| {
             let _ = writeln!(std::io::stderr(), "error: {error}");
             ExitCode::FAILURE
         })
 }
 
-async fn connect(matches: &ArgMatches, side: &str) -> Result<Cluster, Error> {
+async fn connect(
+    environment: &'static dyn Environment,
+    matches: &ArgMatches,
+    side: &str,
+) -> Result<Cluster, Error> {
     let options =
         cql_client::Options::from_prefixed_matches(matches, side).map_err(|e| e.to_string())?;
-    let session = cql_client::connect(&options)
+    let session = cql_client::connect(environment, &options)
         .await
         .map_err(|e| e.to_string())?;
     let level = matches.get_one::<String>(&format!("{side}-consistency"));
@@ -109,6 +117,7 @@ async fn connect(matches: &ArgMatches, side: &str) -> Result<Cluster, Error> {
         .iter()
         .find(|(name, _)| level.is_some_and(|l| l.eq_ignore_ascii_case(name)));
     Ok(Cluster {
+        environment,
         session,
         name: if side == "from" { "source" } else { "target" },
         consistency: level.expect("clap checks the level").1,
@@ -149,7 +158,10 @@ struct Copy {
     compares: bool,
 }
 
-async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
+async fn run(
+    environment: &'static dyn Environment,
+    matches: &ArgMatches,
+) -> Result<ExitCode, Error> {
     let has = |step| {
         matches
             .get_many::<String>("only")
@@ -160,8 +172,8 @@ async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
         return Err("--replication needs the step `schema`".into());
     }
     let (from, to) = (
-        connect(matches, "from").await?,
-        connect(matches, "to").await?,
+        connect(environment, matches, "from").await?,
+        connect(environment, matches, "to").await?,
     );
     if !from.hosts().await?.is_disjoint(&to.hosts().await?) {
         return Err("--from and --to are the same cluster; name the target with --to".into());
@@ -175,7 +187,9 @@ async fn run(matches: &ArgMatches) -> Result<ExitCode, Error> {
     let mut tables = tables(&from, &keyspaces, matches).await?;
     tables.retain(|_| has("rows") || has("compare"));
     let path: &PathBuf = matches.get_one("state").expect("it has a default");
-    let state = has("rows").then(|| State::open(path)).transpose()?;
+    let state = has("rows")
+        .then(|| State::open(path, environment.monotonic()))
+        .transpose()?;
     let mut refused = 0;
     for keyspace in keyspaces.iter().filter(|_| has("schema")) {
         refused += schema::copy(&from, &to, keyspace, replication.map(String::as_str)).await?;

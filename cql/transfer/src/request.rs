@@ -1,7 +1,8 @@
 //! Requests with values that are already bytes: retries, batches, and scans of token ranges.
 
 use std::ops::ControlFlow;
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use cql_client::describe_failure;
 use cql_types::{CqlType, Partitioner, TupleIter};
@@ -24,12 +25,6 @@ use crate::value::cql_type;
 pub(crate) const BATCH_BYTES: usize = 24 << 10;
 const NULL: i32 = -1;
 const UNSET: i32 = -2;
-
-/// Microseconds since the Unix epoch.
-pub(crate) fn now() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    since.map_or(0, |since| i64::try_from(since.as_micros()).unwrap_or(0))
-}
 
 /// Appends a bound value, or null.
 pub(crate) fn push_value(value: Option<&[u8]>, out: &mut Vec<u8>) {
@@ -184,6 +179,10 @@ impl WriteOutcome {
     }
 }
 
+/// Successive retries wait so many milliseconds apart. A prime, so that all delays occur.
+const JITTER_STEP: u64 = 1_237;
+static RETRIES: AtomicU64 = AtomicU64::new(0);
+
 /// How many attempts a request has.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retry(pub(crate) u32);
@@ -201,7 +200,7 @@ impl Retry {
         if again {
             // Requests that failed together do not return together.
             let millis = 100_u64 << attempt.min(6);
-            let jitter = now().unsigned_abs() % millis;
+            let jitter = RETRIES.fetch_add(JITTER_STEP, Ordering::Relaxed) % millis;
             tokio::time::sleep(Duration::from_millis(millis + jitter)).await;
         }
         again

@@ -10,6 +10,8 @@ mod admin;
 mod admin_thread;
 pub mod boot;
 mod certificates;
+mod client_environment;
+mod client_tunnels;
 mod compactions;
 mod completions;
 mod config_reload;

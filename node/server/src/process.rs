@@ -22,7 +22,7 @@ use crate::boot::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::rest_token::read_credentials;
 use crate::run::run;
-use crate::{completions, local, open_files};
+use crate::{client_environment, completions, local, open_files};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -40,12 +40,19 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
         Some(command) if command == "local" => return run_local(engines),
-        Some(command) if command == "cql" => return cql_shell::main(std::env::args_os().skip(1)),
+        Some(command) if command == "cql" => {
+            return cql_shell::main(client_environment::system(), std::env::args_os().skip(1));
+        }
         Some(command) if command == "copy" => {
-            return cql_transfer::main(std::env::args_os().skip(1));
+            return cql_transfer::main(client_environment::system(), std::env::args_os().skip(1));
         }
         Some(command) if command == "schema" => {
-            return schema_dsl::cli::main_as("messina schema", std::env::args_os().skip(2));
+            let environment = Some(client_environment::system());
+            return schema_dsl::cli::main_as(
+                "messina schema",
+                environment,
+                std::env::args_os().skip(2),
+            );
         }
         Some(command) if command == "backup" || command == "restore" => return backup(),
         Some(command) if command == "completions" => return print_completions(),

@@ -8,6 +8,7 @@
 mod algorithms;
 mod certificate;
 mod clients;
+mod cql_client;
 mod credentials;
 mod end_entity;
 mod errors;
@@ -22,6 +23,7 @@ mod truststore;
 mod verifier;
 
 pub use clients::{CertificateNames, ClientTls, TlsSession};
+pub use cql_client::{CqlClientTls, PemFile, Verification};
 pub use credentials::Credentials;
 pub use errors::{TlsError, explain_error};
 pub use handshake::{TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};

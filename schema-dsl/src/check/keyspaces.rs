@@ -9,7 +9,7 @@ use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::model::Keyspace;
 use crate::names::short_class;
-use crate::options::{self, BOOLEAN, Rule, check_entry};
+use crate::options::{self, BOOLEAN, Rule, check_entry, for_clusters_only};
 
 const SETTINGS: [&str; 4] = ["replication", "durable_writes", "tablets", "consistency"];
 const STRATEGIES: [&str; 4] = [
@@ -140,7 +140,7 @@ fn set(
 fn factors(class: &str, entries: &[(Name, Value)], diagnostics: &mut Vec<Diagnostic>) {
     let class = short_class(class);
     for (key, value) in entries {
-        diagnostics.extend(match (key.text.as_str(), class) {
+        let found = match (key.text.as_str(), class) {
             ("class", _) if !class.contains('.') && !STRATEGIES.contains(&class) => {
                 let message = format!("unknown replication strategy `{class}`");
                 let diagnostic = Diagnostic::warning(codes::S0208, value.span(), message);
@@ -158,6 +158,7 @@ fn factors(class: &str, entries: &[(Name, Value)], diagnostics: &mut Vec<Diagnos
                 check_entry(class, key, value, &[(name, Rule::Whole)])
             }
             _ => None,
-        });
+        };
+        diagnostics.extend(found.map(for_clusters_only));
     }
 }

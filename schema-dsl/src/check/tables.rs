@@ -487,9 +487,9 @@ impl Checker {
                 .is_some_and(|ttl| ttl > 0)
         {
             let message = "counters cannot expire, but the table has a `default_ttl`";
-            self.report(
+            self.report(options::for_clusters_only(
                 Diagnostic::error(codes::S0208, counter.span, message).help("remove the option"),
-            );
+            ));
         }
         let numbered = table
             .columns

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use clap::ArgMatches;
-use cql_client::{Options, describe_failure};
+use cql_client::{Environment, Options, describe_failure};
 use scylla::client::session::Session;
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::statement::Statement;
@@ -40,9 +40,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(flags: &ArgMatches) -> Result<Self, Error> {
+    pub(super) async fn open(
+        environment: &'static dyn Environment,
+        flags: &ArgMatches,
+    ) -> Result<Self, Error> {
         let options = Options::from_matches(flags)?;
-        let session = cql_client::connect_with(&options, |builder| {
+        let session = cql_client::connect_with(environment, &options, |builder| {
             builder
                 .fetch_schema_metadata(false)
                 .auto_await_schema_agreement(false)

@@ -6,7 +6,7 @@ use super::normal::speculation;
 use super::spec::OptionValue;
 use crate::ast::{Setting, Value};
 use crate::codes;
-use crate::diagnostic::Diagnostic;
+use crate::diagnostic::{Diagnostic, Severity};
 use crate::names::short_class;
 
 /// Twenty years.
@@ -45,6 +45,19 @@ pub(crate) enum Rule {
 }
 
 pub(crate) const BOOLEAN: Rule = Rule::Word(&["true", "false"]);
+
+/// Turns an error into the warning that only `plan` and `apply` refuse, since released versions compile files with such values.
+pub(crate) fn for_clusters_only(diagnostic: Diagnostic) -> Diagnostic {
+    if diagnostic.severity == Severity::Error {
+        Diagnostic {
+            code: codes::S0221,
+            severity: Severity::Warning,
+            ..diagnostic
+        }
+    } else {
+        diagnostic
+    }
+}
 
 pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Vec<Diagnostic>) {
     let name = setting.name.text.as_str();

@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cql_client::Environment;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
 use super::detect::Target;
@@ -86,17 +87,23 @@ impl Files {
     }
 
     /// The thread ends with the files, or when the receiver is dropped.
-    pub(super) fn read(self, target: Arc<Target>) -> Receiver<Message<Chunk>> {
+    pub(super) fn read(
+        self,
+        environment: &dyn Environment,
+        target: Arc<Target>,
+    ) -> Result<Receiver<Message<Chunk>>, Error> {
         let (sender, receiver) = mpsc::channel(2);
         // Not a thread of the runtime, which would wait for it while it waits for a terminal.
-        std::thread::spawn(move || {
+        let job = Box::new(move || {
             let read = std::panic::AssertUnwindSafe(|| self.send(&target, &sender));
             let result = std::panic::catch_unwind(read);
             if let Err(why) = result.unwrap_or_else(|_| Err("the reader has crashed".to_owned())) {
                 let _ = sender.blocking_send(Message::Failed(why));
             }
         });
-        receiver
+        let started = environment.spawn_thread("COPY reader", job);
+        started.map_err(|error| format!("cannot start a thread: {error}"))?;
+        Ok(receiver)
     }
 
     fn send(self, target: &Target, sender: &Sender<Message<Chunk>>) -> Result<(), String> {

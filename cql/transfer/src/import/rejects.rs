@@ -87,6 +87,10 @@ impl Rejects {
             let mut names =
                 (1..u32::MAX).map(|number| self.path.with_added_extension(number.to_string()));
             let free = names.find(|name| !name.exists());
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "the user's files are no part of a node"
+            )]
             fs::rename(&self.path, free.ok_or(io::ErrorKind::AlreadyExists)?)?;
         }
         let file = File::options().create(true).append(true).open(&self.path)?;

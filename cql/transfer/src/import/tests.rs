@@ -61,6 +61,10 @@ fn rejected_rows_are_read_as_they_were_in_their_file() {
         rejects.add(&chunk, record, ": timeout");
     }
     let rejected = std::fs::read_to_string(&path).unwrap();
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the user's files are no part of a node"
+    )]
     std::fs::remove_file(path).unwrap();
     let rows = [r#"3 "2026-04-03" "Zoë" 1234.0"#, "4 null null null"];
     assert_eq!(read(COLUMNS, with, file)[2..], rows);

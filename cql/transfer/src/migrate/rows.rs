@@ -53,7 +53,8 @@ pub(super) async fn copy(
         schema::id(from.cluster, table).await?,
         schema::id(to.cluster, table).await?,
     ];
-    let (saved, is_resumed) = state.begin(&name, ids, split(RING, jobs * RANGES_PER_JOB))?;
+    let now = from.cluster.environment.wall_micros();
+    let (saved, is_resumed) = state.begin(&name, ids, split(RING, jobs * RANGES_PER_JOB), now)?;
     let columns = table.columns.iter().zip(&from.has_times);
     let untimed: Vec<&Column> = columns
         .filter(|(c, has)| c.is_multi_cell && !**has)
@@ -112,7 +113,7 @@ pub(super) async fn copy(
 impl Copy<'_> {
     async fn range(&self, at: usize, range: TokenRange) -> Result<(), Error> {
         let (mut rows, mut done) = (self.from.scan(range), range.0);
-        let mut is_blind = None;
+        let (mut is_blind, environment) = (None, self.from.cluster.environment);
         while let Some(page) = rows.page().await? {
             let Some(last) = page.last() else {
                 continue;
@@ -133,7 +134,8 @@ impl Copy<'_> {
             }
             // The last partition may go on in the next page.
             let after = last.token.saturating_sub(1).max(done);
-            self.state.advance(&self.name, at, after)?;
+            self.state
+                .advance(&self.name, at, after, environment.monotonic())?;
             let count = page.iter().filter(|row| !row.is_static).count() as u64;
             self.progress.advance(
                 share((done, after)),
@@ -143,7 +145,8 @@ impl Copy<'_> {
         }
         self.progress
             .advance(share((done, range.1)), self.rows.load(Ordering::Relaxed));
-        self.state.advance(&self.name, at, range.1)
+        self.state
+            .advance(&self.name, at, range.1, environment.monotonic())
     }
 
     /// Rows that the target does not have, grouped by replica.

@@ -3,7 +3,7 @@
 use std::collections::{HashSet, VecDeque};
 use std::net::IpAddr;
 
-use cql_client::describe_failure;
+use cql_client::{Environment, describe_failure};
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, to_literal, validate};
 use scylla::client::session::Session;
 use scylla::deserialize::row::DeserializeRow;
@@ -16,13 +16,12 @@ use scylla::value::CqlValue;
 
 use super::writes::is_list;
 use crate::error::Error;
-use crate::request::{
-    Bound, Retry, Scan, TokenRange, binds_tokens, each_row, now, prepare, push_value,
-};
+use crate::request::{Bound, Retry, Scan, TokenRange, binds_tokens, each_row, prepare, push_value};
 use crate::table::{Column, Kind, Table, joined};
 use crate::value::cql_type;
 
 pub(super) struct Cluster {
+    pub(super) environment: &'static dyn Environment,
     pub(super) session: Session,
     /// `source` or `target`.
     pub(super) name: &'static str,
@@ -308,7 +307,8 @@ impl<'a> Source<'a> {
         page: &QueryRowsResult,
         partition: &mut Vec<Vec<u8>>,
     ) -> Result<Vec<Row>, Error> {
-        let (mut rows, read_at) = (Vec::with_capacity(page.rows_num()), now() / 1_000_000);
+        let read_at = self.cluster.environment.wall_micros() / 1_000_000;
+        let mut rows = Vec::with_capacity(page.rows_num());
         let columns = &self.table.columns;
         let partition_len = columns.iter().filter(|c| c.kind == Kind::Partition).count();
         let key_len = columns.iter().filter(|c| c.is_key()).count();

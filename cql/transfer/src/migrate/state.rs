@@ -1,16 +1,21 @@
 //! The state file: the token ranges that are left of each table. It is replaced whole, so a crash cannot tear it.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the user's files are no part of a node"
+)]
+
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::request::{TokenRange, now};
+use crate::request::TokenRange;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -35,12 +40,12 @@ pub(super) struct State {
     /// Two copies at once would both add to the counters.
     lock: PathBuf,
     _locked: File,
-    /// With the time of the last save.
-    contents: Mutex<(Contents, Instant)>,
+    /// With the monotonic time of the last periodic save.
+    contents: Mutex<(Contents, Duration)>,
 }
 
 impl State {
-    pub(super) fn open(path: &Path) -> Result<Self, Error> {
+    pub(super) fn open(path: &Path, now: Duration) -> Result<Self, Error> {
         let (shown, lock) = (path.display(), path.with_added_extension("lock"));
         let locked = File::options().create(true).append(true).open(&lock);
         let locked = locked.map_err(|error| failure(path, &error))?;
@@ -50,7 +55,7 @@ impl State {
             }
             fs::TryLockError::Error(error) => failure(path, &error),
         })?;
-        let contents = Mutex::new((Contents::default(), Instant::now()));
+        let contents = Mutex::new((Contents::default(), now));
         let state = Self {
             path: path.to_owned(),
             lock,
@@ -75,6 +80,7 @@ impl State {
         table: &str,
         ids: [String; 2],
         ranges: Vec<TokenRange>,
+        now_micros: i64,
     ) -> Result<(Saved, bool), Error> {
         let earlier = self.contents.lock().0.tables.get(table).cloned();
         if let Some(saved) = earlier.filter(|saved| saved.ids == ids) {
@@ -82,7 +88,7 @@ impl State {
         }
         let saved = Saved {
             ids,
-            started: now(),
+            started: now_micros,
             ranges,
             refused: 0,
         };
@@ -95,7 +101,13 @@ impl State {
     }
 
     /// The target has all rows of a range up to this token.
-    pub(super) fn advance(&self, table: &str, range: usize, token: i64) -> Result<(), Error> {
+    pub(super) fn advance(
+        &self,
+        table: &str,
+        range: usize,
+        token: i64,
+        now: Duration,
+    ) -> Result<(), Error> {
         let mut contents = self.contents.lock();
         if let Some((after, _)) = contents
             .0
@@ -105,7 +117,10 @@ impl State {
         {
             *after = token;
         }
-        let is_due = contents.1.elapsed() >= SAVE_INTERVAL;
+        let is_due = now >= contents.1 + SAVE_INTERVAL;
+        if is_due {
+            contents.1 = now;
+        }
         drop(contents);
         if is_due { self.save() } else { Ok(()) }
     }
@@ -122,8 +137,7 @@ impl State {
     }
 
     pub(super) fn save(&self) -> Result<(), Error> {
-        let mut contents = self.contents.lock();
-        contents.1 = Instant::now();
+        let contents = self.contents.lock();
         let saved = if contents.0.tables.is_empty() {
             fs::remove_file(&self.path).or_else(|e| {
                 if e.kind() == ErrorKind::NotFound {
@@ -170,14 +184,14 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("state");
         let ids = |target: &str| ["a".to_owned(), target.to_owned()];
-        let state = State::open(&path).unwrap();
-        state.begin("t", ids("b"), vec![(0, 9)]).unwrap();
+        let state = State::open(&path, Duration::ZERO).unwrap();
+        state.begin("t", ids("b"), vec![(0, 9)], 0).unwrap();
         state
-            .advance("t", 0, 4)
+            .advance("t", 0, 4, Duration::ZERO)
             .and_then(|()| state.save())
             .unwrap();
         assert!(
-            State::open(&path)
+            State::open(&path, Duration::ZERO)
                 .err()
                 .unwrap()
                 .0
@@ -185,13 +199,21 @@ mod tests {
         );
         drop(state);
 
-        let state = State::open(&path).unwrap();
+        let state = State::open(&path, Duration::ZERO).unwrap();
         assert_eq!(
-            state.begin("t", ids("b"), vec![(0, 9)]).unwrap().0.ranges,
+            state
+                .begin("t", ids("b"), vec![(0, 9)], 0)
+                .unwrap()
+                .0
+                .ranges,
             [(4, 9)]
         );
         assert_eq!(
-            state.begin("t", ids("c"), vec![(0, 9)]).unwrap().0.ranges,
+            state
+                .begin("t", ids("c"), vec![(0, 9)], 0)
+                .unwrap()
+                .0
+                .ranges,
             [(0, 9)]
         );
         state.forget("t").unwrap();
@@ -200,7 +222,7 @@ mod tests {
 
         fs::write(&path, "{}").unwrap();
         assert!(
-            State::open(&path)
+            State::open(&path, Duration::ZERO)
                 .err()
                 .unwrap()
                 .0

@@ -1,8 +1,11 @@
-//! The TLS configuration of a client.
+//! TLS of the client commands, such as `messina cql`.
 
-use std::path::{Path, PathBuf};
+use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
@@ -10,82 +13,64 @@ use tokio_rustls::rustls::client::{verify_server_cert_signed_by_trust_anchor, ve
 use tokio_rustls::rustls::crypto::{
     WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
 };
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
     self, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
 
-/// Where Debian, Red Hat and SUSE, and Alpine and macOS keep the system's authorities.
-const SYSTEM_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+use crate::pem;
 
-/// What a node's certificate must satisfy.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Verify {
-    /// It is one of the trusted certificates itself, or it is signed by one and names the contact point or the node's IP address.
-    #[default]
+/// A file in PEM, with its name for messages.
+pub type PemFile<'a> = (&'a str, &'a [u8]);
+
+/// How much of a node's certificate is verified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verification {
+    /// Its chain, and that it names the contact point or the node's address.
     Full,
-    /// It is one of the trusted certificates, or signed by one.
-    Certificate,
+    /// Its chain.
+    Chain,
     /// Nothing.
     None,
 }
 
-/// Files in PEM.
-#[derive(Clone, Debug, Default)]
-pub struct Tls {
-    /// The trusted certificates; `None` for the system's.
-    pub authorities: Option<PathBuf>,
-    /// The client's certificate and its key.
-    pub identity: Option<(PathBuf, PathBuf)>,
-    /// What to check.
-    pub verify: Verify,
+/// Connects to the nodes of one cluster.
+#[derive(Debug, Clone)]
+pub struct CqlClientTls {
+    config: Arc<ClientConfig>,
+    host: Option<ServerName<'static>>,
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let mut bytes =
-        std::fs::read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    // Byte order marks and the zeros of UTF-16 are no part of PEM.
-    bytes.retain(|byte| (1..0x80).contains(byte));
-    Ok(bytes)
+fn certificates((name, file): PemFile<'_>) -> Result<Vec<CertificateDer<'static>>, String> {
+    pem::certificates(&format!("file {name}"), file)
 }
 
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&read(path)?).collect();
-    all.ok().filter(|all| !all.is_empty()).ok_or_else(|| {
-        format!(
-            "{} is not a PEM certificate: it needs a complete block from -----BEGIN CERTIFICATE----- to its END",
-            path.display()
-        )
-    })
-}
-
-impl Tls {
-    /// For connections to the cluster of `host`.
-    pub(crate) fn config(&self, host: &str) -> Result<Arc<ClientConfig>, String> {
+impl CqlClientTls {
+    /// `host` is the contact point; `identity` is the client's certificate and its key.
+    ///
+    /// # Errors
+    /// Which file is unusable, and why.
+    pub fn new(
+        host: &str,
+        verify: Verification,
+        authorities: Option<PemFile<'_>>,
+        identity: Option<[PemFile<'_>; 2]>,
+    ) -> Result<Self, String> {
         #[expect(deprecated, reason = "the alternative takes minutes to build")]
         let provider = rustls::crypto::ring::default_provider();
-        let system = || {
-            SYSTEM_BUNDLES
-                .iter()
-                .map(Path::new)
-                .find(|path| path.exists())
-        };
-        let trusted = self.authorities.as_deref().or_else(system);
-        let trusted = trusted.map(certificates).transpose()?.unwrap_or_default();
+        let trusted = authorities
+            .map(certificates)
+            .transpose()?
+            .unwrap_or_default();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(trusted.iter().cloned());
+        let host = ServerName::try_from(host.to_owned()).ok();
         let verifier = Verifier {
             trusted,
             roots,
-            host: ServerName::try_from(host.to_owned()).ok(),
-            verify: self.verify,
+            host: host.clone(),
+            verify,
             algorithms: provider.signature_verification_algorithms,
         };
         let builder = ClientConfig::builder_with_provider(Arc::new(provider))
@@ -93,17 +78,39 @@ impl Tls {
             .map_err(|error| error.to_string())?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
-        let Some((certificate, key)) = &self.identity else {
-            return Ok(Arc::new(builder.with_no_client_auth()));
+        let config = match identity {
+            None => builder.with_no_client_auth(),
+            Some([certificate, (name, key)]) => {
+                let key =
+                    pem::private_key(key).map_err(|why| format!("cannot use {name}: {why}"))?;
+                let config = builder.with_client_auth_cert(certificates(certificate)?, key);
+                config
+                    .map_err(|error| format!("cannot use {name} with {}: {error}", certificate.0))?
+            }
         };
-        let name = key.display();
-        let key = PrivateKeyDer::from_pem_slice(&read(key)?).map_err(|_| {
-            format!("{name} has no unencrypted PEM key; `openssl pkey -in OLD -out NEW` removes a password")
-        })?;
-        let config = builder.with_client_auth_cert(certificates(certificate)?, key);
-        config
-            .map(Arc::new)
-            .map_err(|error| format!("cannot use {name} with {}: {error}", certificate.display()))
+        Ok(Self {
+            config: Arc::new(config),
+            host,
+        })
+    }
+
+    /// Performs the handshake. The server name is the host's for the contact point, and otherwise the address.
+    ///
+    /// # Errors
+    /// The socket's; the certificate is not trusted, or not for this node.
+    ///
+    /// # Cancel safety
+    /// Safe; the socket is closed.
+    pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        address: IpAddr,
+        is_contact_point: bool,
+        socket: S,
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Unpin + use<S>> {
+        let host = self.host.clone().filter(|_| is_contact_point);
+        TlsConnector::from(Arc::clone(&self.config))
+            .connect(host.unwrap_or_else(|| address.into()), socket)
+            .await
     }
 }
 
@@ -113,7 +120,7 @@ struct Verifier {
     trusted: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     host: Option<ServerName<'static>>,
-    verify: Verify,
+    verify: Verification,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -127,7 +134,7 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         // A certificate that is itself trusted is pinned: neither its names nor its dates count.
-        if self.verify != Verify::None && !self.trusted.contains(certificate) {
+        if self.verify != Verification::None && !self.trusted.contains(certificate) {
             let parsed = ParsedCertificate::try_from(certificate)?;
             let algorithms = self.algorithms.all;
             verify_server_cert_signed_by_trust_anchor(
@@ -138,7 +145,7 @@ impl ServerCertVerifier for Verifier {
                 algorithms,
             )?;
             let names = |host| verify_server_name(&parsed, host).is_ok();
-            if self.verify == Verify::Full && !self.host.as_ref().is_some_and(names) {
+            if self.verify == Verification::Full && !self.host.as_ref().is_some_and(names) {
                 verify_server_name(&parsed, address)?;
             }
         }

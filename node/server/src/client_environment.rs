@@ -1,0 +1,55 @@
+//! The clock, threads and sockets of `messina cql`, `messina copy` and `messina schema`.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_client::{Environment, Job, Options, Tls, Tunnels};
+use node_env::{Clock as _, SystemClock};
+use tokio::net::{TcpStream, lookup_host};
+
+use crate::client_tunnels::TlsTunnels;
+
+struct System(SystemClock);
+
+/// For the one command of this process.
+pub(crate) fn system() -> &'static dyn Environment {
+    Box::leak(Box::new(System(SystemClock::new())))
+}
+
+#[async_trait::async_trait]
+impl Environment for System {
+    fn monotonic(&self) -> Duration {
+        self.0.monotonic()
+    }
+
+    fn wall_micros(&self) -> i64 {
+        self.0.wall_micros()
+    }
+
+    fn spawn_thread(&self, name: &str, job: Job) -> io::Result<()> {
+        let thread = std::thread::Builder::new().name(name.to_owned());
+        thread.spawn(job).map(drop)
+    }
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no node runs here, and each command bounds its jobs"
+    )]
+    fn spawn_blocking(&self, job: Job) {
+        tokio::task::spawn_blocking(job);
+    }
+
+    async fn resolve(&self, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+        Ok(lookup_host((host, port)).await?.collect())
+    }
+
+    async fn probe(&self, address: SocketAddr) -> io::Result<()> {
+        TcpStream::connect(address).await.map(drop)
+    }
+
+    fn tunnels(&self, tls: &Tls, options: &Options) -> Result<Arc<dyn Tunnels>, String> {
+        Ok(Arc::new(TlsTunnels::new(tls, options)?))
+    }
+}

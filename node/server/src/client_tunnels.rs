@@ -1,0 +1,183 @@
+//! TLS beside the driver, whose own needs aws-lc and sends no server name. The driver dials a loopback port for each node, and a task relays.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use cql_client::{Options, Tls, Tunnels, Verify};
+use node_tls::{CqlClientTls, Verification};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// Where Debian, Red Hat and SUSE, and Alpine and macOS keep the system's authorities.
+const SYSTEM_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+/// The tunnels to the nodes of one cluster.
+pub(crate) struct TlsTunnels {
+    relay: Arc<Relay>,
+    /// The entrance for each node, and the tasks that listen there.
+    entrances: Mutex<(BTreeMap<SocketAddr, SocketAddr>, JoinSet<()>)>,
+}
+
+struct Relay {
+    tls: CqlClientTls,
+    has_identity: bool,
+    timeout: Duration,
+    first_error: OnceLock<String>,
+}
+
+fn read(path: &Path) -> Result<(String, Vec<u8>), String> {
+    let name = path.display().to_string();
+    let bytes = std::fs::read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
+    Ok((name, bytes))
+}
+
+fn borrowed((name, bytes): &(String, Vec<u8>)) -> (&str, &[u8]) {
+    (name, bytes)
+}
+
+impl TlsTunnels {
+    pub(crate) fn new(tls: &Tls, options: &Options) -> Result<Self, String> {
+        let system = || {
+            SYSTEM_BUNDLES
+                .iter()
+                .map(Path::new)
+                .find(|path| path.exists())
+        };
+        let authorities = tls.authorities.as_deref().or_else(system);
+        let authorities = authorities.map(read).transpose()?;
+        let identity = match &tls.identity {
+            Some((certificate, key)) => Some([read(certificate)?, read(key)?]),
+            None => None,
+        };
+        let verification = match tls.verify {
+            Verify::Full => Verification::Full,
+            Verify::Certificate => Verification::Chain,
+            Verify::None => Verification::None,
+        };
+        let relay = Relay {
+            tls: CqlClientTls::new(
+                &options.host,
+                verification,
+                authorities.as_ref().map(borrowed),
+                identity
+                    .as_ref()
+                    .map(|files| files.each_ref().map(borrowed)),
+            )?,
+            has_identity: identity.is_some(),
+            timeout: options.connect_timeout,
+            first_error: OnceLock::new(),
+        };
+        Ok(Self {
+            relay: Arc::new(relay),
+            entrances: Mutex::default(),
+        })
+    }
+}
+
+#[async_trait::async_trait]
+impl Tunnels for TlsTunnels {
+    async fn entrance(&self, node: SocketAddr, is_contact_point: bool) -> io::Result<SocketAddr> {
+        let (entrances, tasks) = &mut *self.entrances.lock().await;
+        if let Some(entrance) = entrances.get(&node) {
+            return Ok(*entrance);
+        }
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let entrance = listener.local_addr()?;
+        entrances.insert(node, entrance);
+        tasks.spawn(Arc::clone(&self.relay).serve(listener, node, is_contact_point));
+        Ok(entrance)
+    }
+
+    fn first_error(&self) -> Option<&str> {
+        self.relay.first_error.get().map(String::as_str)
+    }
+}
+
+impl Relay {
+    async fn serve(
+        self: Arc<Self>,
+        listener: TcpListener,
+        node: SocketAddr,
+        is_contact_point: bool,
+    ) {
+        let mut connections = JoinSet::new();
+        loop {
+            let Ok((mut driver, _)) = listener.accept().await else {
+                // Out of file descriptors, until a connection ends.
+                tokio::time::sleep(Duration::from_millis(100)).await;
+                continue;
+            };
+            while connections.try_join_next().is_some() {}
+            let this = Arc::clone(&self);
+            connections.spawn(async move {
+                if let Err(error) = this.relay(&mut driver, node, is_contact_point).await {
+                    this.first_error.get_or_init(|| error.to_string());
+                }
+            });
+        }
+    }
+
+    async fn relay(
+        &self,
+        driver: &mut TcpStream,
+        node: SocketAddr,
+        is_contact_point: bool,
+    ) -> io::Result<()> {
+        // Other programs on the machine must not borrow the client certificate.
+        if self.has_identity && !is_from_this_process(driver)? {
+            return Err(io::Error::other("another process dialed the tunnel"));
+        }
+        let handshake = async {
+            let socket = TcpStream::connect(node).await?;
+            socket.set_nodelay(true)?;
+            self.tls.connect(node.ip(), is_contact_point, socket).await
+        };
+        let mut node = tokio::time::timeout(self.timeout, handshake).await??;
+        driver.set_nodelay(true)?;
+        tokio::io::copy_bidirectional_with_sizes(driver, &mut node, BUFFER_BYTES, BUFFER_BYTES)
+            .await?;
+        Ok(())
+    }
+}
+
+/// Whether the other end of an accepted connection is among this process's files.
+fn is_from_this_process(accepted: &TcpStream) -> io::Result<bool> {
+    let spell = |address: SocketAddr| match address {
+        SocketAddr::V4(address) => {
+            format!(
+                "{:08X}:{:04X}",
+                u32::from_ne_bytes(address.ip().octets()),
+                address.port()
+            )
+        }
+        SocketAddr::V6(_) => unreachable!("tunnels listen on IPv4"),
+    };
+    let ends = format!(
+        " {} {} ",
+        spell(accepted.peer_addr()?),
+        spell(accepted.local_addr()?)
+    );
+    let table = std::fs::read_to_string("/proc/self/net/tcp")?;
+    let rows = table.lines().filter(|row| row.contains(&ends));
+    let inodes = rows.filter_map(|row| row.split_whitespace().nth(9));
+    let sockets: Vec<_> = inodes.map(|inode| format!("socket:[{inode}]")).collect();
+    let files = std::fs::read_dir("/proc/self/fd")?.flatten();
+    let mut targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
+    Ok(targets.any(|target| {
+        sockets
+            .iter()
+            .any(|socket| target.as_os_str() == socket.as_str())
+    }))
+}
