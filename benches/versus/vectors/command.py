@@ -38,7 +38,8 @@ def parse(arguments: Sequence[str], cpus: Sequence[int]) -> tuple[Options, int]:
     seconds = functools.partial(option, type=positive, metavar="SECONDS")
     option("--messina-only", "leave Cassandra out", action="store_true")
     option("--rows", "vectors to insert", type=positive, default=REAL_ROWS)
-    option("--memory", "MiB: --memory, or the JVM's heap", type=positive, default=2048)
+    # With less, Cassandra flushes the real rows in several parts.
+    option("--memory", "MiB: --memory, or the JVM's heap", type=positive, default=8192)
     option("--in-flight", "concurrent requests", type=positive, default=16, metavar="COUNT")
     seconds("--window", "length of the warm-up before each measurement", default=2)
     seconds("--max-warmup", "length of the first warm-up", default=60)
@@ -86,7 +87,9 @@ def main(arguments: Sequence[str], cpus: Sequence[int]) -> int:
                 # It has a client of its own, so latte is never run.
                 with bench.start(server, Path("latte"), options) as running:
                     waiting = replace(running, admin=replace(running.admin, timeout_s=COMPACTION_S))
-                    Run(waiting, vectors, results.setdefault(server.name, Results())).measure()
+                    steps = Run(waiting, vectors, results.setdefault(server.name, Results()))
+                    steps.prepare()
+                    steps.measure()
         finally:  # A failed or interrupted run reports what it has.
             text = f"{setup}\n\n{render(results)}\n"
             measured = {name: asdict(each) for name, each in results.items()}

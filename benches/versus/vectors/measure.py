@@ -47,10 +47,14 @@ class Run:
         options = self.bench.nodes.options
         return options.address_of(0), options.cql_port
 
+    def prepare(self) -> None:
+        self.load()
+        # Cassandra would build the same graph again, which takes longer than the inserts.
+        if sum(path.name.endswith("-Data.db") for path in self.bench.data_files()) != 1:
+            self.bench.compact()
+
     def measure(self) -> None:
         options, (unfiltered, *filters) = self.bench.nodes.options, self.data.truths
-        self.load()
-        self.bench.compact()
         with self.bench.unmeasured("warming up"):
             for truth in self.data.truths:
                 self.search(truth, LIMIT, options.max_warmup / (8 if truth.condition else 2))
