@@ -78,15 +78,18 @@ pub fn command() -> Command {
                     .help("Generate code for an application that uses this driver, not for a node"),
             ),
             import_command(),
-            with_paths("plan", "Print the CQL that takes a cluster to the files")
-                .arg(flag("check").help("Exit with status 1 if anything differs"))
-                .args(cql_client::args()),
-            with_paths("apply", "Change a cluster so that it matches the files")
-                .arg(
-                    flag("allow-destructive")
-                        .help("Also take steps that lose data or break queries"),
-                )
-                .args(cql_client::args()),
+            with_paths(
+                "plan",
+                "Print the CQL that takes a cluster to the files (`messina schema` only)",
+            )
+            .arg(flag("check").help("Exit with status 1 if anything differs"))
+            .args(cql_client::args()),
+            with_paths(
+                "apply",
+                "Change a cluster so that it matches the files (`messina schema` only)",
+            )
+            .arg(flag("allow-destructive").help("Also take steps that lose data or break queries"))
+            .args(cql_client::args()),
             with_paths("breaking", "Report breaking changes since an older version").args([
                 path("against")
                     .long("against")
@@ -126,7 +129,7 @@ pub fn command() -> Command {
 
 fn import_command() -> Command {
     Command::new("import")
-        .about("Print the schema file for the keyspaces of a cluster, or for the output of DESCRIBE")
+        .about("Print the schema file for the output of DESCRIBE, or for a cluster (`messina schema` only)")
         .args([
             Arg::new("PATH")
                 .value_name("FILE")

@@ -277,6 +277,9 @@ def test_tls_and_passwords(start, cql, terminal, tmp_path):
             assert remedy in cql(*arguments, status=1).stderr
             arguments += flags
         assert "cannot log in" in cql(*arguments, "-p", "wrong", status=1).stderr
+        assert "not trusted by client.pem" in cql(address, "--ssl-ca", "client.pem", status=1).stderr
+        other_key = ["--ssl-cert", "client.pem", "--ssl-key", "node.key"]
+        assert "node.key is not the key of client.pem" in cql(address, *other_key, status=1).stderr
         with mapped_port(cluster.nodes[0]) as (mapped, _):
             by_name = [mapped.replace("127.0.0.1", "localhost"), "--ssl-ca", "ca.pem", *arguments[6:]]
             assert "local" in cql(*by_name, "-e", ONE_ROW, CQL_PASSWORD="cassandra").stdout

@@ -205,8 +205,13 @@ fn explain_transport(options: &Options, error: &str) -> String {
             flag("ssl")
         )
     } else if has(&["UnknownIssuer", "CaUsedAsEndEntity", "BadSignature"]) {
+        let given = options
+            .tls
+            .as_ref()
+            .and_then(|tls| tls.authorities.as_ref());
+        let by = given.map_or("the system".to_owned(), |file| file.display().to_string());
         format!(
-            "the node's certificate is not trusted; give it or its authority with {}",
+            "the node's certificate is not trusted by {by}; give it or its authority with {}",
             flag("ssl-ca")
         )
     } else if has(&["not valid for name", "NotValidForName"]) {

@@ -84,8 +84,10 @@ impl CqlClientTls {
                 let key =
                     pem::private_key(key).map_err(|why| format!("cannot use {name}: {why}"))?;
                 let config = builder.with_client_auth_cert(certificates(certificate)?, key);
-                config
-                    .map_err(|error| format!("cannot use {name} with {}: {error}", certificate.0))?
+                config.map_err(|error| match error {
+ rustls::Error::InconsistentKeys(_) => format!("{name} is not the key of {}; give the key that the certificate was made with", certificate.0),
+ error => format!("cannot use {name} with {}: {error}", certificate.0),
+})?
             }
         };
         Ok(Self {
