@@ -25,7 +25,7 @@ const REQUESTS: usize = 8;
 const BATCH_STATEMENTS: usize = 100;
 /// With more, the cause is the table and not its rows.
 const REFUSED_MAX: u64 = 20;
-/// How long a write with an unknown outcome may still be under way. Servers give up after 2 s by default, and after 5 s for counters.
+/// How long a write with an unknown outcome may still be in flight. Servers give up after 2 s by default, and after 5 s for counters.
 const SETTLING: Duration = Duration::from_secs(6);
 
 struct Copy<'a> {
