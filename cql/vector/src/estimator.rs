@@ -189,7 +189,7 @@ impl Estimator {
             *bounds = *found;
             above |= found.simd_gt(cut).to_bitmask() << (half * BLOCK / 2);
         }
-        u32::try_from(above).unwrap_or(0)
+        u32::try_from(above).expect("a block has 32 codes")
     }
 }
 

@@ -193,7 +193,8 @@ impl<'s, S: Store> Growth<'s, S> {
                 .filter_map(|(key, code)| Some((key.clone(), code.clone()?)));
             members.extend(added);
         }
-        self.resize(id, |_| members.len().try_into().unwrap_or(u32::MAX));
+        let size = u32::try_from(members.len()).expect("long lists are split");
+        self.resize(id, |_| size);
         Ok(members)
     }
 
