@@ -60,6 +60,7 @@ async fn one_command_undoes_a_truncate_or_a_drop() {
     let mut node = with_rows(&[]).await;
     let script = "
         CREATE INDEX ON k.t (v) USING 'sai'
+        CREATE INDEX global_v ON k.t (v)
         CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.t WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)
         TRUNCATE k.t
         INSERT INTO k.t (p, v) VALUES (1, 'new')";
@@ -79,6 +80,9 @@ async fn one_command_undoes_a_truncate_or_a_drop() {
             assert_eq!(count(&node, table).await, 40);
             assert_eq!(count(&node, &format!("{table} WHERE v = 'old'")).await, 39);
         }
+        messina(&node, "nodetool viewcheck k global_v")
+            .await
+            .unwrap();
     }
     messina(&node, "nodetool clearsnapshot --all")
         .await

@@ -21,7 +21,7 @@ fn views(keyspace: &Keyspace) -> impl Iterator<Item = &Arc<Table>> {
 
 /// An index that is named like a materialized view is reached as `<table>.<index>`.
 fn view_named<'k>(keyspace: &'k Keyspace, name: &str) -> Option<&'k Arc<Table>> {
-    let exact = keyspace.table(name).filter(|one| one.view.is_some());
+    let exact = keyspace.tables.get(name).filter(|one| one.view.is_some());
     exact.or_else(|| views(keyspace).find(|one| operator_name(one) == name))
 }
 
