@@ -29,6 +29,7 @@ mod latency;
 mod limits;
 mod login;
 mod outbound;
+mod plan_cache;
 mod policy;
 mod rate_limit;
 mod responder;

@@ -31,6 +31,7 @@ use crate::clients::Clients;
 use crate::counters::RequestCounters;
 use crate::failure;
 use crate::limits::QueryLimits;
+use crate::plan_cache::PlanCache;
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::{
@@ -51,6 +52,7 @@ pub struct Executor {
     pub(super) limits: Setting<QueryLimits>,
     pub(super) offload: Rc<OffloadQueue>,
     conditionals: Rc<Conditionals>,
+    plans: Rc<PlanCache>,
     /// One PRUNE at a time: each holds about 10 MB.
     pub(super) prunes: Arc<Semaphore>,
 }
@@ -88,6 +90,7 @@ impl Executor {
             limits: Setting::from(&clients.limits),
             offload,
             conditionals: Rc::new(Conditionals::new(counters)),
+            plans: Rc::default(),
             prunes: Arc::new(Semaphore::new(1)),
         }
     }
@@ -125,15 +128,26 @@ impl Executor {
         let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
         self.coordinator
             .note(|| "Parsing and planning the statement".to_owned());
-        let statement = Statement::plan(&state, keyspace, query.text)
-            .inspect_err(|error| session.caller.audit_denial(query.text, error))?;
+        let audit = |error: &ErrorBody| session.caller.audit_denial(query.text, error);
+        let (planned, cached);
+        // A text with its values in it seldom comes again.
+        let statement = if parameters.values.is_empty() {
+            planned = Statement::plan(&state, keyspace, query.text).inspect_err(audit)?;
+            &planned
+        } else {
+            cached = self
+                .plans
+                .plan(&state, keyspace, query.text)
+                .inspect_err(audit)?;
+            &*cached
+        };
         self.recorder
             .begin(&statement.subject, false, || statement.normalized());
         let execution = Execution::new(
             responder,
             &session.caller,
             &state,
-            &statement,
+            statement,
             parameters,
             self.context(),
         )?;
