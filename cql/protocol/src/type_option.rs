@@ -3,6 +3,7 @@
 //! Types that came after a version are sent to its clients as a custom type with the class name
 //! that their drivers know; so are vectors, which have no code of their own.
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
@@ -54,7 +55,7 @@ fn scalar_code(ty: &CqlType, version: Version) -> Option<u16> {
         }
         scalar => SCALARS
             .iter()
-            .find(|(_, known)| known == scalar)
+            .find(|(_, known)| discriminant(known) == discriminant(scalar))
             .map(|(code, _)| *code),
     }
 }

@@ -95,7 +95,8 @@ impl ColumnsMetadata {
 }
 
 fn encode(columns: &[ColumnSpec<'_>], same_table: bool, version: Version) -> Bytes {
-    let mut out = BytesMut::new();
+    // Enough for usual names and types.
+    let mut out = BytesMut::with_capacity(columns.len().min(1) * 48 + columns.len() * 16);
     if let (true, Some(first)) = (same_table, columns.first()) {
         write::string(&mut out, first.keyspace);
         write::string(&mut out, first.table);
