@@ -1,8 +1,8 @@
 //! The cases, and their requests, encoded before anything is measured.
 
 use bytes::BytesMut;
-use cql_protocol::OutgoingParameters;
-use cql_types::Consistency;
+use cql_protocol::{OutgoingParameters, OutgoingValues};
+use cql_types::{Bound, Consistency};
 use messina_benches::BenchResult;
 use messina_benches::pipeline::{ENCODER, execute_at};
 
@@ -13,6 +13,8 @@ const WINDOW: usize = 256;
 
 /// Bytes of each of the five columns.
 const COLUMN_BYTES: usize = 34;
+
+const READ: &str = "SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = ?";
 
 /// A kind of request, in the order in which they run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,12 +30,18 @@ pub(crate) enum Case {
     /// `Overwrite` and `Read` by statements with constants, each parsed and planned.
     TextOverwrite,
     TextRead,
+    /// `Read` by a statement with a marker that is not prepared.
+    UnpreparedRead,
     /// INSERT into wide partitions.
     Points,
     /// SELECT of a wide partition in the memtable.
     Slice,
     /// SELECT of one row in the engine.
     EngineRead,
+    /// SELECT of 1,000 rows in the engine, each in a partition of its own.
+    Scan,
+    /// `count(*)` of all of them.
+    Count,
     /// SELECT of a wide partition in the engine.
     EngineSlice,
     /// INSERT over half of the rows of wide partitions in the engine.
@@ -50,16 +58,19 @@ pub(crate) enum Case {
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
         Self::Read,
         Self::TextOverwrite,
         Self::TextRead,
+        Self::UnpreparedRead,
         Self::Points,
         Self::Slice,
         Self::EngineRead,
+        Self::Scan,
+        Self::Count,
         Self::EngineSlice,
         Self::PointsAgain,
         Self::MergedSlice,
@@ -77,9 +88,12 @@ impl Case {
             Self::Read => "read",
             Self::TextOverwrite => "text-overwrite",
             Self::TextRead => "text-read",
+            Self::UnpreparedRead => "unprepared-read",
             Self::Points => "points",
             Self::Slice => "slice",
             Self::EngineRead => "engine-read",
+            Self::Scan => "scan",
+            Self::Count => "count",
             Self::EngineSlice => "engine-slice",
             Self::PointsAgain => "points-again",
             Self::MergedSlice => "merged-slice",
@@ -139,7 +153,6 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
         }
         let insert =
             "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)";
-        let read = "SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = ?";
         let point = "INSERT INTO bench.series (id, at, value, note) VALUES (?, ?, ?, ?)";
         let slice = "SELECT at, value FROM bench.series WHERE id = ?";
         let lwt_insert = "INSERT INTO bench.conditional (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?) IF NOT EXISTS";
@@ -151,7 +164,7 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             lwt_update: client.prepare(lwt_update).await?.id,
             counter: client.prepare(counter).await?.id,
             insert: client.prepare(insert).await?.id,
-            read: client.prepare(read).await?.id,
+            read: client.prepare(READ).await?.id,
             point: client.prepare(point).await?.id,
             slice: client.prepare(slice).await?.id,
         })
@@ -183,10 +196,12 @@ impl Frames {
             | Case::Points
             | Case::TextOverwrite
             | Case::TextRead
+            | Case::UnpreparedRead
             | Case::LwtInsert
             | Case::LwtUpdate
             | Case::Counter
             | Case::EngineRead => rows,
+            Case::Scan | Case::Count => 4,
             Case::PointsAgain => rows / 2,
             Case::Slice | Case::EngineSlice | Case::MergedSlice => rows / points,
         };
@@ -213,6 +228,15 @@ impl Frames {
     pub(crate) fn count(&self) -> u64 {
         self.windows.iter().map(|(_, count)| count).sum()
     }
+}
+
+fn query(out: &mut BytesMut, stream: i16, level: Consistency, text: &str, values: &[&[u8]]) {
+    let values = Vec::from_iter(values.iter().map(|value| Bound::Value(*value)));
+    let mut parameters = OutgoingParameters::new(level);
+    if !values.is_empty() {
+        parameters.values = OutgoingValues::Positional(&values);
+    }
+    ENCODER.query(out, stream, text, &parameters);
 }
 
 fn request(
@@ -271,6 +295,21 @@ fn request(
                 &[&row_key(number)],
             );
         }
+        Case::UnpreparedRead => query(out, stream, statements.level, READ, &[&row_key(number)]),
+        Case::Scan => query(
+            out,
+            stream,
+            statements.level,
+            "SELECT * FROM bench.standard LIMIT 1000",
+            &[],
+        ),
+        Case::Count => query(
+            out,
+            stream,
+            statements.level,
+            "SELECT count(*) FROM bench.standard",
+            &[],
+        ),
         Case::TextOverwrite | Case::TextRead => {
             let key = constant(&row_key(number));
             let text = if case == Case::TextRead {
@@ -283,12 +322,7 @@ fn request(
                     "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES ({key}, {values})"
                 )
             };
-            ENCODER.query(
-                out,
-                stream,
-                &text,
-                &OutgoingParameters::new(statements.level),
-            );
+            query(out, stream, statements.level, &text, &[]);
         }
         Case::Points | Case::PointsAgain => {
             let number = match case {

@@ -85,7 +85,15 @@ pub(super) fn write_visible(
     view: &RowFilterView<'_>,
     out: &mut Vec<u8>,
 ) -> RowVisibility {
-    if view.hides_nothing() && row.write_plain(|number| view.wanted.contains(number), out) {
+    let is_wanted = |number| view.wanted.contains(number);
+    let mut write_plain = || match row.plain_prefix(is_wanted) {
+        Some(prefix) => {
+            out.extend_from_slice(prefix);
+            true
+        }
+        None => row.write_plain(is_wanted, out),
+    };
+    if view.hides_nothing() && write_plain() {
         return RowVisibility {
             live: true,
             tombstones: 0,
@@ -246,7 +254,10 @@ mod tests {
         /// Digests of replicas are compared, whichever way their releases take.
         #[test]
         fn a_plain_row_gives_the_same_bytes_either_way(
-            cells in proptest::collection::btree_map(0_u16..80, (5_i64..7, 0_usize..200, any::<bool>()), 0..8),
+            cells in prop_oneof![
+                proptest::collection::btree_map(0_u16..80, (5_i64..7, 0_usize..200, any::<bool>()), 0..8),
+                proptest::collection::btree_map(0_u16..9, (5_i64..6, 0_usize..130, any::<bool>()), 0..5),
+            ],
         ) {
             let mut row = RowBuilder::new();
             row.liveness(Liveness::non_expiring(WriteTime(5)));
@@ -267,6 +278,8 @@ mod tests {
             let (mut plain, mut by_cell) = (Vec::new(), Vec::new());
             prop_assert!(row.as_ref().write_plain(|number| view.wanted.contains(number), &mut plain));
             prop_assert!(write_cell_by_cell(row.as_ref(), &view, &mut by_cell).live);
+            let prefix = row.as_ref().plain_prefix(|number| view.wanted.contains(number));
+            prop_assert!(prefix.is_none_or(|prefix| prefix == plain));
             prop_assert_eq!(plain, by_cell);
         }
     }

@@ -8,6 +8,7 @@ use super::result::ITEM_ROW;
 use super::{ColumnSet, Order, RowSource};
 use crate::clustering::Slice;
 use crate::codec::put_bytes;
+use crate::row::RowRef;
 
 /// Bytes of a row that are as much work as another row.
 const BYTES_OF_WORK: usize = 4096;
@@ -44,32 +45,69 @@ impl PlainSlice<'_> {
     ) -> Result<CopiedRows, S::Error> {
         let (start, end) = (self.slice.start.as_bytes(), self.slice.end.as_bytes());
         let mut copied = CopiedRows::default();
-        while let Some((key, row)) = source.current() {
-            let is_inside = match self.order {
-                Order::Forward => key < end,
-                Order::Reverse => key >= start,
-            };
-            let row_start = out.len();
-            out.push(ITEM_ROW);
-            put_bytes(out, key);
-            let length_at = out.len();
-            out.extend_from_slice(&[0; 4]);
-            if !(is_inside && row.write_plain(|number| self.wanted.contains(number), out)) {
-                out.truncate(row_start);
-                break;
-            }
-            let length = length_u32(out.len() - length_at - 4);
-            if let Some(slot) = out.get_mut(length_at..length_at + 4) {
-                slot.copy_from_slice(&length.to_le_bytes());
-            }
-            copied.last_key = length_at - key.len()..length_at;
-            copied.rows += 1;
-            copied.work += 1 + work_of(row.as_bytes().len());
-            source.advance()?;
-            if copied.work >= self.work_max || out.len() as u64 >= self.bytes_max {
-                break;
-            }
-        }
+        source.take_while(
+            #[inline(always)]
+            |key, row| {
+                let is_full = copied.work >= self.work_max || out.len() as u64 >= self.bytes_max;
+                let is_inside = match self.order {
+                    Order::Forward => is_before(key, end),
+                    Order::Reverse => !is_before(key, start),
+                };
+                if is_full && copied.rows > 0 || !is_inside {
+                    return false;
+                }
+                let Some(key_end) = self.write(key, row, out) else {
+                    return false;
+                };
+                copied.last_key = key_end - key.len()..key_end;
+                copied.rows += 1;
+                copied.work += 1 + work_of(row.as_bytes().len());
+                true
+            },
+        )?;
         Ok(copied)
+    }
+
+    /// Returns where the key ends in `out`; `None`, and nothing is written, if the row is not plain.
+    #[inline(always)]
+    fn write(&self, key: &[u8], row: RowRef<'_>, out: &mut Vec<u8>) -> Option<usize> {
+        let prefix = row.plain_prefix(|number| self.wanted.contains(number));
+        let (Some(prefix), Ok(key_length @ ..0x80)) = (prefix, u8::try_from(key.len())) else {
+            return self.write_by_column(key, row, out);
+        };
+        out.extend_from_slice(&[ITEM_ROW, key_length]);
+        out.extend_from_slice(key);
+        let key_end = out.len();
+        out.extend_from_slice(&length_u32(prefix.len()).to_le_bytes());
+        out.extend_from_slice(prefix);
+        Some(key_end)
+    }
+
+    #[inline(never)]
+    fn write_by_column(&self, key: &[u8], row: RowRef<'_>, out: &mut Vec<u8>) -> Option<usize> {
+        let row_start = out.len();
+        out.push(ITEM_ROW);
+        put_bytes(out, key);
+        let length_at = out.len();
+        out.extend_from_slice(&[0; 4]);
+        if !row.write_plain(|number| self.wanted.contains(number), out) {
+            out.truncate(row_start);
+            return None;
+        }
+        let length = length_u32(out.len() - length_at - 4);
+        if let Some(slot) = out.get_mut(length_at..length_at + 4) {
+            slot.copy_from_slice(&length.to_le_bytes());
+        }
+        Some(length_at)
+    }
+}
+
+/// The first byte tells a key from the start or end of its partition, which spares the call that compares the rest.
+#[inline(always)]
+fn is_before(key: &[u8], position: &[u8]) -> bool {
+    match (key.first(), position.first()) {
+        (_, None) => false,
+        (Some(a), Some(b)) if a != b => a < b,
+        _ => key < position,
     }
 }

@@ -268,7 +268,7 @@ pub struct ResultRows<'a> {
 impl<'a> Iterator for ResultRows<'a> {
     type Item = ResultRow<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<ResultRow<'a>> {
         loop {
             match self.reader.byte()? {

@@ -31,6 +31,24 @@ pub trait RowSource {
     /// The next row could not be fetched; the read fails.
     fn advance(&mut self) -> Result<(), Self::Error>;
 
+    /// Passes rows while `take` accepts them. The source then stands on the one that it declined.
+    ///
+    /// # Errors
+    /// As [`RowSource::advance`].
+    #[inline]
+    fn take_while(
+        &mut self,
+        mut take: impl FnMut(&[u8], RowRef<'_>) -> bool,
+    ) -> Result<(), Self::Error>
+    where
+        Self: Sized,
+    {
+        while self.current().is_some_and(|(key, row)| take(key, row)) {
+            self.advance()?;
+        }
+        Ok(())
+    }
+
     /// The part of the current row that holds a [position](crate::CellPosition), or else the next one behind it.
     ///
     /// Asked only while the current row is the head of a large one.
@@ -337,6 +355,21 @@ impl<E> SortedRows<E> {
 
 impl<E> RowSource for SortedRows<E> {
     type Error = E;
+
+    #[inline]
+    fn take_while(&mut self, mut take: impl FnMut(&[u8], RowRef<'_>) -> bool) -> Result<(), E> {
+        let RowCopies { bytes, ends, .. } = &self.rows;
+        let before = self.at.checked_sub(1).and_then(|before| ends.get(before));
+        let mut start = before.map_or(0, |(_, end)| *end);
+        for &(key_end, row_end) in ends.get(self.at..).unwrap_or_default() {
+            let row = bytes.get(start..key_end).zip(bytes.get(key_end..row_end));
+            if !row.is_some_and(|(key, row)| take(key, RowRef::trusted(row))) {
+                break;
+            }
+            (start, self.at) = (row_end, self.at + 1);
+        }
+        Ok(())
+    }
 
     fn current(&self) -> Option<(&[u8], RowRef<'_>)> {
         self.rows.get(self.at)

@@ -285,7 +285,7 @@ impl<'a> RawColumns<'a> {
 ///
 /// Answers its number, its bytes after the head (length, value), and the rest.
 #[inline]
-fn split_plain(bytes: &[u8], next_number: u32) -> Option<(u16, &[u8], &[u8])> {
+pub(super) fn split_plain(bytes: &[u8], next_number: u32) -> Option<(u16, &[u8], &[u8])> {
     let (head, body) = bytes.split_first()?;
     let len = *body.first()?;
     if *head >= HEAD_SKIP_MASK || len >= 0x80 {

@@ -105,7 +105,7 @@ impl Projection {
     ) -> Result<(), PlanError> {
         let mut rows = result.iter();
         let other = match PlainRows::of(self, table, ctx.ctx.now) {
-            Some(mut plain) => rows.find(|row| !plain.write(row, sink)),
+            Some(mut plain) => plain.write(&mut rows, sink),
             None => rows.next(),
         };
         let Some(other) = other else { return Ok(()) };

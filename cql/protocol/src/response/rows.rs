@@ -32,8 +32,23 @@ impl<'a> RowsWriter<'a> {
     }
 
     /// A cell. One that the frame has no room for is left out, and then the answer cannot be finished.
-    #[inline]
+    #[inline(always)]
     pub fn cell(&mut self, value: &[u8]) {
+        // Numbers and timestamps are copied with their length, and without a call.
+        if let [a, b, c, d, e, f, g, h] = *value {
+            self.frame
+                .body()
+                .extend_from_slice(&[0, 0, 0, 8, a, b, c, d, e, f, g, h]);
+        } else if let [a, b, c, d] = *value {
+            self.frame
+                .body()
+                .extend_from_slice(&[0, 0, 0, 4, a, b, c, d]);
+        } else {
+            self.any_cell(value);
+        }
+    }
+
+    fn any_cell(&mut self, value: &[u8]) {
         // As many short ones as a statement can name do no harm, and they are the usual ones.
         if value.len() <= SHORT || self.frame.fits(4 + value.len()) {
             write::bytes(self.frame.body(), value);
@@ -47,7 +62,7 @@ impl<'a> RowsWriter<'a> {
     }
 
     /// A cell, or one without a value.
-    #[inline]
+    #[inline(always)]
     pub fn cell_or_null(&mut self, value: Option<&[u8]>) {
         match value {
             Some(value) => self.cell(value),

@@ -95,6 +95,7 @@ pub struct ClusteringDecoder<'a> {
 impl<'a> ClusteringDecoder<'a> {
     /// A decoder at the first column of an encoded clustering.
     #[must_use]
+    #[inline]
     pub fn new(types: &'a [(CqlType, ComponentOrder)], input: &'a [u8]) -> Self {
         Self {
             types: types.iter(),
@@ -107,6 +108,7 @@ impl<'a> ClusteringDecoder<'a> {
     ///
     /// # Errors
     /// [`KeyError::Malformed`]; `out` may then hold part of a value.
+    #[inline(always)]
     pub fn next_into(&mut self, out: &mut Vec<u8>) -> Result<bool, KeyError> {
         let Some((ty, order)) = self.types.next() else {
             self.reader.expect(TERMINATOR)?;
@@ -126,7 +128,13 @@ impl<'a> ClusteringDecoder<'a> {
                 } else {
                     0
                 };
-                self.reader.payload(ty, out)?;
+                // The usual types of a time series, without the call.
+                match ty {
+                    CqlType::Int => self.reader.signed::<4>(out)?,
+                    CqlType::Timestamp => self.reader.signed::<8>(out)?,
+                    CqlType::BigInt => out.extend_from_slice(&self.reader.integer()?.to_be_bytes()),
+                    _ => self.reader.payload(ty, out)?,
+                }
                 self.reader.invert = 0;
             }
             mark if mark == empty && !is_escaped(ty) => {}
@@ -185,8 +193,11 @@ impl<'a> Reader<'a> {
         self.input.first().map(|byte| byte ^ self.invert)
     }
 
+    #[inline]
     pub(super) fn next(&mut self) -> Result<u8, KeyError> {
-        let (first, rest) = self.input.split_first().ok_or(malformed("truncated key"))?;
+        let Some((first, rest)) = self.input.split_first() else {
+            return Err(malformed("truncated key"));
+        };
         self.input = rest;
         Ok(first ^ self.invert)
     }
@@ -199,6 +210,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     fn array<const N: usize>(&mut self) -> Result<[u8; N], KeyError> {
         let (bytes, rest) = self
             .input
@@ -302,6 +314,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     fn signed<const N: usize>(&mut self, out: &mut Vec<u8>) -> Result<(), KeyError> {
         let mut bytes = self.array::<N>()?;
         if let [first, ..] = &mut bytes[..] {

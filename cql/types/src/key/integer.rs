@@ -17,6 +17,7 @@ pub(super) fn push(value: i64, out: &mut Vec<u8>) {
 }
 
 /// How many bytes an integer has that begins with these.
+#[inline]
 pub(super) fn len(first: u8, second: Option<u8>) -> usize {
     let invert = if first < 0x80 { 0xff } else { 0 };
     match (first ^ invert).leading_ones() {

@@ -8,7 +8,7 @@ use crate::{decimal, varint, vint};
 
 impl Reader<'_> {
     /// A `bigint`, or a `varint` of few digits.
-    #[inline]
+    #[inline(always)]
     pub(super) fn integer(&mut self) -> Result<i64, KeyError> {
         let (first, second) = match self.input {
             [first, second, ..] => (*first, Some(second ^ self.invert)),
@@ -16,10 +16,9 @@ impl Reader<'_> {
             [] => return Err(malformed("truncated key")),
         };
         let len = integer::len(first ^ self.invert, second);
-        let (bytes, rest) = self
-            .input
-            .split_at_checked(len)
-            .ok_or(malformed("truncated key"))?;
+        let Some((bytes, rest)) = self.input.split_at_checked(len) else {
+            return Err(malformed("truncated key"));
+        };
         self.input = rest;
         Ok(integer::decode(bytes, self.invert))
     }

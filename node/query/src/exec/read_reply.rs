@@ -384,7 +384,7 @@ impl RowSink for Sink<'_, '_> {
         self.left = self.width;
     }
 
-    #[inline]
+    #[inline(always)]
     fn cell(&mut self, value: Option<&[u8]>) {
         self.writer.cell_or_null(value);
         self.left -= 1;

@@ -135,6 +135,38 @@ impl Cursor {
         self.next_batch()
     }
 
+    /// Passes entries while `take` accepts them. Those beyond the batch are lent straight from the engine.
+    #[inline]
+    pub(super) fn take_while(
+        &mut self,
+        mut take: impl FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StorageError> {
+        while let Some((key, value)) = self.current() {
+            if !take(key, value) {
+                return Ok(());
+            }
+            let batch = &mut self.batch;
+            if batch.at + 1 == batch.bounds.len()
+                && let (Entries::Range { scan, .. }, None) = (&mut self.entries, &self.end)
+            {
+                batch.clear();
+                let has_more = scan.visit(|key, value| {
+                    if take(key, value) {
+                        return ControlFlow::Continue(());
+                    }
+                    batch.push(key, value);
+                    ControlFlow::Break(())
+                });
+                if !matches!(has_more, Ok(true)) {
+                    self.end = Some(Ok(()));
+                }
+                return has_more.map(drop);
+            }
+            self.advance()?;
+        }
+        Ok(())
+    }
+
     #[inline(never)]
     fn next_batch(&mut self) -> Result<(), StorageError> {
         let batch = &mut self.batch;

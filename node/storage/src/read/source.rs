@@ -64,6 +64,22 @@ impl EngineRows {
         Ok(())
     }
 
+    #[inline]
+    fn take_while(
+        &mut self,
+        mut take: impl FnMut(&[u8], RowRef<'_>) -> bool,
+    ) -> Result<(), StorageError> {
+        let prefix = &self.prefix;
+        self.cursor.take_while(|key, value| {
+            let clustering = prefix
+                .clustering_of_row(key)
+                .and_then(|range| key.get(range));
+            clustering.is_some_and(|clustering| take(clustering, RowRef::trusted(value)))
+        })?;
+        self.find_clustering();
+        Ok(())
+    }
+
     fn part(&mut self, place: &[u8]) -> Result<Option<RowPart>, StorageError> {
         let parts = match self.parts.take() {
             Some(parts) => parts,
@@ -108,6 +124,17 @@ impl RowSource for Source {
         match self {
             Self::Memory(rows) => rows.advance(),
             Self::Engine(rows) => rows.advance(),
+        }
+    }
+
+    #[inline]
+    fn take_while(
+        &mut self,
+        take: impl FnMut(&[u8], RowRef<'_>) -> bool,
+    ) -> Result<(), StorageError> {
+        match self {
+            Self::Memory(rows) => rows.take_while(take),
+            Self::Engine(rows) => rows.take_while(take),
         }
     }
 

@@ -1,6 +1,6 @@
 //! The usual result, which shows columns as they are stored. Its rows need no evaluation of terms.
 
-use cql_mutation::{ColumnRef, ResultRow};
+use cql_mutation::{ColumnRef, ResultRow, ResultRows, RowRef};
 use cql_schema::Table;
 use cql_types::{ClusteringDecoder, Seconds};
 
@@ -29,14 +29,57 @@ impl<'r> PlainRows<'r> {
         })
     }
 
-    /// Writes nothing and returns `false` for a row with a collection, or with a clustering that its key cannot give back.
+    /// Stops at a row with a collection, or with a clustering that its key cannot give back, and returns it.
     #[inline]
-    pub(super) fn write(&mut self, row: &ResultRow<'_>, sink: &mut impl RowSink) -> bool {
-        let (Some(key), Some(cells)) = (row.clustering, row.row) else {
-            return false;
-        };
+    pub(super) fn write<'a>(
+        &mut self,
+        rows: &mut ResultRows<'a>,
+        sink: &mut impl RowSink,
+    ) -> Option<ResultRow<'a>> {
         let mut values = [None; PLAIN_COLUMNS_MAX];
-        for (number, column) in cells.cells() {
+        let values = values
+            .get_mut(..self.projection.slots.len())
+            .unwrap_or_default();
+        // Where each clustering value begins, and the last one ends.
+        let mut bounds = [0; PLAIN_COLUMNS_MAX + 1];
+        for row in rows {
+            let (Some(key), Some(cells)) = (row.clustering, row.row) else {
+                return Some(row);
+            };
+            if !(self.find_values(cells, values) && self.decode_clustering(key, &mut bounds)) {
+                return Some(row);
+            }
+            sink.begin_row();
+            for item in &self.projection.items {
+                sink.cell(match item.term {
+                    Term::Column(Source::Cell(slot)) => values.get(slot).copied().flatten(),
+                    Term::Column(Source::Clustering(index)) => match bounds.get(index..) {
+                        Some([start, end, ..]) => self.clustering.get(*start..*end),
+                        _ => None,
+                    },
+                    Term::Column(Source::Partition(_)) => Some(row.partition.key),
+                    _ => unreachable!("a plain projection computes something"),
+                });
+            }
+        }
+        None
+    }
+
+    #[inline(always)]
+    fn find_values<'a>(&self, row: RowRef<'a>, values: &mut [Option<&'a [u8]>]) -> bool {
+        values.fill(None);
+        let is_usual = row.plain_values(|number, value| {
+            let slot = self.projection.slot_of.get(usize::from(number.0));
+            if let Some(slot) = slot.and_then(|slot| values.get_mut(usize::from(*slot))) {
+                *slot = Some(value);
+            }
+        });
+        is_usual || self.find_values_by_cell(row, values)
+    }
+
+    #[inline(never)]
+    fn find_values_by_cell<'a>(&self, row: RowRef<'a>, values: &mut [Option<&'a [u8]>]) -> bool {
+        for (number, column) in row.cells() {
             let slot = self.projection.slot_of.get(usize::from(number.0));
             match (
                 slot.and_then(|slot| values.get_mut(usize::from(*slot))),
@@ -47,34 +90,25 @@ impl<'r> PlainRows<'r> {
                 (None, _) => {}
             }
         }
-        // Where each clustering value begins, and the last one ends.
-        let mut bounds = [0; PLAIN_COLUMNS_MAX + 1];
-        if self.projection.reads_clustering {
-            if cells.written_clustering().is_some() {
-                return false;
-            }
-            let types = self.table.clustering_types();
-            let mut decoder = ClusteringDecoder::new(types, key);
-            self.clustering.clear();
-            for end in bounds.iter_mut().skip(1).take(types.len()) {
-                if decoder.next_into(&mut self.clustering) != Ok(true) {
-                    return false;
-                }
-                *end = self.clustering.len();
-            }
+        !self.projection.reads_clustering || row.written_clustering().is_none()
+    }
+
+    #[inline(always)]
+    fn decode_clustering(
+        &mut self,
+        key: &[u8],
+        bounds: &mut [usize; PLAIN_COLUMNS_MAX + 1],
+    ) -> bool {
+        if !self.projection.reads_clustering {
+            return true;
         }
-        sink.begin_row();
-        for item in &self.projection.items {
-            sink.cell(match item.term {
-                Term::Column(Source::Cell(slot)) => values.get(slot).copied().flatten(),
-                Term::Column(Source::Clustering(index)) => match bounds.get(index..) {
-                    Some([start, end, ..]) => self.clustering.get(*start..*end),
-                    _ => None,
-                },
-                Term::Column(Source::Partition(_)) => Some(row.partition.key),
-                _ => unreachable!("a plain projection computes something"),
-            });
-        }
-        true
+        let types = self.table.clustering_types();
+        let mut decoder = ClusteringDecoder::new(types, key);
+        self.clustering.clear();
+        bounds.iter_mut().skip(1).take(types.len()).all(|end| {
+            let is_decoded = matches!(decoder.next_into(&mut self.clustering), Ok(true));
+            *end = self.clustering.len();
+            is_decoded
+        })
     }
 }
