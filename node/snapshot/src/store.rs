@@ -221,13 +221,13 @@ impl Snapshots {
         let engine = match (open.remove(tag), &self.factory) {
             (Some(open), _) => open.engine,
             // Opening would create an empty database.
-            (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => factory.open(
-                &OpenOptions {
+            (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => {
+                let options = OpenOptions {
                     directory,
                     cache_bytes: CHECKPOINT_CACHE_BYTES,
-                },
-                Arc::new(KeepAll),
-            )?,
+                };
+                node_storage::with_decompression(factory.open(&options, Arc::new(KeepAll))?)?
+            }
             (None, _) => {
                 return Err(StepError::Permanent(format!(
                     "{} is no checkpoint of this engine",

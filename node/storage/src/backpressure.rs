@@ -5,13 +5,13 @@
 //! flush, at most [`ADMISSION_TIMEOUT`]. Without the second rule flushes would at some number of runs wait for a whole compaction,
 //! for seconds, and all writers with them.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::Engine;
 
 /// Nothing is delayed below this part of a limit, in permille.
-const UNTHROTTLED: u64 = 500;
+pub(crate) const UNTHROTTLED: u64 = 500;
 /// The square of how far a limit can be over [`UNTHROTTLED`].
 const OVER_MAX_SQUARED: u32 = 500 * 500;
 /// The longest delay of a write before the limit is reached.
@@ -20,9 +20,6 @@ const DELAY_MAX: Duration = Duration::from_millis(40);
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A memtable is sealed when it takes this part of the limit, in percent.
 const SEAL_PERCENT: u64 = 25;
-
-/// About a quarter of a millisecond of work.
-const ENTRIES_PER_YIELD: u64 = 256;
 
 /// The step before a write is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,33 +53,6 @@ impl CompactionBacklog {
     }
 }
 
-/// Makes flushes and compactions give way to the shards that they share a CPU with, unless writes wait for them.
-#[derive(Debug, Default)]
-pub(crate) struct CpuPriority {
-    /// A write was delayed since the last flush ended.
-    is_behind: AtomicBool,
-}
-
-impl CpuPriority {
-    pub(crate) fn set_behind(&self, is_behind: bool) {
-        self.is_behind.store(is_behind, Ordering::Relaxed);
-    }
-
-    /// Adds one to the entries that a loop has handled, and yields now and then.
-    pub(crate) fn count_entry(&self, entries: &mut u64) {
-        *entries += 1;
-        if entries.is_multiple_of(ENTRIES_PER_YIELD) {
-            self.yield_unless_behind();
-        }
-    }
-
-    pub(crate) fn yield_unless_behind(&self) {
-        if !self.is_behind.load(Ordering::Relaxed) {
-            node_env::spawn::yield_cpu();
-        }
-    }
-}
-
 /// The memory budget for unflushed rows of one shard.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemtableBudget {
@@ -90,12 +60,16 @@ pub(crate) struct MemtableBudget {
 }
 
 impl MemtableBudget {
-    /// `backlog` is in permille of its limit.
+    /// How near memory or `backlog` is to its limit. Both are in permille.
+    pub(crate) fn pressure(self, unflushed_bytes: u64, backlog: u64) -> u64 {
+        permille(unflushed_bytes, self.limit_bytes).max(backlog)
+    }
+
     pub(crate) fn admission(self, unflushed_bytes: u64, backlog: u64) -> Admission {
         if unflushed_bytes >= self.limit_bytes {
             return Admission::Wait;
         }
-        let full = permille(unflushed_bytes, self.limit_bytes).max(backlog);
+        let full = self.pressure(unflushed_bytes, backlog);
         // Quadratic: hardly anything at first, all of it at the limit.
         let over = u32::try_from(full.clamp(UNTHROTTLED, 1000) - UNTHROTTLED).unwrap_or(0);
         match over {

@@ -11,7 +11,8 @@
 //! the log of another node. The directory of the logs gets its file first: where the data has one, the logs must have the
 //! same, or acknowledged writes would be missing without a word.
 //!
-//! The first attached index makes the version 4, since an older program would flush rows without their postings.
+//! The first attached index or compression dictionary makes the version 4: an older program would flush rows without their
+//! postings, and misread compressed ones.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -57,11 +58,11 @@ const LSM_WAS: &str = "fjall";
 enum Format {
     /// That the directory is ours.
     First,
-    /// Also whose it is, which engine made it, and whether it may have attached indexes.
+    /// Also whose it is, which engine made it, and whether it may have attached indexes or compressed rows.
     Named {
         id: DirectoryId,
         engine: String,
-        has_indexes: bool,
+        is_version_4: bool,
     },
 }
 
@@ -72,9 +73,9 @@ impl fmt::Display for Format {
             Self::Named {
                 id,
                 engine,
-                has_indexes,
+                is_version_4,
             } => {
-                let version = if *has_indexes { 4 } else { 3 };
+                let version = if *is_version_4 { 4 } else { 3 };
                 write!(
                     f,
                     "messina data {version}\nidentity {id}\nengine {engine}\n"
@@ -102,7 +103,7 @@ impl Format {
         (number.to_string() == id && !engine.contains('\n')).then(|| Self::Named {
             id: number,
             engine: engine.to_owned(),
-            has_indexes: version == "4",
+            is_version_4: version == "4",
         })
     }
 }
@@ -172,7 +173,7 @@ pub(crate) fn claim(
     let format = Format::Named {
         id,
         engine: factory.name().to_owned(),
-        has_indexes: false,
+        is_version_4: false,
     };
     write_formats(files, directory, logs, &format)?;
     Ok(Directories { id, locks })
@@ -193,8 +194,8 @@ impl FormatUpgrade {
         }
     }
 
-    /// Comes before the first mark of an attached index. Blocks.
-    pub(crate) fn allow_indexes(&mut self) -> Result<(), StorageError> {
+    /// Comes before the first mark of an attached index, and the first dictionary. Blocks.
+    pub(crate) fn raise(&mut self) -> Result<(), StorageError> {
         let Some((directory, logs)) = &self.directories else {
             return Ok(());
         };
@@ -202,7 +203,7 @@ impl FormatUpgrade {
         match read_format(files, directory)? {
             // An earlier try may have failed before the name was durable.
             Some(Format::Named {
-                has_indexes: true, ..
+                is_version_4: true, ..
             }) => files.sync_dir(directory, SYNC_FORMAT_NAME)?,
             Some(Format::Named { id, engine, .. }) => {
                 write_formats(
@@ -212,7 +213,7 @@ impl FormatUpgrade {
                     &Format::Named {
                         id,
                         engine,
-                        has_indexes: true,
+                        is_version_4: true,
                     },
                 )?;
             }
@@ -382,7 +383,7 @@ mod tests {
         let named = |engine: &str| Format::Named {
             id: DirectoryId::parse("f1e").unwrap(),
             engine: engine.to_owned(),
-            has_indexes: false,
+            is_version_4: false,
         };
         let text = named("lsm").to_string();
         assert_eq!(

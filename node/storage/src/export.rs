@@ -70,7 +70,7 @@ pub enum SmallRows {
 const MUTATION_BYTES: usize = 32;
 
 /// A background scan offers its CPU to clients after so many bytes.
-pub(crate) const YIELD_BYTES: usize = 32 << 10;
+pub(crate) const YIELD_BYTES: usize = 16 << 10;
 
 struct Partition {
     token: Token,

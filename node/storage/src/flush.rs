@@ -20,6 +20,7 @@
 //! A step handles a few hundred rows, so that other work gets its share.
 
 mod copy;
+mod dictionaries;
 mod erase;
 mod index_build;
 mod large_row;
@@ -45,8 +46,10 @@ use backend::Engine;
 use cql_types::WriteTime;
 use node_env::{InjectedBugs, NodeClock, Waker};
 
-use crate::backpressure::{CompactionBacklog, CpuPriority};
+use crate::backpressure::CompactionBacklog;
 use crate::commitlog::{LogPosition, SharedLog};
+use crate::compression::catalog::CompressionCatalog;
+use crate::cpu_priority::CpuPriority;
 use crate::directories::FormatUpgrade;
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
@@ -106,6 +109,9 @@ pub(crate) struct FlushContext {
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) compression: Arc<CompressionCatalog>,
+    /// Of all spaces together.
+    pub(crate) dictionaries_max: usize,
     pub(crate) statistics: Arc<Statistics>,
     pub(crate) format: FormatUpgrade,
     pub(crate) clock: Arc<NodeClock>,

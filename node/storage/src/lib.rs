@@ -20,8 +20,10 @@
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `index` | attached indexes: postings, their marks, and the search for candidates |
+//! | `compression` | Zstandard for rows, and its dictionaries |
 //! | `row_cache` | flushed rows that were read singly |
 //! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
 //!
@@ -47,6 +49,8 @@ mod batch;
 mod commitlog;
 mod compaction;
 mod compaction_log;
+mod compression;
+mod cpu_priority;
 mod directories;
 mod directory_id;
 mod error;
@@ -86,6 +90,8 @@ pub use commitlog::{
     SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
 };
 pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
+pub use compression::codec::fuzz_compression;
+pub use compression::engine::with_decompression;
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use error::{StorageError, WriteError};

@@ -11,12 +11,15 @@ use node_env::files::FileLock;
 use node_env::{Env, FileError, Files, LoopHandle, Priority, Rng as _, offload};
 use parking_lot::Mutex;
 
-use crate::backpressure::{CompactionBacklog, CpuPriority};
+use crate::backpressure::CompactionBacklog;
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
 use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
 use crate::compaction::Compactor;
+use crate::compression::catalog::CompressionCatalog;
+use crate::compression::engine::CompressingEngine;
+use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
 use crate::directory_id::DirectoryId;
 use crate::error::StorageError;
@@ -55,6 +58,7 @@ pub(crate) struct Node {
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
     pub(crate) flush_worker: FlushWorker,
@@ -105,6 +109,7 @@ impl Node {
         }
         let hooks = Arc::new(CompactionFilter::default());
         let engine = open_engine(factory, &options, &hooks)?;
+        let compression = Arc::clone(&hooks.compression);
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
 
@@ -116,7 +121,9 @@ impl Node {
         let indexes = Arc::new(IndexCatalog::new(marks, &options));
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());
-        hooks.set(FilterContext {
+        let backlog = Arc::new(CompactionBacklog::default());
+        let filter = FilterContext {
+            backlog: Arc::clone(&backlog),
             cpu_priority: Arc::clone(&cpu_priority),
             spaces: Arc::clone(&spaces),
             indexes: Arc::clone(&indexes),
@@ -124,16 +131,8 @@ impl Node {
             watermarks: Arc::clone(&watermarks),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
-        });
-        let backlog = Arc::new(CompactionBacklog::default());
-        let compactor = Compactor::start(
-            env,
-            Arc::clone(&hooks.log),
-            Arc::clone(&engine),
-            Arc::clone(&statistics),
-            Arc::clone(&backlog),
-            Arc::clone(&counters),
-        );
+        };
+        let compactor = start_compactions(env, &hooks, &engine, filter);
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
         let row_cache = Arc::new(RowCache::new(options.memtable_bytes, rng.next_u64()));
@@ -147,6 +146,8 @@ impl Node {
             spaces: Arc::clone(&spaces),
             indexes: Arc::clone(&indexes),
             statistics: Arc::clone(&statistics),
+            compression: Arc::clone(&compression),
+            dictionaries_max: options.dictionaries_max(),
             format: FormatUpgrade::new(&env.files, &options),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
@@ -175,6 +176,7 @@ impl Node {
             watermarks,
             spaces,
             indexes,
+            compression,
             counters,
             flush_worker,
             flush_loop,
@@ -367,6 +369,24 @@ impl Node {
     }
 }
 
+fn start_compactions(
+    env: &Env,
+    hooks: &CompactionFilter,
+    engine: &Arc<dyn Engine>,
+    filter: FilterContext,
+) -> Compactor {
+    hooks.set(filter.clone());
+    let (log, engine) = (Arc::clone(&hooks.log), Arc::clone(engine));
+    Compactor::start(
+        env,
+        log,
+        engine,
+        filter.statistics,
+        filter.backlog,
+        filter.counters,
+    )
+}
+
 fn open_engine(
     factory: &dyn Factory,
     options: &StorageOptions,
@@ -377,7 +397,10 @@ fn open_engine(
         cache_bytes: options.cache_bytes,
     };
     let engine = catch_panic(|| factory.open(&options, Arc::clone(hooks) as Arc<_>))?;
-    Ok(Arc::new(PanicSafeEngine(engine)))
+    CompressingEngine::open(
+        Arc::new(PanicSafeEngine(engine)),
+        Arc::clone(&hooks.compression),
+    )
 }
 
 /// An engine that keeps nothing has forgotten what the logs of earlier runs go on from.

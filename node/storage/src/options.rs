@@ -72,4 +72,9 @@ impl StorageOptions {
             ..self.log
         }
     }
+
+    /// The most compression dictionaries. Each takes about 100 KB, so all take an eighth as much as the memtables.
+    pub(crate) fn dictionaries_max(&self) -> usize {
+        usize::try_from(self.memtable_bytes / 800_000).map_or(usize::MAX, |count| count.max(16))
+    }
 }

@@ -162,7 +162,7 @@ impl Storage {
     }
 
     /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.
-    /// Records of large data take their names and key types from these tables.
+    /// These tables also give the level of compression, and the names and key types in records of large data.
     ///
     /// Call it before [`Storage::replay`]: an index whose rows are flushed while it is not known must be built again.
     pub fn set_indexes(&self, tables: impl IntoIterator<Item = (Space, Arc<Table>)>) {
@@ -173,10 +173,11 @@ impl Storage {
                 .large_data
                 .lock()
                 .define_table(*space, table);
+            self.node.compression.define(*space, table);
         }
         self.node.statistics.wake_worker();
         self.node.indexes.define(tables);
-        if self.node.indexes.is_changed() {
+        if self.node.indexes.is_changed() || self.node.compression.next_due().is_some() {
             self.node.flush_worker.wake();
         }
     }
@@ -367,6 +368,8 @@ impl Storage {
             Gauge "messina_row_cache_bytes" = self.row_cache_usage().0,
             /// Attached indexes that are not built yet, counted once for each space of their table.
             Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
+            /// Zstandard dictionaries of compressed tables.
+            Gauge "messina_compression_dictionaries" = self.node.compression.dictionary_count() as u64,
             /// Bytes of the cached lists of vector indexes.
             Gauge "messina_vector_cache_bytes" = self.node.indexes.vectors.bytes(),
         };
@@ -421,6 +424,9 @@ impl Storage {
     /// # Cancel safety
     /// Safe; it goes on.
     pub async fn compact(&self) -> Result<(), StorageError> {
+        for _ in 0..self.node.compression.schedule_written() {
+            self.node.flush_worker.train_dictionary().await?;
+        }
         self.node.compactor.compact_everything().await?;
         self.refresh_statistics().await;
         Ok(())

@@ -37,6 +37,7 @@ use tokio::sync::Notify;
 use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
+use crate::cpu_priority::Urgency;
 use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
@@ -246,6 +247,12 @@ impl ShardStore {
     #[must_use]
     pub fn memtable_bytes(&self) -> u64 {
         self.shard.budget.limit_bytes
+    }
+
+    /// Whether the node's flushes take more of a busy CPU to keep up. Background writers pause then.
+    #[must_use]
+    pub fn is_flush_urgent(&self) -> bool {
+        self.shard.node.cpu_priority.urgency() > Urgency::NONE
     }
 
     /// The most bytes that a batch may have.

@@ -176,13 +176,13 @@ ALTER TABLE t WITH caching = 'all';
 -- error SYNTAX_ERROR: Invalid value for property 'caching'. It should be a map, not all (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH compression = {};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': false};
 -- ok
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': 'foo'};
 -- ok
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': true};
 -- error CONFIG_ERROR: Missing sub-option 'class' for the 'compression' option. (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor'};
@@ -194,7 +194,7 @@ ALTER TABLE t WITH compression = {'class': ''};
 ALTER TABLE t WITH compression = {'sstable_compression': ''};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'sstable_compression': 'LZ4Compressor'};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
@@ -211,7 +211,7 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb'
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_kb': 64};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 2097152};
 -- error CONFIG_ERROR: chunk_length_in_kb must be a power of 2 (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length': '16KiB'};
@@ -220,31 +220,30 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'foo': 1};
 -- error CONFIG_ERROR: Properties specified [foo] are not understood by LZ4Compressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'fast'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'foo'};
 -- error CONFIG_ERROR: Invalid value 'foo' for 'lz4_compressor_type' of compression (line 1:19 'compression'); expected fast, high [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_high_compressor_level': 18};
 -- error CONFIG_ERROR: Invalid value '18' for 'lz4_high_compressor_level' of compression (line 1:19 'compression'); expected a number from 1 to 17 [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'high', 'lz4_high_compressor_level': 9};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 0.5};
 -- error CONFIG_ERROR: min_compress_ratio can either be 0 or greater than or equal to 1 (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 1.5};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 0};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 0.5};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 2};
 -- error CONFIG_ERROR: Invalid value '2' for 'crc_check_chance' of compression (line 1:19 'compression'); expected a number from 0 to 1 [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'ZstdCompressor', 'compression_level': 3};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
 ALTER TABLE t WITH compression = {'class': 'ZstdCompressor', 'compression_level': 23};
 -- error CONFIG_ERROR: Invalid value '23' for 'compression_level' of compression (line 1:19 'compression'); expected a number from -131072 to 22 [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'ZstdCompressor', 'compression_level': 'x'};
@@ -253,13 +252,13 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'compression_level':
 -- error CONFIG_ERROR: Properties specified [compression_level] are not understood by LZ4Compressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'SnappyCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'DeflateCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'NoopCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: all tables share their data files
+-- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'DeflateCompressor', 'compression_level': 3};
 -- error CONFIG_ERROR: Properties specified [compression_level] are not understood by DeflateCompressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'org.apache.cassandra.io.compress.LZ4Compressor'};

@@ -1,9 +1,9 @@
 //! `compression`: the compressor, and what each of its options may be.
 
 use crate::error::SchemaError;
-use crate::options::OptionMap;
 use crate::options::property::Reader;
 use crate::options::rule::{Rule, SubOption, check_all};
+use crate::options::{OptionMap, TableOptions};
 
 const PACKAGE: &str = "org.apache.cassandra.io.compress.";
 
@@ -30,6 +30,22 @@ const COMPRESSORS: [(&str, &[SubOption]); 7] = [
     ("ZstdCompressor", ZSTD),
     ("ZstdWithDictsCompressor", ZSTD),
 ];
+
+impl TableOptions {
+    /// The level, if rows are to be compressed with Zstandard.
+    #[must_use]
+    pub fn zstd_level(&self) -> Option<i8> {
+        const DEFAULT: i8 = 3;
+        let class = self.compression.get("class")?.strip_prefix(PACKAGE)?;
+        let level = self.compression.get("compression_level");
+        let level = match level.and_then(|text| text.trim().parse::<i32>().ok()) {
+            None | Some(0) => DEFAULT,
+            // Lower ones compress hardly anything either.
+            Some(level) => i8::try_from(level).unwrap_or(i8::MIN),
+        };
+        class.starts_with("Zstd").then_some(level)
+    }
+}
 
 /// Checks `compression` and gives its stored form.
 pub(crate) fn compression(property: Reader<'_>) -> Result<OptionMap, SchemaError> {

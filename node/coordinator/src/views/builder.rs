@@ -28,9 +28,11 @@ use crate::injection_points::BUILD_VIEW_PAGE;
 
 const PAGE_ROWS: u64 = 512;
 /// Requests get a turn after so many rows are written, or derived in whole partitions. That takes about 0.1 ms.
-const TURN_ROWS: usize = 32;
+const TURN_ROWS: usize = 16;
 /// The turns of a page that may wait for replicas at once.
-const WRITES_IN_FLIGHT: usize = 16;
+const WRITES_IN_FLIGHT: usize = 32;
+/// About what the flush of a page takes. In this time it needs no CPU that requests want.
+const FLUSH_PAUSE: Duration = Duration::from_millis(3);
 const PAGE_BYTES: u64 = 256 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a longer row, only the columns that the view needs are read.
@@ -159,7 +161,11 @@ impl ViewBuilder {
             let page = self.read_page(view, cursor.clone()).await?;
             self.deliver(page.mutations, page.truncation).await?;
             *cursor = page.next;
-            tokio::task::yield_now().await;
+            if self.delivery.local.replica().store().is_flush_urgent() {
+                tokio::time::sleep(FLUSH_PAUSE).await;
+            } else {
+                tokio::task::yield_now().await;
+            }
             if cursor.is_done {
                 break;
             }

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Zero bytes written at once when a file is made.
-const FILL: usize = 512 << 10;
+const FILL: usize = 128 << 10;
 
 /// The operating system's files; paths mean what they mean to the process.
 #[derive(Clone, Copy, Debug, Default)]

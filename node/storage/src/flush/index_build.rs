@@ -97,7 +97,7 @@ impl IndexBuilder {
     }
 
     fn plan(&mut self, context: &mut FlushContext) -> Result<Slice, StorageError> {
-        let (mut sink, rules) = (Sink::new(context), context.spaces.rules());
+        let (mut sink, rules) = (Sink::of_background_work(context), context.spaces.rules());
         let indexes = Arc::clone(&sink.postings.indexes);
         self.remove_dropped(context, &rules, &mut sink)?;
         let mut tasks = Vec::new();
@@ -109,7 +109,7 @@ impl IndexBuilder {
                 Some(mark) => mark.clone(),
             };
             if mark.build_from.is_some() || mark.sweep_from.is_some() {
-                context.format.allow_indexes()?;
+                context.format.raise()?;
                 tasks.push((mark.is_built(), id));
                 sink.postings.restarted.extend(is_requested.then_some(id));
                 sink.postings.set_mark(id, Some(mark));

@@ -17,7 +17,7 @@ use node_env::{InjectedBugs, injected_bug};
 
 use super::FlushContext;
 use super::vectors::{Entries, VectorChanges};
-use crate::backpressure::CpuPriority;
+use crate::cpu_priority::CpuPriority;
 use crate::error::StorageError;
 use crate::index::catalog::{IndexCatalog, Indexes, attached};
 use crate::index::layout::{

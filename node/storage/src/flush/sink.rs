@@ -17,6 +17,7 @@ use node_env::injected_bug;
 
 use super::FlushContext;
 use super::postings::PostingsBuffer;
+use crate::cpu_priority::{TimeSlice, Urgency};
 use crate::error::StorageError;
 use crate::layout::VALUE_MAX;
 use crate::layout::key::parse_space_token;
@@ -46,6 +47,7 @@ pub(super) struct Sink {
     purged: BTreeMap<Space, WriteTime>,
     pub(super) stats: MergeStats,
     observer: Observer,
+    slice: TimeSlice,
     scratch: Vec<u8>,
 }
 
@@ -106,7 +108,16 @@ impl Sink {
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
             observer: Observer::of_ingest(&context.statistics),
+            slice: TimeSlice::new(&context.cpu_priority, Urgency::NONE),
             scratch: Vec::new(),
+        }
+    }
+
+    /// For merges that no write makes urgent, and that must end on a busy CPU too.
+    pub(super) fn of_background_work(context: &FlushContext) -> Self {
+        Self {
+            slice: TimeSlice::new(&context.cpu_priority, Urgency::MEDIUM),
+            ..Self::new(context)
         }
     }
 
@@ -121,6 +132,7 @@ impl Sink {
 
     /// The stored value of a key, if it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        self.slice.count_entry();
         if self.is_outdated(key) {
             return Ok(None);
         }
@@ -160,12 +172,13 @@ impl Sink {
         self.last.insert(entry, Some(encode_number(0).to_vec()));
     }
 
-    /// Removes an entry of the tombstone GC index.
-    pub(super) fn delete_index(&mut self, entry: Vec<u8>) {
+    /// Removes an entry that lies behind all partitions, such as one of the tombstone GC index.
+    pub(super) fn delete_last(&mut self, entry: Vec<u8>) {
         self.last.insert(entry, None);
     }
 
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
+        self.slice.count_entry();
         if let Some(value) = value.filter(|value| value.len() > VALUE_MAX) {
             self.set_aside(key, value);
             return Ok(());
@@ -311,11 +324,7 @@ impl Sink {
             self.install(context)?;
         }
         let reader = self.reader.clone();
-        let mut written = 0;
-        postings.write(context, &reader, &mut |key, value| {
-            context.cpu_priority.count_entry(&mut written);
-            self.write(key, value)
-        })?;
+        postings.write(context, &reader, &mut |key, value| self.write(key, value))?;
         for (key, value) in std::mem::take(&mut self.last) {
             self.write(&key, value.as_deref())?;
         }

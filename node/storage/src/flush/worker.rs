@@ -4,17 +4,19 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use node_env::{Loop, LoopPoll, Phase, Waker, injected_bug};
+use node_env::{Loop, LoopPoll, Phase, Stopwatch, Waker, injected_bug};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::copy::{CopiedRows, RowCopy};
+use super::dictionaries::{Training, train_next};
 use super::erase::EraseOutdated;
 use super::index_build::IndexBuilder;
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
 use super::tombstone_gc::TombstoneGc;
 use super::{FlushContext, FlushJob, Step};
+use crate::cpu_priority::Urgency;
 use crate::error::StorageError;
 use crate::memtable::Memtable;
 
@@ -28,6 +30,7 @@ enum Job {
     Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
     Store(MetadataChange),
     EraseOutdated(Range<Vec<u8>>),
+    TrainDictionary,
     TombstoneGc,
 }
 
@@ -92,7 +95,12 @@ impl FlushWorker {
         self.run(Job::TombstoneGc).await
     }
 
-    /// The catalog of indexes has changed.
+    /// Gives the next space that is due its compression dictionary.
+    pub(crate) async fn train_dictionary(&self) -> Result<(), StorageError> {
+        self.run(Job::TrainDictionary).await
+    }
+
+    /// The catalog of indexes or of compression has changed.
     pub(crate) fn wake(&self) {
         self.waker.wake();
     }
@@ -123,6 +131,7 @@ pub(crate) struct FlushLoop {
     active: VecDeque<(Box<dyn FlushJob>, Completion)>,
     /// **The exclusiveness of the flush worker**: no job begins while so many are in progress.
     slots: usize,
+    job_age: Stopwatch,
     /// Merges when no job does.
     tombstone_gc: TombstoneGc,
     /// Merges when neither does.
@@ -146,6 +155,7 @@ impl FlushLoop {
             queue,
             active: VecDeque::new(),
             slots,
+            job_age: Stopwatch::start(),
         };
         (body, move |waker| FlushWorker {
             queue: shared,
@@ -178,14 +188,41 @@ impl FlushLoop {
                 Job::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, &self.context)),
                 Job::Store(change) => Box::new(change),
                 Job::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, &self.context)),
+                Job::TrainDictionary => Box::new(Training),
                 Job::TombstoneGc => {
                     self.tombstone_gc.request(done);
                     continue;
                 }
             };
             self.active.push_back((job, done));
+            self.job_age = Stopwatch::start();
             self.index_builder.jobs += 1;
         }
+    }
+
+    /// Between two steps of a merge: raises its urgency for those who wait.
+    fn give_way(&self, phase: Phase) {
+        let priority = &self.context.cpu_priority;
+        let waiting = self
+            .queue
+            .lock()
+            .jobs
+            .iter()
+            .map(|(job, _)| match job {
+                // Schema changes wait for these.
+                Job::Store(_) => Urgency::HIGH,
+                _ => Urgency::LOW,
+            })
+            .max();
+        match phase {
+            Phase::Stopping => priority.raise(Urgency::BEHIND),
+            Phase::Running => priority.raise(waiting.unwrap_or(Urgency::NONE)),
+        }
+        if !self.active.is_empty() {
+            priority.raise(Urgency::of_age(self.job_age.elapsed()));
+        }
+        // Some steps read many entries that their sink does not count.
+        priority.yield_unless_behind();
     }
 
     /// Does a bit of background work, or says when to come again.
@@ -211,20 +248,24 @@ impl Loop for FlushLoop {
             self.tombstone_gc.stop();
             self.index_builder.stop();
         }
-        // Between the steps of a merge that no job waits for.
-        if phase == Phase::Running && self.in_flight() > 0 && self.queue.lock().jobs.is_empty() {
-            self.context.cpu_priority.yield_unless_behind();
+        if self.in_flight() > 0 {
+            self.give_way(phase);
         }
+        // Before the next flush, so that its rows are compressed.
+        let has_trained = phase == Phase::Running
+            && self.in_flight() == 0
+            && matches!(train_next(&mut self.context), Step::More);
         self.begin_jobs(phase);
         match (self.active.pop_front(), phase) {
             (Some((mut job, done)), _) => match job.step(&mut self.context) {
                 Ok(Step::More) => self.active.push_front((job, done)),
                 Ok(Step::Finished) => {
-                    self.context.cpu_priority.set_behind(false);
+                    self.context.cpu_priority.reset();
                     done.complete(Ok(()));
                 }
                 Err(error) => done.complete(Err(error)),
             },
+            (None, Phase::Running) if has_trained => {}
             (None, Phase::Running) => return self.poll_background(),
             (None, Phase::Stopping) => return LoopPoll::Idle,
         }

@@ -12,6 +12,7 @@ const DEAD: u8 = 3;
 const ASSIGNED: u8 = 4;
 const DURABLE: u8 = 5;
 const FIRST_SEGMENT: u8 = 6;
+const DICTIONARY: u8 = 7;
 
 fn own(tag: u8, rest: &[&[u8]]) -> Vec<u8> {
     let mut out = Space::STORE.0.to_be_bytes().to_vec();
@@ -85,9 +86,39 @@ impl MetadataKey {
         }
     }
 
-    /// All entries of the store, the end excluded.
+    /// All entries of this type, the end excluded.
     pub(crate) fn all() -> (Vec<u8>, Vec<u8>) {
-        (own(0, &[]), (Space::STORE.0 + 1).to_be_bytes().to_vec())
+        (own(0, &[]), own(DICTIONARY, &[]))
+    }
+}
+
+/// Where the two copies of dictionaries begin: before and behind all rows, so that one fault of the disk cannot take both.
+pub(crate) fn dictionary_prefixes() -> [Vec<u8>; 2] {
+    let first = own(DICTIONARY, &[]);
+    let second = encode_damaged(&first);
+    [first, second]
+}
+
+/// The key of a compression dictionary, behind one of the prefixes.
+pub(crate) struct DictionaryKey {
+    pub(crate) space: Space,
+    /// Counts the dictionaries of the space.
+    pub(crate) number: u8,
+}
+
+impl DictionaryKey {
+    pub(crate) fn encode(&self, prefix: &[u8]) -> Vec<u8> {
+        [prefix, &self.space.0.to_be_bytes(), &[self.number]].concat()
+    }
+
+    pub(crate) fn decode(key: &[u8], prefix: &[u8]) -> Option<Self> {
+        match *key.strip_prefix(prefix)? {
+            [a, b, c, d, number] => Some(Self {
+                space: Space(u32::from_be_bytes([a, b, c, d])),
+                number,
+            }),
+            _ => None,
+        }
     }
 }
 

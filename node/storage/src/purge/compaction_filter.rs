@@ -21,8 +21,11 @@ use cql_mutation::{
 use cql_types::{Seconds, Space};
 use node_env::NodeClock;
 
-use crate::backpressure::CpuPriority;
+use crate::backpressure::CompactionBacklog;
 use crate::compaction_log::CompactionLog;
+use crate::compression::catalog::CompressionCatalog;
+use crate::compression::compaction::{PlainRun, Recompression};
+use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::index::catalog::{IndexCatalog, Indexes};
 use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
@@ -38,11 +41,13 @@ use crate::stats::NodeCounters;
 #[derive(Default)]
 pub(crate) struct CompactionFilter {
     pub(crate) log: Arc<CompactionLog>,
+    pub(crate) compression: Arc<CompressionCatalog>,
     parts: OnceLock<FilterContext>,
 }
 
 #[derive(Clone)]
 pub(crate) struct FilterContext {
+    pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) indexes: Arc<IndexCatalog>,
@@ -61,20 +66,22 @@ impl CompactionFilter {
 
 impl GcHooks for CompactionFilter {
     fn run(&self, last_level: bool) -> Box<dyn GcRun> {
-        match self.parts.get() {
-            None => Box::new(backend::KeepAll),
-            Some(parts) => Box::new(Run {
-                log: Arc::clone(&self.log),
-                rules: parts.spaces.rules(),
-                indexes: parts.indexes.load(),
-                now: parts.clock.purge_seconds(),
-                parts: parts.clone(),
-                policies: BTreeMap::new(),
-                observer: Observer::of_compaction(&parts.statistics, last_level),
-                deleted: None,
-                entries: 0,
-            }),
-        }
+        let Some(parts) = self.parts.get() else {
+            return Box::new(backend::KeepAll);
+        };
+        let run = Run {
+            log: Arc::clone(&self.log),
+            rules: parts.spaces.rules(),
+            indexes: parts.indexes.load(),
+            now: parts.clock.purge_seconds(),
+            parts: parts.clone(),
+            policies: BTreeMap::new(),
+            observer: Observer::of_compaction(&parts.statistics, last_level),
+            deleted: None,
+            // The thread has a low priority besides.
+            slice: TimeSlice::new(&parts.cpu_priority, Urgency::LOW),
+        };
+        Box::new(Recompression::new(run, &self.compression, &parts.backlog))
     }
 }
 
@@ -85,7 +92,7 @@ struct Run {
     rules: Arc<SpaceRules>,
     indexes: Arc<Indexes>,
     now: Seconds,
-    entries: u64,
+    slice: TimeSlice,
     policies: BTreeMap<Space, PurgePolicy>,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
     deleted: Option<(Vec<u8>, Deletion)>,
@@ -213,9 +220,15 @@ impl Run {
     }
 }
 
+impl PlainRun for Run {
+    fn is_dead(&self, key: &[u8]) -> bool {
+        parse_space_token(key).is_some_and(|(space, token)| self.rules.is_dead(space, token))
+    }
+}
+
 impl GcRun for Run {
     fn visit(&mut self, key: &[u8], value: &[u8]) -> Gc {
-        self.parts.cpu_priority.count_entry(&mut self.entries);
+        self.slice.count_entry();
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
         };

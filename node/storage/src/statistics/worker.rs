@@ -11,7 +11,7 @@ use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
 
 use super::file::Saved;
 use super::shared::Statistics;
-use crate::backpressure::CpuPriority;
+use crate::cpu_priority::CpuPriority;
 use crate::estimate;
 use crate::expiry::headroom::{FlushRate, freed_bytes};
 use crate::flush::FlushContext;

@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 use crate::backpressure::{Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
+use crate::cpu_priority::Urgency;
 use crate::error::{StorageError, WriteError};
 use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
@@ -165,11 +166,10 @@ impl Shard {
 
     pub(super) fn admission(&self) -> Admission {
         let backlog = self.node.backlog.permille();
-        let admission = self.budget.admission(self.unflushed_bytes(), backlog);
-        if admission != Admission::Now {
-            self.node.cpu_priority.set_behind(true);
-        }
-        admission
+        let unflushed_bytes = self.unflushed_bytes();
+        let pressure = self.budget.pressure(unflushed_bytes, backlog);
+        self.node.cpu_priority.raise(Urgency::of_pressure(pressure));
+        self.budget.admission(unflushed_bytes, backlog)
     }
 
     pub(super) async fn wait_for_flush(&self) {

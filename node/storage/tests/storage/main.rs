@@ -9,6 +9,7 @@
 
 mod backlog;
 mod commitlog_faults;
+mod compression;
 mod crash;
 mod damage;
 mod directories;

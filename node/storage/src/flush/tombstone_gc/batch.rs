@@ -10,12 +10,13 @@ use node_env::injected_bug;
 use super::cursor::GcCursor;
 use super::index::DuePartition;
 use super::partition::{GcProgress, PartitionGc};
+use crate::compression::stored;
 use crate::error::StorageError;
 use crate::flush::partition::gc_due;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
 use crate::layout::key::PartitionPrefix;
-use crate::layout::metadata_keys::{MetadataKey, encode_gc_index_key};
+use crate::layout::metadata_keys::{MetadataKey, dictionary_prefixes, encode_gc_index_key};
 use crate::purge::rules::{SpaceRules, key_bounds};
 use crate::space::SpaceRange;
 
@@ -57,7 +58,7 @@ impl GcBatch {
         Self {
             rules: context.spaces.rules(),
             now: context.clock.purge_seconds(),
-            sink: Sink::new(context),
+            sink: Sink::of_background_work(context),
             left: WorkBudget::GC_BATCH,
             share: SHARE_MIN,
             visit: None,
@@ -76,7 +77,7 @@ impl GcBatch {
         };
     }
 
-    /// Removes the marks of dead spaces of which nothing is left. They come first in key order.
+    /// Removes the marks and dictionaries of dead spaces of which nothing is left. They come first in key order.
     pub(super) fn forget_reclaimed(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         if context.engine.stats().pending_discards > 0 {
             return Ok(());
@@ -103,11 +104,20 @@ impl GcBatch {
         let gone = rules
             .dead_ranges()
             .filter(|range| self.forgotten.contains(&range.space));
-        let marks: BTreeSet<Vec<u8>> = gone
+        let mut keys: BTreeSet<Vec<u8>> = gone
             .map(|range| MetadataKey::Dead(range).encode())
             .collect();
-        for mark in marks {
-            self.sink.delete(&mark)?;
+        let (compressed, [first, second]) = (context.compression.load(), dictionary_prefixes());
+        for space in self
+            .forgotten
+            .iter()
+            .filter(|space| compressed.contains_key(space))
+        {
+            keys.extend(stored::keys(*space, &first));
+            stored::keys(*space, &second).for_each(|key| self.sink.delete_last(key));
+        }
+        for key in keys {
+            self.sink.delete(&key)?;
         }
         Ok(())
     }
@@ -119,7 +129,7 @@ impl GcBatch {
                 ?entry,
                 "removing a damaged entry of the tombstone GC index; tombstones of its partition are kept until it gets another one"
             );
-            self.sink.delete_index(entry);
+            self.sink.delete_last(entry);
         }
     }
 
@@ -206,7 +216,7 @@ impl GcBatch {
     /// The partition is done with until that second, or for good.
     fn reschedule(&mut self, due: DuePartition, next: Option<Seconds>) {
         for entry in due.entries {
-            self.sink.delete_index(entry);
+            self.sink.delete_last(entry);
         }
         if let Some(next) = next {
             self.sink.put_index(encode_gc_index_key(next, &due.prefix));
@@ -236,6 +246,7 @@ impl GcBatch {
         if !self.forgotten.is_empty() {
             tracing::debug!(spaces = ?self.forgotten, "dropped spaces are fully reclaimed");
             context.spaces.forget_dead(&self.forgotten);
+            context.compression.forget(&self.forgotten);
         }
         Ok(())
     }
