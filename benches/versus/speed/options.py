@@ -12,9 +12,9 @@ from harness.cargo import ROOT
 from versus import options as common
 from versus.options import Options, port, positive
 
-DEFAULT_PARTS = ("scan", "space", "growth", "uncached", "shards")
+DEFAULT_PARTS = ("scan", "space", "compression", "growth", "uncached", "shards")
 PARTS = (*DEFAULT_PARTS, "tail", "slow-disk")
-COMPARED_PARTS = {"scan", "space", "uncached", "tail"}
+COMPARED_PARTS = {"scan", "space", "compression", "uncached", "tail"}
 # Of the rows in `growth`, and of the data to the memory in `uncached` and `slow-disk`.
 FACTOR = 10
 # The key and the values of a row of `rows.rn`.
@@ -23,7 +23,8 @@ SHARDS = 2
 
 DESCRIPTION = """\
 Measures one node. Beside Apache Cassandra: scan: a paged full scan and count(*) of flushed rows.
-space: the data files of those rows and of a time series after a major compaction. uncached: uniform
+space: the data files of those rows and of a time series after a major compaction. compression: the
+same of JSON documents with LZ4 and with Zstandard, and a scan of each. uncached: uniform
 reads of ten times --small-memory; Cassandra keeps the heap of --memory. tail: p99.9 of half reads
 and half overwrites in an open loop, at half of Cassandra's best throughput. Messina only: growth:
 the CPU of a read at ten times the rows, all of them cached. shards: two shards against one, both on
@@ -34,6 +35,7 @@ cache, and reads of a few hot rows beside them; it needs root, FUSE, a loop devi
 SIZES = {
     "rows": (2_000_000, 20_000, "ROWS", "of scan, space and tail"),
     "series": (1_000, 10, "COUNT", "partitions of 1,000 points in space"),
+    "documents": (300_000, 5_000, "ROWS", "of compression"),
     "cached_rows": (1_000_000, 20_000, "ROWS", "the larger table of growth"),
     "tail_duration": (20 * 60, 3, "SECONDS", "length of the open loop of tail"),
 }
@@ -44,6 +46,7 @@ class SpeedOptions:
     parts: list[str]
     rows: int
     series: int
+    documents: int
     cached_rows: int
     tail_duration: int
     rate: int | None

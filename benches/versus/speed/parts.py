@@ -16,7 +16,7 @@ from versus.workloads import WORKLOADS, Script, Workload, flushed_rows
 
 # Requests in flight at which the best throughput is sought, besides the usual number.
 OTHER_IN_FLIGHT = (64, 1024)
-TABLE_PARTS = {"scan", "space", "tail"}
+TABLE_PARTS = {"scan", "space", "compression", "tail"}
 
 
 def measure_cassandra(server: Server, latte: Path, options: SpeedOptions, results: Results) -> None:
@@ -55,7 +55,8 @@ def measure_messina(server: Messina, latte: Path, options: SpeedOptions, results
 def _table_parts(bench: Bench, options: SpeedOptions, results: Results) -> None:
     script = flushed_rows(options.rows)
     empty_bytes = sum(bench.data_files().values())
-    bench.load(script)
+    if {"scan", "space", "tail"} & {*options.parts}:
+        bench.load(script)
     bench.settle()
     if "scan" in options.parts:
         results.scans = scan.measure(bench, script)
@@ -64,6 +65,8 @@ def _table_parts(bench: Bench, options: SpeedOptions, results: Results) -> None:
         results.space_bytes["small rows"] = rows_bytes - empty_bytes
         bench.load(Script("series.rn", parameters={"series": options.series}))
         results.space_bytes["time series"] = _compacted_bytes(bench) - rows_bytes
+    if "compression" in options.parts:
+        _compression(bench, options.documents, results)
     if "tail" in options.parts:
         _tail(bench, Workload(script, "mixed"), options, results)
 
@@ -72,6 +75,17 @@ def _compacted_bytes(bench: Bench) -> int:
     bench.settle()
     bench.compact()
     return sum(bench.data_files().values())
+
+
+def _compression(bench: Bench, rows: int, results: Results) -> None:
+    for zstd, name in enumerate(["LZ4", "Zstandard"]):
+        parameters = {"rows": rows, "zstd": zstd}
+        script = Script("documents.rn", parameters=parameters, table=f"documents_{name.lower()}")
+        bench.latte.create_schema(script)  # Cassandra cannot compact before the keyspace exists.
+        before = _compacted_bytes(bench)
+        bench.load(script)
+        size = _compacted_bytes(bench) - before
+        results.compression[name] = size, scan.fastest(bench, script, "*")
 
 
 def _tail(bench: Bench, workload: Workload, options: SpeedOptions, results: Results) -> None:

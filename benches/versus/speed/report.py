@@ -44,6 +44,11 @@ def _compared(results: Mapping[str, Results], options: SpeedOptions) -> str:
     for name, count in ("small rows", options.rows), ("time series", options.series * 1000):
         sizes = [each.space_bytes.get(name) for each in servers]
         row(f"{name} on disk, {count:,} rows, MB", "1", [size and size / 1e6 for size in sizes])
+    for name in "LZ4", "Zstandard":
+        found = [each.compression.get(name) for each in servers]
+        title = f"{options.documents:,} documents with {name}, MB"
+        row(title, "1", [one[0] / 1e6 if one else None for one in found])
+        row("server CPU of their scan, s", "", [one[1].cpu_s if one else None for one in found])
     name = f"uniform read of {options.uncached_size:,} MiB"
     samples = [each.uncached.sample if each.uncached else None for each in servers]
     name += _mark([each.uncached for each in servers if each.uncached])

@@ -40,6 +40,8 @@ class Results:
 
     scans: dict[str, Scan] = field(default_factory=dict)
     space_bytes: dict[str, int] = field(default_factory=dict)
+    # By compressor: the bytes on disk, and a full scan.
+    compression: dict[str, tuple[int, Scan]] = field(default_factory=dict)
     uncached: Measurement | None = None
     # The closed loop that the rate of `tail` is taken from.
     best_ops_per_s: float | None = None

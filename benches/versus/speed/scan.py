@@ -17,11 +17,15 @@ ROUNDS = 3
 
 
 def measure(bench: Bench, script: Script) -> dict[str, Scan]:
-    def fastest(selection: str) -> Scan:
-        scans = [_scan(bench, script, selection) for _ in range(ROUNDS)]
-        return min(scans, key=lambda scan: scan.duration_s)
+    return {
+        "full scan": fastest(bench, script, "*"),
+        "count(*)": fastest(bench, script, "count(*)"),
+    }
 
-    return {"full scan": fastest("*"), "count(*)": fastest("count(*)")}
+
+def fastest(bench: Bench, script: Script, selection: str) -> Scan:
+    scans = [_scan(bench, script, selection) for _ in range(ROUNDS)]
+    return min(scans, key=lambda scan: scan.duration_s)
 
 
 def _scan(bench: Bench, script: Script, selection: str) -> Scan:
