@@ -340,6 +340,22 @@ impl Checker {
                 );
             }
         }
+        // The language server reads a model with errors too, and would follow a circle for ever.
+        let is_endless = |name: TypeName| uses.contains_key(&name) && !rank.contains_key(&name);
+        let all = self
+            .model
+            .tuples
+            .iter_mut()
+            .chain(&mut self.model.user_types);
+        for field in all.flat_map(|fields| &mut fields.fields) {
+            let mut has_circle = false;
+            field
+                .ty
+                .walk(&mut |ty| has_circle |= name_of(ty).is_some_and(is_endless));
+            if has_circle {
+                field.ty = Type::Unknown;
+            }
+        }
         self.model.user_types.sort_by_key(|fields| {
             rank.get(&(fields.keyspace.clone(), fields.name.clone()))
                 .copied()
