@@ -141,6 +141,14 @@ pub trait Engine: Send + Sync {
         stats.disk_bytes / stats.runs.max(1) * stats.runs.saturating_sub(3)
     }
 
+    /// Asks that [`CompactionGoal::Due`] rewrite more, in small steps, so that the hooks see old entries soon after new ones
+    /// come among them. Holds until the next call or a reopen, and does not wait.
+    ///
+    /// Returns whether the engine now does so. If not, the caller reclaims space with [`CompactionGoal::Everything`].
+    fn minimize_space_amplification(&self, _is_enabled: bool) -> bool {
+        false
+    }
+
     /// Keeps the Bloom filters in use within `bytes`, until the next call or a reopen. Reads give the same at any limit.
     ///
     /// Nothing happens without [`Factory::limits_filter_memory`](crate::Factory::limits_filter_memory).

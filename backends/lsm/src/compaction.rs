@@ -3,6 +3,7 @@
 //! A step is one merge of the levelled strategy. When it has nothing to do and discarded keys are left in tables that
 //! also hold others, everything is rewritten once that pays: the strategy cannot be told which tables to take.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use backend::{CompactionGoal, Error, Progress, Reclaimed};
@@ -11,6 +12,7 @@ use lsm_tree::{AbstractTree, AnyTree};
 use crate::discards::KeyRange;
 use crate::error::translate;
 use crate::opener::OpenTree;
+use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
 use crate::view::{View, bytes_of, table_bytes};
 
@@ -81,12 +83,29 @@ impl LsmState {
     }
 
     fn run_due(&self, open: &OpenTree) -> Result<bool, Error> {
-        self.run(open, |tree| {
-            if self.strategy_options.is_premature(tree) {
-                return Ok(());
+        let Some(tree) = open.tree() else {
+            return Ok(false);
+        };
+        let step = |strategy| {
+            self.run(open, |tree| {
+                tree.compact(Arc::new(strategy), EVERY_OLD_VERSION)
+            })
+        };
+        let Some(levels) = self.levels_if_saving_space(tree) else {
+            let options = self.strategy_options;
+            return Ok(!options.is_premature(tree) && step(options.strategy())?);
+        };
+        for strategy in levels.strategies() {
+            if step(strategy)? {
+                return Ok(true);
             }
-            tree.compact(self.strategy_options.strategy(), EVERY_OLD_VERSION)
-        })
+        }
+        Ok(false)
+    }
+
+    fn levels_if_saving_space(&self, tree: &AnyTree) -> Option<Levels> {
+        let saves_space = self.minimizes_space.load(Ordering::Relaxed);
+        saves_space.then(|| Levels::of(tree, self.strategy_options))
     }
 
     fn rewrite_everything(&self, open: &OpenTree) -> Result<bool, Error> {
@@ -95,7 +114,12 @@ impl LsmState {
         }
         self.rewriting.store(true, Ordering::Release);
         let done = self.run(open, |tree| {
-            tree.major_compact(self.strategy_options.table_bytes, EVERY_OLD_VERSION)
+            let table_bytes = self
+                .levels_if_saving_space(tree)
+                .map_or(self.strategy_options.table_bytes, |levels| {
+                    levels.last_level_table_bytes()
+                });
+            tree.major_compact(table_bytes, EVERY_OLD_VERSION)
         });
         self.rewriting.store(false, Ordering::Release);
         done

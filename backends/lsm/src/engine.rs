@@ -206,6 +206,13 @@ impl Engine for LsmEngine {
         self.state.backlog_bytes.load(Ordering::Relaxed)
     }
 
+    fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        self.state
+            .minimizes_space
+            .store(is_enabled, Ordering::Relaxed);
+        is_enabled
+    }
+
     fn limit_filter_memory(&self, bytes: u64) {
         self.state.limit_filter_memory(bytes);
     }

@@ -14,7 +14,7 @@ use crate::losses::Losses;
 use crate::manifest;
 use crate::opener::{OpenTree, Opener};
 use crate::state::LsmState;
-use crate::strategy::StrategyOptions;
+use crate::strategy::{StrategyOptions, TABLE_BYTES_MIN};
 use crate::table::PinBudget;
 
 /// Opens databases of `lsm-tree`.
@@ -50,7 +50,7 @@ impl LsmFactory {
     /// It is also the unit of a compaction step.
     #[must_use]
     pub fn with_table_bytes(mut self, bytes: u64) -> Self {
-        self.strategy_options.table_bytes = bytes.max(64 * 1_024);
+        self.strategy_options.table_bytes = bytes.max(TABLE_BYTES_MIN);
         self
     }
 

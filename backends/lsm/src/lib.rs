@@ -44,6 +44,7 @@ mod opener;
 mod run_scan;
 mod salvage;
 mod scan;
+mod space_amplification;
 mod state;
 mod strategy;
 mod table;

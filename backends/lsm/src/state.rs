@@ -46,6 +46,8 @@ pub(crate) struct LsmState {
     has_orphan_files: AtomicBool,
     /// Everything is being rewritten, which may take long.
     pub(crate) rewriting: AtomicBool,
+    /// Compactions keep space amplification low.
+    pub(crate) minimizes_space: AtomicBool,
     last_error: Mutex<Option<String>>,
     /// Of the published version; asking the tree would wait for an install.
     pub(crate) backlog_bytes: AtomicU64,
@@ -82,6 +84,7 @@ impl LsmState {
             needs_recovery: AtomicBool::new(false),
             has_orphan_files: AtomicBool::new(false),
             rewriting: AtomicBool::new(false),
+            minimizes_space: AtomicBool::new(false),
             last_error: Mutex::default(),
             ingests: AtomicU64::new(0),
             compactions: AtomicU64::new(0),

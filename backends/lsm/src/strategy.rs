@@ -1,7 +1,5 @@
 //! The levelled compaction strategy and its options.
 
-use std::sync::Arc;
-
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree};
 
@@ -11,13 +9,16 @@ const LEVEL_RATIO: u64 = 10;
 /// So many table files in the first level are merged, however few runs they make.
 const FIRST_LEVEL_TABLES_MAX: usize = 256;
 
+/// Smaller files would cost more in syncs and indexes than they hold.
+pub(crate) const TABLE_BYTES_MIN: u64 = 64 * 1024;
+
 /// How large table files are, and how many of them may wait.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StrategyOptions {
     /// Where table files are cut.
     pub(crate) table_bytes: u64,
     /// Table files in the first level that make a compaction due.
-    first_level_tables: u8,
+    pub(crate) first_level_tables: u8,
 }
 
 impl Default for StrategyOptions {
@@ -43,7 +44,7 @@ impl StrategyOptions {
     }
 
     /// By how much the levels between the first and the last have outgrown their sizes.
-    fn excess_bytes(self, tree: &AnyTree) -> u64 {
+    pub(crate) fn excess_bytes(self, tree: &AnyTree) -> u64 {
         let version = tree.current_version();
         let next_bytes = self.table_bytes * u64::from(self.first_level_tables);
         let lower = version
@@ -61,18 +62,20 @@ impl StrategyOptions {
             .sum()
     }
 
+    pub(crate) fn is_first_level_due(self, tree: &AnyTree) -> bool {
+        tree.current_version().l0().table_count() >= self.first_level_tables.into()
+            && !self.is_premature(tree)
+    }
+
     /// The bytes that are due to move down a level.
     pub(crate) fn backlog_bytes(self, tree: &AnyTree) -> u64 {
-        let version = tree.current_version();
-        let first = version.l0();
-        let is_due =
-            first.table_count() >= self.first_level_tables.into() && !self.is_premature(tree);
-        self.excess_bytes(tree) + if is_due { first.size() } else { 0 }
+        let first_bytes = tree.current_version().l0().size();
+        self.excess_bytes(tree) + u64::from(self.is_first_level_due(tree)) * first_bytes
     }
 
     /// The strategy that gives it, step by step.
-    pub(crate) fn strategy(self) -> Arc<Leveled> {
+    pub(crate) fn strategy(self) -> Leveled {
         let strategy = Leveled::default().with_l0_threshold(self.first_level_tables);
-        Arc::new(strategy.with_table_target_size(self.table_bytes))
+        strategy.with_table_target_size(self.table_bytes)
     }
 }

@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 
 use backend::{CompactionGoal, Direction, Engine, Gc, GcHooks, GcRun, OpenOptions, Progress};
 use backend_lsm::{LsmEngine, LsmFactory};
+use rstest::rstest;
 use tempfile::TempDir;
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -152,8 +153,8 @@ fn compare(engine: &dyn Engine, model: &Model, dead: &[(u32, u32)], rng: &mut Lc
     }
 }
 
-#[test]
-fn levels_agree_with_a_model() {
+#[rstest]
+fn levels_agree_with_a_model(#[values(false, true)] minimizes_space: bool) {
     let folder = TempDir::new().expect("a folder");
     let mut engine = open(folder.path());
     let mut model = Model::new();
@@ -161,6 +162,7 @@ fn levels_agree_with_a_model() {
     let mut dead: Vec<(u32, u32)> = Vec::new();
     let mut most_levels = 0;
     for round in 0..27 {
+        engine.minimize_space_amplification(minimizes_space && round % 10 > 2);
         change(&*engine, &mut model, &mut rng, round, &dead);
         if round % 3 == 2 {
             while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {}

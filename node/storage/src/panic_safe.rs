@@ -108,6 +108,11 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| Ok(self.0.compaction_backlog_bytes())).unwrap_or(0)
     }
 
+    fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        let call = || self.0.minimize_space_amplification(is_enabled);
+        catch_unwind(AssertUnwindSafe(call)).unwrap_or(false)
+    }
+
     fn limit_filter_memory(&self, bytes: u64) {
         // The hook has logged a panic, and the old limit stays.
         let _ = catch_unwind(AssertUnwindSafe(|| self.0.limit_filter_memory(bytes)));

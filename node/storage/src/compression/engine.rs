@@ -137,6 +137,10 @@ impl Engine for CompressingEngine {
         self.engine.compaction_backlog_bytes()
     }
 
+    fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        self.engine.minimize_space_amplification(is_enabled)
+    }
+
     fn limit_filter_memory(&self, bytes: u64) {
         self.engine.limit_filter_memory(bytes);
     }

@@ -1,6 +1,7 @@
 //! How many stored bytes of each space expire when, before compression.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cql_mutation::{CellRef, CellValue, ColumnRef, PurgePolicy, RowRef};
 use cql_types::{Seconds, Space, WriteTime};
@@ -86,6 +87,10 @@ impl Bucket {
             value_bytes: self.value_bytes.saturating_add(other.value_bytes),
             tombstone_bytes: self.tombstone_bytes.saturating_add(other.tombstone_bytes),
         }
+    }
+
+    fn ttl_s(&self) -> i64 {
+        self.expires_at.0.saturating_sub(self.written_at.0).max(1)
     }
 
     const fn total_bytes(&self) -> u64 {
@@ -180,6 +185,25 @@ impl ExpiryHistogram {
     /// Whether it had the space.
     pub(crate) fn forget_space(&mut self, space: Space) -> bool {
         self.spaces.remove(&space).is_some()
+    }
+
+    /// What is live and past half of its TTL.
+    pub(crate) fn expiring_soon(&self, now: Seconds) -> Self {
+        let mut soon = Self::default();
+        for (space, bucket) in self.buckets() {
+            if (1..=bucket.ttl_s() / 2).contains(&bucket.expires_at.0.saturating_sub(now.0)) {
+                soon.add_bucket(space, bucket);
+            }
+        }
+        soon
+    }
+
+    /// The harmonic mean by bytes, which is how long a steady load takes to write them all.
+    pub(crate) fn mean_ttl(&self) -> Duration {
+        let bytes_per_s =
+            |(_, bucket): (_, Bucket)| bucket.total_bytes() as f64 / bucket.ttl_s() as f64;
+        let seconds = self.total_bytes() as f64 / self.buckets().map(bytes_per_s).sum::<f64>();
+        Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }
 
     /// What a compaction would remove under each space's policy.

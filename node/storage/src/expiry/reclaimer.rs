@@ -1,4 +1,4 @@
-//! Decides when a major compaction pays for the space that it gives back.
+//! Decides when compacting more pays for the space that it gives back.
 
 use std::time::Duration;
 
@@ -15,6 +15,14 @@ const PATIENT_SHARE: u64 = 32;
 const PATIENT_BYTES_PER_S: u64 = 256 << 10;
 const PATIENT_PAUSE_MIN_S: u64 = 300;
 
+/// With one byte in so many about to expire, ordinary compactions are to keep up with it.
+const STEADY_SHARE: u64 = 8;
+
+/// Whether so much is about to expire that the engine should minimize space amplification. Both sizes are on disk.
+pub(crate) fn is_expiring_steadily(soon_bytes: u64, disk_bytes: u64) -> bool {
+    soon_bytes >= PURGEABLE_MIN_BYTES.max(disk_bytes / STEADY_SHARE)
+}
+
 /// Times are on the monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct Reclaimer {
@@ -25,6 +33,8 @@ pub(crate) struct Reclaimer {
     pub(crate) has_dropped: bool,
     /// The next compaction is to be a major one.
     pub(crate) is_due: bool,
+    /// The engine minimizes space amplification, so a small share of expired data goes without a major compaction.
+    pub(crate) is_incremental: bool,
     /// What the running compaction has removed, which counts only if it succeeds.
     removed: ExpiryHistogram,
     major: Option<Major>,
@@ -94,8 +104,9 @@ impl Reclaimer {
         now: Duration,
     ) -> Option<u64> {
         let reaches = |share| purgeable_bytes >= PURGEABLE_MIN_BYTES.max(disk_bytes / share);
-        let has_waited = now.saturating_sub(self.last_major_ended).as_secs()
-            >= PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S);
+        let has_waited = !self.is_incremental
+            && now.saturating_sub(self.last_major_ended).as_secs()
+                >= PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S);
         let pays =
             reaches(URGENT_SHARE) || has_waited && (self.has_dropped || reaches(PATIENT_SHARE));
         (pays && now >= self.paused_until).then(|| disk_bytes.saturating_sub(purgeable_bytes))
@@ -103,7 +114,7 @@ impl Reclaimer {
 
     /// Whether time alone can make a compaction due.
     pub(crate) fn may_become_due(&self) -> bool {
-        self.has_dropped || self.stored.total_bytes() >= PURGEABLE_MIN_BYTES
+        self.has_dropped || self.is_incremental || self.stored.total_bytes() >= PURGEABLE_MIN_BYTES
     }
 
     pub(crate) const fn is_major_running(&self) -> bool {

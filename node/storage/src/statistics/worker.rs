@@ -14,6 +14,8 @@ use super::shared::Statistics;
 use crate::cpu_priority::CpuPriority;
 use crate::estimate;
 use crate::expiry::headroom::{FlushRate, freed_bytes};
+use crate::expiry::histogram::ExpiryHistogram;
+use crate::expiry::reclaimer::is_expiring_steadily;
 use crate::flush::FlushContext;
 use crate::large_data::measurement::Measurement;
 use crate::large_data::record::LARGE_DATA_LOGGER;
@@ -29,6 +31,11 @@ const CHECK_PAUSE_FACTOR: u32 = 50;
 
 /// How often memtables are flushed for the sake of purging, at most.
 const FLUSH_EVERY: Duration = Duration::from_secs(60);
+
+/// Old rows are purged when flushed ones are merged with them. So while data expires steadily, memtables are flushed so many
+/// times in a TTL, with at least this interval.
+const FLUSHES_PER_TTL: u32 = 16;
+const STEADY_FLUSH_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// For so long after a major compaction, reads may hold the files that it replaced. Only the next call deletes those.
 const READS_END: Duration = Duration::from_secs(60);
@@ -48,6 +55,7 @@ pub(crate) struct StatisticsWorker {
     measurement: Option<Measurement>,
     next_tick: Duration,
     next_flush: Duration,
+    last_steady_flush: Duration,
     next_expiry_check: Duration,
     wakes_compactor_until: Duration,
     reclaimed_filter_bytes: u64,
@@ -70,6 +78,7 @@ impl StatisticsWorker {
             measurement: None,
             next_tick: Duration::ZERO,
             next_flush: Duration::ZERO,
+            last_steady_flush: Duration::ZERO,
             next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
             reclaimed_filter_bytes: 0,
@@ -117,14 +126,37 @@ impl StatisticsWorker {
         true
     }
 
+    /// Has ordinary compactions keep up with a steady load of expiring rows; whether they do.
+    fn follow_steady_expiry(
+        &mut self,
+        stored: &ExpiryHistogram,
+        disk_bytes: u64,
+        now: Duration,
+    ) -> bool {
+        let soon = stored.expiring_soon(self.env.clock.expiry_seconds());
+        let soon_bytes = freed_bytes(stored, &soon, disk_bytes, |space| {
+            estimate::disk_bytes(&*self.engine, space)
+        });
+        let is_steady = is_expiring_steadily(soon_bytes, disk_bytes);
+        let is_incremental = self.engine.minimize_space_amplification(is_steady);
+        let interval = (soon.mean_ttl() / FLUSHES_PER_TTL).max(STEADY_FLUSH_INTERVAL_MIN);
+        if is_incremental && now.saturating_sub(self.last_steady_flush) >= interval {
+            self.last_steady_flush = now;
+            self.statistics.flush_wanted.notify_waiters();
+            self.compactor.wake();
+        }
+        is_incremental
+    }
+
     fn check_expiry(&mut self, now: Duration) {
         let stats = self.engine.stats();
         let disk_bytes = stats.disk_bytes;
         self.flush_rate.observe(stats.ingests, now);
         let available = self.env.files.available_space(&self.directory);
-        let statistics = &*self.statistics;
         // Without the lock, which flushes take: it may wait for the disk.
-        let stored = statistics.reclaimer.lock().stored.clone();
+        let stored = self.statistics.reclaimer.lock().stored.clone();
+        let is_incremental = self.follow_steady_expiry(&stored, disk_bytes, now);
+        let statistics = &*self.statistics;
         let freed_under = |watermark: &dyn Fn(_) -> _| {
             let purgeable = statistics.purgeable_of(&stored, watermark);
             freed_bytes(&stored, &purgeable, disk_bytes, |space| {
@@ -136,6 +168,7 @@ impl StatisticsWorker {
         self.next_expiry_check =
             now + self.env.clock.monotonic().saturating_sub(now) * CHECK_PAUSE_FACTOR;
         let mut reclaimer = statistics.reclaimer.lock();
+        reclaimer.is_incremental = is_incremental;
         if reclaimer.stored != stored {
             // A compaction may just have purged it.
             return;
