@@ -285,6 +285,13 @@ async fn nodetool_and_the_latency_tables_show_the_statistics() {
             "tablestats -H k.t",
             "Keyspace: k\n\tRead Count: 0\n\tRead Latency: NaN ms\n\tWrite Count: 7\n",
         ),
+        ("tablestats k.t", "\t\tTable: t\n\t\tSSTable count: "),
+        (
+            "tablestats k.t",
+            "\t\tSpace used by snapshots (total): 0\n\t\tOff heap memory used (total): NaN\n",
+        ),
+        ("tablestats k.t --json", "\"memtable_data_size\": null,"),
+        ("tablestats -s writes -t 1", "\tTable: k.t\n"),
         ("cfstats -i k.idle", "\t\tLocal write count: 7\n"),
         ("tablestats -s local_write_count -t 1", "\tTable: k.t\n"),
         ("tablestats k.t --json", "\"local_write_count\": 7,"),

@@ -21,6 +21,7 @@ mod roles;
 mod settings;
 mod snapshots;
 mod table_stats;
+mod table_stats_lines;
 mod top_partitions;
 mod unsupported;
 mod views;

@@ -164,6 +164,10 @@ pub struct TableReport {
     pub disk_bytes: Option<u64>,
     /// Partitions.
     pub partitions: Option<u64>,
+    /// The mean size of the first ones, before compression; of a large one only the beginning counts.
+    pub partition_bytes: Option<u64>,
+    /// The files of the node's engine, which all tables share.
+    pub data_files: Option<u64>,
     /// Seconds since all its tablets were repaired, or it was empty; `None` with one replica.
     pub repair_age_seconds: Option<u64>,
     /// The addresses of the nodes that keep it from being repaired.

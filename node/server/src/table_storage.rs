@@ -25,6 +25,8 @@ const TABLE_READ_MAX: u64 = 1 << 20;
 pub(crate) struct TableSize {
     pub(crate) disk_bytes: u64,
     pub(crate) partitions: u64,
+    /// The mean, before compression.
+    pub(crate) partition_bytes: u64,
 }
 
 pub(crate) type TableSizes = Arc<BTreeMap<TableId, TableSize>>;
@@ -128,6 +130,7 @@ pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<Table
             TableSize {
                 disk_bytes,
                 partitions: estimate.partitions,
+                partition_bytes: estimate.partition_bytes,
             },
         ))
     };

@@ -104,6 +104,7 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
     let id: String = node.get("/storage_service/hostid/local").await?;
     let mode: String = node.get("/storage_service/operation_mode").await?;
     let is_active: bool = node.get(NATIVE_TRANSPORT).await?;
+    let is_gossiping: bool = node.get("/storage_service/gossiping").await?;
     let load: u64 = node.get("/storage_service/load").await?;
     let uptime = node.get::<u64>("/system/uptime_ms").await? / 1_000;
     let datacenter: String = node.get("/snitch/datacenter").await?;
@@ -111,6 +112,7 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
     let json = json!({
         "host_id": id,
         "mode": mode,
+        "gossip_active": is_gossiping,
         "native_transport_active": is_active,
         "load_bytes": load,
         "uptime_seconds": uptime,
@@ -120,6 +122,7 @@ async fn info(node: &Client<'_>) -> Result<Output, String> {
     let fields = [
         ("ID", id),
         ("Mode", mode),
+        ("Gossip active", is_gossiping.to_string()),
         ("Native Transport active", is_active.to_string()),
         ("Load", size(load)),
         ("Uptime (seconds)", uptime.to_string()),

@@ -1,5 +1,7 @@
 //! The commands for the snapshots of one node.
 
+use std::collections::BTreeMap;
+
 use axum::http::Method;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, ArgGroup, ArgMatches, Command};
@@ -81,6 +83,18 @@ pub(super) async fn run(
     let lines = tags.iter().map(|tag| format!("{label}: {tag}"));
     let none = tags.is_empty().then(|| "No snapshot matches.".to_owned());
     Ok(Output::new(lines.chain(none), json!({"tags": tags})))
+}
+
+/// The bytes that only snapshots hold, by keyspace and table.
+pub(super) async fn bytes_by_table(
+    node: &Client<'_>,
+) -> Result<BTreeMap<(String, String), u64>, String> {
+    let snapshots: Vec<Pair<Vec<SnapshotTable>>> = node.get(PATH).await?;
+    let mut bytes = BTreeMap::new();
+    for table in snapshots.into_iter().flat_map(|snapshot| snapshot.value) {
+        *bytes.entry((table.keyspace, table.table)).or_default() += table.live;
+    }
+    Ok(bytes)
 }
 
 async fn list(node: &Client<'_>) -> Result<Output, String> {

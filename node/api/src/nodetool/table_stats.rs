@@ -1,4 +1,4 @@
-//! `tablestats`, with Cassandra's labels. Those of statistics that one shared engine does not have are left out.
+//! `tablestats`, in Cassandra's layout.
 
 use std::cmp::Reverse;
 
@@ -9,63 +9,21 @@ use super::arguments::{flag, text};
 use super::client::{Client, escaped};
 use super::output::Output;
 use super::progress::size;
+use super::snapshots;
+use super::table_stats_lines::{STATISTICS, TableFacts};
 use crate::reports::{LatencySummary, ROWS_MAX, TableList, TableReport};
 
 const RULE: &str = "----------------";
 
-/// A label, a JSON key, and the value if it is known.
-type Statistic = (&'static str, &'static str, fn(&TableReport) -> Option<f64>);
-
-const STATISTICS: [Statistic; 12] = [
-    ("Space used (live)", "space_used_live", |table| {
-        Some(table.disk_bytes? as f64)
-    }),
-    ("Space used (total)", "space_used_total", |table| {
-        Some(table.disk_bytes? as f64)
-    }),
-    (
-        "Number of partitions (estimate)",
-        "number_of_partitions_estimate",
-        |table| Some(table.partitions? as f64),
-    ),
-    ("Local read count", "local_read_count", |table| {
-        Some(table.local_reads.count as f64)
-    }),
-    ("Local read latency", "local_read_latency_ms", |table| {
-        Some(table.local_reads.mean? / 1e3)
-    }),
-    ("Local write count", "local_write_count", |table| {
-        Some(table.local_writes.count as f64)
-    }),
-    ("Local write latency", "local_write_latency_ms", |table| {
-        Some(table.local_writes.mean? / 1e3)
-    }),
-    (
-        "Average live cells per slice (since start)",
-        "average_live_cells_per_slice",
-        |table| ratio(table.rows_read, table.reads.count),
-    ),
-    (
-        "Average tombstones per slice (since start)",
-        "average_tombstones_per_slice",
-        |table| ratio(table.tombstones_read, table.reads.count),
-    ),
-    (
-        "Maximum tombstones per slice (since start)",
-        "maximum_tombstones_per_slice",
-        |table| Some(table.max_tombstones.into()),
-    ),
-    ("Block cache hit ratio", "block_cache_hit_ratio", |table| {
-        ratio(table.cache_hits?, table.cache_hits? + table.cache_misses?)
-    }),
-    ("Tablet replicas", "tablet_replicas", |table| {
-        Some(table.tablets as f64)
-    }),
+/// Cassandra's other names for `--sort`. A statistic without values leaves the tables sorted by name.
+const SORT_ALIASES: [(&str, &str); 6] = [
+    ("reads", "local_read_count"),
+    ("writes", "local_write_count"),
+    ("read_latency", "local_read_latency_ms"),
+    ("write_latency", "local_write_latency_ms"),
+    ("full_name", ""),
+    ("table_name", ""),
 ];
-
-fn ratio(sum: u64, count: u64) -> Option<f64> {
-    (count > 0).then(|| (sum as f64 * 1e3 / count as f64).round() / 1e3)
-}
 
 pub(super) fn command() -> Command {
     Command::new("tablestats")
@@ -85,7 +43,12 @@ pub(super) fn command() -> Command {
             Arg::new("sort")
                 .short('s')
                 .long("sort")
-                .value_parser(STATISTICS.map(|(_, key, _)| key))
+                .value_parser(Vec::from_iter(
+                    STATISTICS
+                        .iter()
+                        .map(|one| one.key)
+                        .chain(SORT_ALIASES.map(|(alias, _)| alias)),
+                ))
                 .help("Sort by this statistic, highest first"),
             Arg::new("top")
                 .short('t')
@@ -127,23 +90,24 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         let ignored = std::mem::replace(&mut tables, fetch(node, "").await?);
         tables.retain(|table| ignored.binary_search_by_key(&name(table), name).is_err());
     }
+    let snapshot_bytes = snapshots::bytes_by_table(node).await?;
+    let mut tables = Vec::from_iter(tables.into_iter().map(|report| TableFacts {
+        snapshot_bytes: snapshot_bytes.get(&name(&report)).copied().unwrap_or(0),
+        report,
+    }));
     let mut lines = vec![
         format!("Total number of tables: {}", tables.len()),
         RULE.to_owned(),
     ];
     let mut json = Map::from_iter([("total_number_of_tables".to_owned(), tables.len().into())]);
     let has_units = given.get_flag("human-readable");
-    if let Some((.., value)) = STATISTICS
-        .iter()
-        .find(|(_, key, _)| *key == text(given, "sort"))
-    {
-        // No value is negative, so their bits sort as they do.
-        tables.sort_by_key(|table| Reverse(value(table).map(f64::to_bits)));
+    if given.contains_id("sort") {
+        sort(&mut tables, text(given, "sort"));
         for table in tables
             .iter()
             .take(given.get_one("top").copied().unwrap_or(tables.len()))
         {
-            let name = format!("{}.{}", table.keyspace, table.table);
+            let name = format!("{}.{}", table.report.keyspace, table.report.table);
             json.insert(
                 name.clone(),
                 print_table(table, &name, "\t", has_units, &mut lines),
@@ -151,7 +115,7 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
         }
         lines.push(RULE.to_owned());
     } else {
-        for tables in tables.chunk_by(|one, next| one.keyspace == next.keyspace) {
+        for tables in tables.chunk_by(|one, next| one.report.keyspace == next.report.keyspace) {
             json.extend(print_keyspace(tables, has_units, &mut lines));
         }
     }
@@ -161,18 +125,30 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
     Ok(Output::new(lines, json))
 }
 
+fn sort(tables: &mut [TableFacts], by: &str) {
+    let alias = SORT_ALIASES.iter().find(|(alias, _)| *alias == by);
+    let key = alias.map_or(by, |(_, key)| key);
+    let statistic = STATISTICS.iter().find(|one| one.key == key);
+    if let Some(value) = statistic.and_then(|one| one.value) {
+        // No value is negative, so their bits sort as they do.
+        tables.sort_by_key(|table| Reverse(value(table).map(f64::to_bits)));
+    } else if by == "table_name" {
+        tables.sort_by(|a, b| a.report.table.cmp(&b.report.table));
+    }
+}
+
 fn print_keyspace(
-    tables: &[TableReport],
+    tables: &[TableFacts],
     has_units: bool,
     lines: &mut Vec<String>,
 ) -> Option<(String, Value)> {
-    let keyspace = &tables.first()?.keyspace;
+    let keyspace = &tables.first()?.report.keyspace;
     lines.push(format!("Keyspace: {keyspace}"));
     let mut total = |label: &str, of: fn(&TableReport) -> LatencySummary| {
-        let count: u64 = tables.iter().map(|table| of(table).count).sum();
+        let count: u64 = tables.iter().map(|table| of(&table.report).count).sum();
         let micros: f64 = tables
             .iter()
-            .map(of)
+            .map(|table| of(&table.report))
             .filter_map(|one| Some(one.mean? * one.count as f64))
             .sum();
         let millis = micros / count as f64 / 1e3;
@@ -186,41 +162,47 @@ fn print_keyspace(
         total("Read", |table| table.local_reads),
         total("Write", |table| table.local_writes),
     );
+    lines.push("\tPending Flushes: NaN".to_owned());
     let tables = Value::from_iter(tables.iter().map(|table| {
         (
-            &table.table,
-            print_table(table, &table.table, "\t\t", has_units, lines),
+            &table.report.table,
+            print_table(table, &table.report.table, "\t\t", has_units, lines),
         )
     }));
     lines.push(RULE.to_owned());
     let json = json!({
+        "read_latency": reads.1,
         "read_count": reads.0,
         "read_latency_ms": reads.1,
         "write_count": writes.0,
         "write_latency_ms": writes.1,
+        "pending_flushes": null,
         "tables": tables,
     });
     Some((keyspace.clone(), json))
 }
 
 fn print_table(
-    table: &TableReport,
+    table: &TableFacts,
     name: &str,
     indent: &str,
     has_units: bool,
     lines: &mut Vec<String>,
 ) -> Value {
     lines.push(format!("{indent}Table: {name}"));
-    let json = STATISTICS.map(|(label, key, value)| {
-        let value = value(table).unwrap_or(f64::NAN);
-        let shown = match table.disk_bytes {
-            Some(bytes) if has_units && key.starts_with("space") => size(bytes),
-            _ if key.ends_with("_ms") => format!("{value:.3} ms"),
-            _ => value.to_string(),
+    let json = STATISTICS.map(|statistic| {
+        let (label, key) = (statistic.label, statistic.key);
+        let value = statistic.value.and_then(|value| value(table));
+        let text = value.unwrap_or(f64::NAN).to_string();
+        let shown = match text.parse() {
+            Ok(bytes) if has_units && key.starts_with("space") => size(bytes),
+            _ if key.ends_with("_ms") => format!("{:.3} ms", value.unwrap_or(f64::NAN)),
+            _ if key == "local_read_write_ratio" => format!("{:.5}", value.unwrap_or(f64::NAN)),
+            _ => text.clone(),
         };
         lines.push(format!("{indent}{label}: {shown}"));
         // Through its text, so that a count stays an integer.
-        (key, value.to_string().parse().unwrap_or(Value::Null))
+        (key, text.parse().unwrap_or(Value::Null))
     });
     lines.push(String::new());
     Value::from_iter(json)

@@ -96,6 +96,7 @@ pub(super) fn explain(error: &clap::Error) -> String {
             .any(|known| known.eq_ignore_ascii_case(&name))
     });
     match found {
+        Some((_, why)) if name == "snapshot" => format!("cluster snapshot is not supported: {why}"),
         Some((_, why)) => format!("{name} is not supported: {why}"),
         None => format!(
             "{error}Operations that are not supported yet are listed in docs/guide/limits.md (GET /limits)."

@@ -113,6 +113,7 @@ async fn select<T>(
 }
 
 pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableList {
+    let data_files = node.storage.engine().stats().files;
     let row = |state: &ClusterState,
                table: &Table,
                TableStats {
@@ -139,6 +140,8 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
             table: table.name.to_string(),
             disk_bytes: size.map(|size| size.disk_bytes),
             partitions: size.map(|size| size.partitions),
+            partition_bytes: size.map(|size| size.partition_bytes),
+            data_files: Some(data_files),
             tablets: tablets
                 .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
                 .count(),

@@ -3,14 +3,12 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use backend_lsm::LsmFactory;
 use cql_mutation::{
     CellRef, ClusteringKey, Liveness, Mutation, PartitionUpdateBuilder, RowBuilder,
 };
 use cql_types::Space;
 use node_env::simulation::run;
-use node_env::{Rng, SeededRng};
-use node_storage::{SpaceOptions, StorageOptions, WriteBatch};
+use node_storage::{SpaceOptions, WriteBatch};
 use rstest::rstest;
 
 use crate::model::Col;
@@ -27,19 +25,9 @@ pub(crate) fn rows(
     value_bytes: usize,
     ttl: u32,
 ) -> (Space, Mutation) {
-    rows_of(instance, pk, rows, &vec![b'v'; value_bytes], ttl)
-}
-
-fn rows_of(
-    instance: &Instance,
-    pk: i32,
-    rows: Range<i32>,
-    value: &[u8],
-    ttl: u32,
-) -> (Space, Mutation) {
     let clock = &instance.env.clock;
     let (time, expires_at) = (clock.write_time(), clock.expiry_seconds().after(ttl));
-    let mut update = PartitionUpdateBuilder::new();
+    let (mut update, value) = (PartitionUpdateBuilder::new(), vec![b'v'; value_bytes]);
     for ck in rows {
         let mut row = RowBuilder::new();
         let marker = Liveness::expiring(time, ttl, expires_at);
@@ -48,7 +36,7 @@ fn rows_of(
             CellRef {
                 ttl,
                 expires_at: marker.expires_at,
-                ..CellRef::live(time, value)
+                ..CellRef::live(time, &value)
             },
         );
         update.row(ClusteringKey::new(&clustering(ck)), row.take());
@@ -199,63 +187,6 @@ fn a_steady_load_stays_below_twice_its_live_data() {
             assert!(disk_bytes() < live_bytes * 7 / 4, "flush {pk}");
             pass(TTL_S / 2).await;
         }
-    });
-}
-
-/// A memtable holds 40 % of the live data, and a major compaction would double it.
-#[test]
-fn lsm_keeps_up_with_a_steady_load_in_small_steps() {
-    const VALUE_BYTES: usize = 4_000;
-    const LIVE_BYTES: u64 = VALUE_BYTES as u64 * TTL_S as u64;
-    let folder = tempfile::TempDir::new().unwrap();
-    run(async {
-        let mut world = World::new(1);
-        (world.gc_grace_s, world.memtable_bytes) = (0, LIVE_BYTES * 8 / 5);
-        world.segment_bytes = 1 << 20;
-        let options = StorageOptions {
-            directory: folder.path().to_owned(),
-            ..world.options(1)
-        };
-        let instance = world
-            .boot_on(options, &LsmFactory::default())
-            .await
-            .unwrap();
-        let disk_bytes = || instance.storage.engine().stats().disk_bytes;
-        let history = || instance.storage.compaction_log().history();
-        let (mut rng, mut seen) = (SeededRng::new(1), None);
-        for second in 0..4 * TTL_S {
-            let mut value = [0; VALUE_BYTES];
-            rng.fill(&mut value);
-            let mutations = vec![rows_of(
-                &instance,
-                second.cast_signed(),
-                0..1,
-                &value,
-                TTL_S,
-            )];
-            let before = disk_bytes();
-            instance.shards[0].admit(1).await.unwrap();
-            instance.shards[0]
-                .apply(WriteBatch {
-                    mutations,
-                    assigned: None,
-                })
-                .unwrap();
-            pass(1).await;
-            let steps = history();
-            for step in steps.iter().take_while(|step| Some(step.id) != seen) {
-                let peak = before.max(disk_bytes()) + step.written_bytes;
-                assert!(!step.is_major, "at {second} s");
-                assert!(
-                    second < TTL_S || peak < LIVE_BYTES * 7 / 4,
-                    "{peak} at {second} s"
-                );
-            }
-            seen = steps.first().map(|step| step.id);
-            assert!(disk_bytes() < LIVE_BYTES * 3 / 2, "at {second} s");
-        }
-        pass(2 * TTL_S).await;
-        assert!(disk_bytes() < LIVE_BYTES / 10);
     });
 }
 

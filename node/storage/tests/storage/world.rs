@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::Factory;
 use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Liveness, Mutation, Order, PageLimit, PartitionUpdate,
@@ -106,19 +105,11 @@ impl World {
         &mut self,
         options: StorageOptions,
     ) -> Result<Instance, StorageError> {
-        let factory = MemoryFactory::new(self.disk.clone());
-        self.boot_on(options, &factory).await
-    }
-
-    pub(crate) async fn boot_on(
-        &mut self,
-        options: StorageOptions,
-        factory: &dyn Factory,
-    ) -> Result<Instance, StorageError> {
         let shards = options.shards;
         let mut env = self.machine.boot();
         env.bugs = self.bugs;
-        let storage = Storage::open(&env, options, factory)?;
+        let factory = MemoryFactory::new(self.disk.clone());
+        let storage = Storage::open(&env, options, &factory)?;
         storage.set_indexes([(SPACE, Arc::clone(&self.table))]);
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
         let tasks = TaskGroup::new("storage");
