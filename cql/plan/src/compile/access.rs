@@ -250,8 +250,12 @@ pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bo
         Some(Lookup::Prefix) => "the prefix",
         Some(Lookup::Range) | None => "the range",
     };
+    let is_on_key = |other: &&Index| !matches!(other.column, ColumnId::Cell(_));
     let why = match (intersected.is_empty() && unused.is_empty(), column.id()) {
         (true, _) => "no other index applies",
+        (false, ColumnId::Cell(_)) if intersected.iter().chain(&unused).all(is_on_key) => {
+            "it is likely the most selective: regular columns come before key columns"
+        }
         (false, ColumnId::Cell(_)) => {
             "it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global"
         }
