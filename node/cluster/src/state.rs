@@ -1,5 +1,6 @@
 //! The cluster at one moment: what a request needs to know, loaded once and used to its end.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuui
 use node_auth::{Access, AccessVersion};
 use rpds::RedBlackTreeMapSync;
 use system_tables::catalog;
-use system_tables::system::{group0_history, tablets};
+use system_tables::system::{group0_history, raft_snapshot_config, tablets};
+use system_tables::types::Disposition;
 
 use crate::system_cache::SystemTableCache;
 use crate::tablet::{TabletMap, Tablets};
@@ -189,6 +191,19 @@ impl ClusterState {
             }),
             Err(error) => unreachable!("the history was read at the start: {error}"),
         }
+    }
+
+    /// The voters of group 0; two sets while they change, and a quorum is a majority of each.
+    #[must_use]
+    pub fn voters(&self) -> Vec<BTreeSet<HostId>> {
+        // Group 0 has read the same rows, or the node would not run.
+        let groups = raft_snapshot_config::scan(&*self.system_cache).unwrap_or_default();
+        let voters = [Disposition::Current, Disposition::Previous].map(|disposition| {
+            let rows = groups.iter().flat_map(|group| &group.rows);
+            let voters = rows.filter(|row| row.can_vote && row.disposition == disposition);
+            BTreeSet::from_iter(voters.map(|row| HostId(row.server_id)))
+        });
+        voters.into_iter().filter(|set| !set.is_empty()).collect()
     }
 
     /// Whether a barrier is open, for a truncation or for tablets in transition.

@@ -177,6 +177,18 @@ pub(crate) fn split(
 /// The parts of a read that are still to be sent, in order.
 pub struct RoutedParts(pub(crate) VecDeque<RoutedPart>);
 
+impl RoutedParts {
+    /// The replicas of each part that no shard of this node answers alone.
+    pub fn hosts(&self) -> impl Iterator<Item = &ReadHosts> {
+        self.0
+            .iter()
+            .filter_map(|routed| match &routed.part.target {
+                ReadTarget::Nodes(hosts) => Some(hosts),
+                ReadTarget::Shard(_) => None,
+            })
+    }
+}
+
 pub(crate) struct RoutedPart {
     pub(crate) part: ReadPart,
     /// The moves of the tablets by which the shard was found.

@@ -73,6 +73,9 @@ impl PagedReader {
             };
             let parts = route_read(&state, &table, &command, scope)?;
             let lookup = IndexLookup::of(&state, &table, &command);
+            if lookup.is_some() {
+                IndexLookup::check_available(&replicated.remote, &state, &table, &parts, level)?;
+            }
             // A read may take long, and the state is large.
             drop(state);
             let deadline = ReadDeadline::after(reader.page_timeout(&command, options));

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_env::{Metric, metrics};
-use system_tables::system::raft_snapshot_config;
-use system_tables::types::Disposition;
 
 use crate::boot::NodeShared;
 
@@ -77,19 +75,12 @@ impl ClusterHealth {
             };
             (host, member)
         });
-        // Group 0 has read the same rows, or the node would not run.
-        let groups = raft_snapshot_config::scan(&*state.system_cache).unwrap_or_default();
-        let voters = [Disposition::Current, Disposition::Previous].map(|disposition| {
-            let rows = groups.iter().flat_map(|group| &group.rows);
-            let voters = rows.filter(|row| row.can_vote && row.disposition == disposition);
-            BTreeSet::from_iter(voters.map(|row| HostId(row.server_id)))
-        });
         let now = node.env.clock.monotonic();
         let writing_since = *node.group0.writing_since().load();
         Self {
             is_stalled: writing_since.is_some_and(|since| now.saturating_sub(since) >= STALL),
             members: members.collect(),
-            voters: voters.into_iter().filter(|set| !set.is_empty()).collect(),
+            voters: state.voters(),
             leader: node.group0.leader(),
             is_election_overdue,
         }

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod builds;
+mod dropped;
 mod injected_bugs;
 mod writes;
 
