@@ -85,7 +85,7 @@ async fn flush(node: &Node, memtable: Memtable) -> Result<(), StorageError> {
     // Freeing takes long; if no thread is to be had, it happens here.
     let _is_offloaded = node.env.spawn.offload_job(
         "drop an imported memtable",
-        Box::new(move || drop(memtable)),
+        Box::new(move || memtable.free()),
     );
     flushed
 }

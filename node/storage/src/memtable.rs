@@ -31,6 +31,7 @@ pub(crate) use row::{Row, large_row_bytes};
 use self::heavy_partitions::HeavyPartitions;
 use self::token_map::TokenMap;
 use crate::commitlog::{LogId, LogPosition};
+use crate::cpu_priority::ShortSteps;
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
 use crate::index::memtable::MemtablePostings;
@@ -264,6 +265,19 @@ impl Memtable {
             }
         }
         None
+    }
+
+    /// Drops it on a background thread, if nobody else holds it. That takes long, so it yields to shards on the same CPU.
+    pub(crate) fn free(self: Arc<Self>) {
+        let Some(memtable) = Arc::into_inner(self) else {
+            return;
+        };
+        let mut steps = ShortSteps::default();
+        for slot in memtable.partitions.into_values() {
+            if let Slot::One(partition) = slot {
+                partition.free(&mut steps);
+            }
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {

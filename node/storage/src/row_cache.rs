@@ -20,6 +20,7 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::cpu_priority::ShortSteps;
 use crate::layout::key::bare_row_of_header;
 
 /// A longer row costs more to copy than to find.
@@ -273,7 +274,9 @@ impl RowCache {
         if changed.is_all {
             self.entries.clear();
         } else if !self.entries.is_empty() {
+            let mut steps = ShortSteps::default();
             for hash in changed.hashes {
+                steps.count();
                 self.entries.remove(&hash);
             }
         }

@@ -8,6 +8,7 @@ use cql_types::PartitionKey;
 use super::row::Row;
 use super::rows::Rows;
 use crate::commitlog::LogPosition;
+use crate::cpu_priority::ShortSteps;
 
 /// Rows of one partition, and what shadows them.
 #[derive(Debug)]
@@ -43,6 +44,14 @@ impl Extras {
 }
 
 impl Partition {
+    /// Drops it a row at a time.
+    pub(super) fn free(self, steps: &mut ShortSteps) {
+        steps.count();
+        if let Rows::Many(rows) = self.rows {
+            rows.into_iter().for_each(|_| steps.count());
+        }
+    }
+
     pub(super) fn new(key: PartitionKey) -> Self {
         Self {
             key,

@@ -111,6 +111,10 @@ impl<T> TokenMap<T> {
         self.value_mut(number)
     }
 
+    pub(super) fn into_values(self) -> impl Iterator<Item = T> {
+        self.chunks.into_iter().flatten().map(|(_, value)| value)
+    }
+
     pub(super) fn range(
         &self,
         keys: impl RangeBounds<SpaceToken>,

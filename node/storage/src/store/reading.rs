@@ -33,6 +33,9 @@ pub(super) struct Round<'a> {
 
 /// What a round gives.
 pub(super) trait RoundOutput: Send + 'static {
+    /// Whether the shard looks at its sockets between the turns. Otherwise the runtime does so only every 61 turns.
+    const POLLS_SOCKETS: bool;
+
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c>;
 
     fn of(scan: MergeScan<'_>) -> Self;
@@ -40,6 +43,9 @@ pub(super) trait RoundOutput: Send + 'static {
 
 /// The live rows.
 impl RoundOutput for ScanOutput {
+    /// A connection has a time slice of its own.
+    const POLLS_SOCKETS: bool = false;
+
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c> {
         Reconciler::new(command, table)
     }
@@ -51,6 +57,9 @@ impl RoundOutput for ScanOutput {
 
 /// The rows with all that is dead.
 impl RoundOutput for ReplicaRows {
+    /// View builds and checks read page after page.
+    const POLLS_SOCKETS: bool = true;
+
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c> {
         Reconciler::retaining(command, table)
     }
@@ -163,7 +172,11 @@ impl Shard {
         let reconciler = T::reconciler(round.command, round.table);
         let mut scan = MergeScan::new(round.command, reconciler, copied, reader);
         while scan.poll()? == ScanPoll::Pending {
-            yield_now().await;
+            if T::POLLS_SOCKETS {
+                tokio::task::yield_now().await;
+            } else {
+                yield_now().await;
+            }
         }
         Ok((T::of(scan), depends_on))
     }

@@ -257,7 +257,7 @@ impl Shard {
         for memtable in attached {
             // The last holder frees it, and that takes long.
             if let Some(memtable) = Arc::into_inner(memtable) {
-                self.free(memtable);
+                self.free(Arc::new(memtable));
             }
         }
         done
@@ -275,8 +275,8 @@ impl Shard {
     }
 
     /// Frees what belongs to a flushed memtable, on another thread: it may take long.
-    pub(super) fn free(&self, memtable: impl Send + 'static) {
-        let job = Box::new(move || drop(memtable));
+    pub(super) fn free(&self, memtable: Arc<Memtable>) {
+        let job = Box::new(move || memtable.free());
         let spawn = &self.node.env.spawn;
         if let Err(error) = spawn.offload_job("drop a flushed memtable", job) {
             tracing::debug!(error = %error, "failed to offload; freeing a flushed memtable on its shard");
