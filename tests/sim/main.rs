@@ -31,6 +31,7 @@ mod clock;
 mod cluster;
 mod corruption;
 mod engine_faults;
+mod expiry;
 mod fairness;
 mod foreign_directories;
 mod group0;

@@ -258,10 +258,6 @@ impl Machine {
     /// # Cancel safety
     /// None: crash the machine.
     pub async fn boot(&mut self, shards: u32) -> Result<Node, BootError> {
-        let mut env = self.sim.boot();
-        env.bugs = self.bugs;
-        env.injections = std::mem::take(&mut self.injections);
-        env.clock.set_jump_timeout(self.clock_jump_timeout);
         let honest = MemoryFactory::new(self.disk.clone());
         let factory: Box<dyn Factory> = match &self.fault_plan {
             None => Box::new(honest),
@@ -270,6 +266,21 @@ impl Machine {
                 fault_plan: Arc::clone(fault_plan),
             }),
         };
+        self.boot_on(shards, &*factory).await
+    }
+
+    /// As [`Machine::boot`], with another engine, whose files a crash does not touch.
+    ///
+    /// # Errors
+    /// As [`Machine::boot`].
+    ///
+    /// # Cancel safety
+    /// None: crash the machine.
+    pub async fn boot_on(&mut self, shards: u32, factory: &dyn Factory) -> Result<Node, BootError> {
+        let mut env = self.sim.boot();
+        env.bugs = self.bugs;
+        env.injections = std::mem::take(&mut self.injections);
+        env.clock.set_jump_timeout(self.clock_jump_timeout);
         let mut options = self.options.clone();
         options.storage.shards = shards;
         let place = self.network.at(options.identity.listen_address);
@@ -277,7 +288,7 @@ impl Machine {
             listener: Some(Box::new(place.listen(options.identity.storage_port))),
             network: Arc::new(place),
         };
-        let (control, seeds) = boot(env, options, &*factory, transport).await?;
+        let (control, seeds) = boot(env, options, factory, transport).await?;
         let Control {
             shared,
             running,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use backend::{CompactionGoal, Error, Progress, Reclaimed};
+use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
@@ -14,7 +15,8 @@ use crate::error::translate;
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
-use crate::view::{View, bytes_of, table_bytes};
+use crate::strategy::close_gap;
+use crate::view::{View, bytes_of};
 
 /// A map up to this size is rewritten for any discarded key that is left.
 const ALWAYS_REWRITE_BYTES: u64 = 512 * 1024 * 1024;
@@ -86,21 +88,23 @@ impl LsmState {
         let Some(tree) = open.tree() else {
             return Ok(false);
         };
-        let step = |strategy| {
-            self.run(open, |tree| {
-                tree.compact(Arc::new(strategy), EVERY_OLD_VERSION)
-            })
-        };
-        let Some(levels) = self.levels_if_saving_space(tree) else {
-            let options = self.strategy_options;
-            return Ok(!options.is_premature(tree) && step(options.strategy())?);
-        };
-        for strategy in levels.strategies() {
-            if step(strategy)? {
-                return Ok(true);
-            }
+        if let Some(strategy) = close_gap(tree) {
+            return self.run_strategy(open, Arc::new(strategy));
         }
-        Ok(false)
+        let options = self.strategy_options;
+        match self.levels_if_saving_space(tree) {
+            Some(levels) => self.minimize_space(open, &levels),
+            None if options.is_premature(tree) => Ok(false),
+            None => self.run_strategy(open, Arc::new(options.strategy())),
+        }
+    }
+
+    pub(crate) fn run_strategy(
+        &self,
+        open: &OpenTree,
+        strategy: Arc<dyn CompactionStrategy>,
+    ) -> Result<bool, Error> {
+        self.run(open, |tree| tree.compact(strategy, EVERY_OLD_VERSION))
     }
 
     fn levels_if_saving_space(&self, tree: &AnyTree) -> Option<Levels> {
@@ -195,15 +199,8 @@ fn holds(view: &View, range: &KeyRange) -> Result<bool, Error> {
 
 /// What a step replaced and wrote.
 fn compare(before: &View, after: &View) -> Progress {
-    let missing = |view: &View, other: &View| {
-        let ids: Vec<_> = other.tables().map(lsm_tree::Table::id).collect();
-        view.tables()
-            .filter(|table| !ids.contains(&table.id()))
-            .map(table_bytes)
-            .sum()
-    };
     Progress::Worked {
-        read_bytes: missing(before, after),
-        written_bytes: missing(after, before),
+        read_bytes: before.bytes_missing_in(after),
+        written_bytes: after.bytes_missing_in(before),
     }
 }

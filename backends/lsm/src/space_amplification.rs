@@ -2,13 +2,22 @@
 //!
 //! The tree takes no strategy of ours, so each step is the levelled strategy with options that leave it one choice.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use backend::Error;
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree};
 
+use crate::opener::OpenTree;
+use crate::state::LsmState;
 use crate::strategy::{StrategyOptions, TABLE_BYTES_MIN};
 
-/// The other levels may hold one such part of what the last one does.
+/// When the other levels hold one such part of what the last one does, a pass merges the level above into it.
 const UPPER_SHARE: u64 = 8;
+
+/// Flushes may refill that level for ever, so a pass ends when it has read all data so many times.
+const PASS_FACTOR: u64 = 2;
 
 /// A step keeps its input until it ends, so a small level is cut into about so many files.
 const LAST_LEVEL_TABLES: u64 = 32;
@@ -47,24 +56,13 @@ impl Levels {
         }
     }
 
-    /// Strategies to try in turn, until one does something.
-    pub(crate) fn strategies(&self) -> impl Iterator<Item = Leveled> {
-        let usual = || self.options.strategy();
-        let is_top_heavy = self.first_bytes + self.middle_bytes + self.penultimate_bytes
-            > self.last_bytes / UPPER_SHARE;
-        let steps = [
-            self.is_first_due
-                .then(|| self.merge_first_level().unwrap_or_else(usual)),
-            self.has_excess.then(usual),
-            self.push_down().filter(|_| is_top_heavy),
-            self.merge_first_level().filter(|_| is_top_heavy),
-        ];
-        steps.into_iter().flatten()
+    fn upper_bytes(&self) -> u64 {
+        self.first_bytes + self.middle_bytes + self.penultimate_bytes
     }
 
     /// Where files of the last level are cut.
     pub(crate) fn last_level_table_bytes(&self) -> u64 {
-        let bytes = self.last_bytes.max(self.first_bytes) / LAST_LEVEL_TABLES;
+        let bytes = (self.upper_bytes() + self.last_bytes) / LAST_LEVEL_TABLES;
         bytes.clamp(TABLE_BYTES_MIN, self.options.table_bytes)
     }
 
@@ -80,10 +78,42 @@ impl Levels {
             .then(|| leveled(threshold, table_bytes))
     }
 
-    /// Moves a few files down a level. With a threshold of zero every level is too large, and the lowest goes first.
-    fn push_down(&self) -> Option<Leveled> {
-        (self.middle_bytes + self.penultimate_bytes > 0)
-            .then(|| leveled(0, self.last_level_table_bytes()))
+    /// Merges a few files into the last level. With a threshold of zero every level is too large, and the lowest goes first.
+    fn merge_into_last_level(&self) -> Option<Leveled> {
+        (self.penultimate_bytes > 0).then(|| leveled(0, self.last_level_table_bytes()))
+    }
+}
+
+impl LsmState {
+    /// One step; whether it did anything. The caller holds `maintenance`.
+    pub(crate) fn minimize_space(&self, open: &OpenTree, levels: &Levels) -> Result<bool, Error> {
+        let step = |strategy: Option<Leveled>| match strategy {
+            Some(strategy) => self.run_strategy(open, Arc::new(strategy)),
+            None => Ok(false),
+        };
+        let usual = || levels.options.strategy();
+        let first = || levels.merge_first_level().unwrap_or_else(usual);
+        if step(levels.is_first_due.then(first))? || step(levels.has_excess.then(usual))? {
+            return Ok(true);
+        }
+        // The cheapest merge comes first, so only a whole pass reaches the old end of a wide partition.
+        let is_top_heavy = levels.upper_bytes() > levels.last_bytes / UPPER_SHARE;
+        let pass_bytes = match self.pass_bytes_left.swap(0, Ordering::Relaxed) {
+            0 if is_top_heavy => PASS_FACTOR * (levels.upper_bytes() + levels.last_bytes),
+            left => left,
+        };
+        let before = self.view()?;
+        if step(levels.merge_into_last_level().filter(|_| pass_bytes > 0))? {
+            let is_over = open
+                .tree()
+                .is_none_or(|tree| Levels::of(tree, levels.options).penultimate_bytes == 0);
+            let left = pass_bytes.saturating_sub(before.bytes_missing_in(&*self.view()?));
+            self.pass_bytes_left
+                .store(if is_over { 0 } else { left }, Ordering::Relaxed);
+            return Ok(true);
+        }
+        drop(before);
+        step(levels.merge_first_level().filter(|_| is_top_heavy))
     }
 }
 

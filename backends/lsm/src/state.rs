@@ -48,6 +48,8 @@ pub(crate) struct LsmState {
     pub(crate) rewriting: AtomicBool,
     /// Compactions keep space amplification low.
     pub(crate) minimizes_space: AtomicBool,
+    /// What they may still read in their current pass over the last level.
+    pub(crate) pass_bytes_left: AtomicU64,
     last_error: Mutex<Option<String>>,
     /// Of the published version; asking the tree would wait for an install.
     pub(crate) backlog_bytes: AtomicU64,
@@ -85,6 +87,7 @@ impl LsmState {
             has_orphan_files: AtomicBool::new(false),
             rewriting: AtomicBool::new(false),
             minimizes_space: AtomicBool::new(false),
+            pass_bytes_left: AtomicU64::new(0),
             last_error: Mutex::default(),
             ingests: AtomicU64::new(0),
             compactions: AtomicU64::new(0),

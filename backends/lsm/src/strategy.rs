@@ -1,6 +1,6 @@
 //! The levelled compaction strategy and its options.
 
-use lsm_tree::compaction::Leveled;
+use lsm_tree::compaction::{Leveled, MoveDown};
 use lsm_tree::{AbstractTree, AnyTree};
 
 /// Each level of the strategy is so many times as large as the one above.
@@ -78,4 +78,14 @@ impl StrategyOptions {
         let strategy = Leveled::default().with_l0_threshold(self.first_level_tables);
         strategy.with_table_target_size(self.table_bytes)
     }
+}
+
+/// Moves a level down if the next one is empty, as after a discard: the levelled strategy asserts that it is not.
+pub(crate) fn close_gap(tree: &AnyTree) -> Option<MoveDown> {
+    let version = tree.current_version();
+    let pairs = version.iter_levels().zip(version.iter_levels().skip(1));
+    let gaps = (0..).zip(pairs).skip(1);
+    gaps.filter(|(_, (level, next))| !level.is_empty() && next.is_empty())
+        .map(|(level, _)| MoveDown(level, level + 1))
+        .last()
 }

@@ -1,6 +1,6 @@
 //! A view: the immutable tables of one version, and how a key is found in them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -120,6 +120,12 @@ impl View {
 
     pub(crate) fn bytes(&self) -> u64 {
         self.tables().map(table_bytes).sum()
+    }
+
+    /// The bytes of the files that `other` lacks.
+    pub(crate) fn bytes_missing_in(&self, other: &Self) -> u64 {
+        let ids = BTreeSet::from_iter(other.tables().map(Table::id));
+        bytes_of(self.tables().filter(|table| !ids.contains(&table.id())))
     }
 
     /// About the bytes of the files' parts from `start` to `end`.

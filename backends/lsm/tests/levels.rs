@@ -296,3 +296,31 @@ fn the_backlog_is_what_compaction_has_left_to_do() {
     while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {}
     assert_eq!(engine.compaction_backlog_bytes(), 0);
 }
+
+#[test]
+fn a_discard_may_empty_a_level_below_another() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    let (mut model, mut rng) = (Model::new(), Lcg(1));
+    let mut fill = |numbers: std::ops::Range<u32>, step: usize| {
+        let mut ingest = engine.ingest().expect("an ingest");
+        for number in numbers.step_by(step) {
+            let value = Vec::from_iter((0..25).flat_map(|_| rng.below(1 << 31).to_be_bytes()));
+            ingest.put(&key(number), &value).expect("put");
+            model.insert(key(number), value);
+        }
+        ingest.finish().expect("finished");
+    };
+    let compact =
+        || while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {};
+    fill(0..KEYS / 2, 1);
+    compact();
+    (0..4).for_each(|_| fill(KEYS / 2..KEYS, 1));
+    engine.compact(CompactionGoal::Due).expect("a step");
+    assert_eq!(engine.stats().runs, 2);
+    engine
+        .discard_range(&key(0), Some(&key(KEYS / 2)))
+        .expect("discarded");
+    compact();
+    compare(&*engine, &model, &[(0, KEYS / 2)], &mut rng);
+}

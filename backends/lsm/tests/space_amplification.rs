@@ -57,6 +57,8 @@ fn amplification(factory: &LsmFactory, minimizes: bool, partitions: u64) -> (f64
     let (rounds, mut peak) = (3 * TTL, 0);
     for round in 0..rounds {
         let mut ingest = engine.ingest().expect("an ingest");
+        // Each flush of a node begins with its metadata.
+        ingest.put(&[0, 0, 0xff, 0xff], b"position").expect("put");
         for key in keys(round, partitions) {
             let seed = xxh3_64(&key);
             let word = |at: u64| xxh3_64(&(seed ^ at).to_le_bytes()).to_le_bytes();
@@ -87,6 +89,7 @@ fn amplification(factory: &LsmFactory, minimizes: bool, partitions: u64) -> (f64
 
 #[rstest]
 #[case::a_small_database(64 << 20, u64::MAX)]
+#[case::wide_partitions(64 << 20, 5)]
 #[case::the_levels_of_a_large_one(128 << 10, 100)]
 fn files_stay_well_below_twice_the_live_data(#[case] table_bytes: u64, #[case] partitions: u64) {
     let factory = LsmFactory::default().with_table_bytes(table_bytes);

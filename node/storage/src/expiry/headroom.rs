@@ -27,7 +27,8 @@ pub(crate) struct FlushRate {
 impl FlushRate {
     pub(crate) fn observe(&mut self, ingests: u64, now: Duration) {
         // The ingests of the start count as recent, so that a large node first sees its load.
-        let (before, then) = self.last.replace((ingests, now)).unwrap_or((0, now));
+        let (before, then) = self.last.unwrap_or((0, now));
+        self.last = Some((ingests.max(before), now));
         let decay = (-now.saturating_sub(then).as_secs_f64() / AVERAGED_S).exp();
         self.per_second =
             self.per_second * decay + ingests.saturating_sub(before) as f64 / AVERAGED_S;

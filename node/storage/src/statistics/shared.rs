@@ -1,5 +1,6 @@
 //! The statistics, as writers, readers and the worker share them.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -31,6 +32,8 @@ pub(crate) struct Statistics {
     pub(super) waiters: Mutex<Vec<oneshot::Sender<()>>>,
     /// Unflushed writes keep expired rows from being purged.
     pub(crate) flush_wanted: Notify,
+    /// Memtables that were sealed for that.
+    pub(crate) requested_flushes: AtomicU64,
     pub(super) worker: OnceLock<Waker>,
     pub(super) spaces: Arc<PurgeRules>,
     pub(super) watermarks: Arc<PurgeWatermarks>,
@@ -60,6 +63,7 @@ impl Statistics {
             filter_limit_bytes: Mutex::default(),
             waiters: Mutex::default(),
             flush_wanted: Notify::new(),
+            requested_flushes: AtomicU64::new(0),
             worker: OnceLock::new(),
             spaces: Arc::clone(spaces),
             watermarks: Arc::clone(watermarks),

@@ -3,9 +3,10 @@
 use std::mem::take;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use backend::Engine;
+use backend::{Engine, Stats};
 use cql_types::WriteTime;
 use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
 
@@ -36,6 +37,9 @@ const FLUSH_EVERY: Duration = Duration::from_secs(60);
 /// times in a TTL, with at least this interval.
 const FLUSHES_PER_TTL: u32 = 16;
 const STEADY_FLUSH_INTERVAL_MIN: Duration = Duration::from_secs(10);
+
+/// With more sorted runs, compactions are paused or behind, and those flushes would only add to them.
+const STEADY_FLUSH_RUNS_MAX: u64 = 10;
 
 /// For so long after a major compaction, reads may hold the files that it replaced. Only the next call deletes those.
 const READS_END: Duration = Duration::from_secs(60);
@@ -130,9 +134,10 @@ impl StatisticsWorker {
     fn follow_steady_expiry(
         &mut self,
         stored: &ExpiryHistogram,
-        disk_bytes: u64,
+        stats: &Stats,
         now: Duration,
     ) -> bool {
+        let disk_bytes = stats.disk_bytes;
         let soon = stored.expiring_soon(self.env.clock.expiry_seconds());
         let soon_bytes = freed_bytes(stored, &soon, disk_bytes, |space| {
             estimate::disk_bytes(&*self.engine, space)
@@ -140,7 +145,8 @@ impl StatisticsWorker {
         let is_steady = is_expiring_steadily(soon_bytes, disk_bytes);
         let is_incremental = self.engine.minimize_space_amplification(is_steady);
         let interval = (soon.mean_ttl() / FLUSHES_PER_TTL).max(STEADY_FLUSH_INTERVAL_MIN);
-        if is_incremental && now.saturating_sub(self.last_steady_flush) >= interval {
+        let is_due = now.saturating_sub(self.last_steady_flush) >= interval;
+        if is_incremental && is_due && stats.runs <= STEADY_FLUSH_RUNS_MAX {
             self.last_steady_flush = now;
             self.statistics.flush_wanted.notify_waiters();
             self.compactor.wake();
@@ -151,11 +157,14 @@ impl StatisticsWorker {
     fn check_expiry(&mut self, now: Duration) {
         let stats = self.engine.stats();
         let disk_bytes = stats.disk_bytes;
-        self.flush_rate.observe(stats.ingests, now);
+        // Those that were requested stop during a major compaction.
+        let requested = self.statistics.requested_flushes.load(Ordering::Relaxed);
+        self.flush_rate
+            .observe(stats.ingests.saturating_sub(requested), now);
         let available = self.env.files.available_space(&self.directory);
         // Without the lock, which flushes take: it may wait for the disk.
         let stored = self.statistics.reclaimer.lock().stored.clone();
-        let is_incremental = self.follow_steady_expiry(&stored, disk_bytes, now);
+        let is_incremental = self.follow_steady_expiry(&stored, &stats, now);
         let statistics = &*self.statistics;
         let freed_under = |watermark: &dyn Fn(_) -> _| {
             let purgeable = statistics.purgeable_of(&stored, watermark);

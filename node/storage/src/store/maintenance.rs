@@ -2,6 +2,7 @@
 //! its active memtable.
 
 use std::rc::Rc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use node_env::FileError;
@@ -91,7 +92,12 @@ impl Shard {
     /// Seals the memtable when purge watermarks keep much expired data on disk; without writes it would never fill.
     pub(super) async fn seal_for_purging(self: Rc<Self>) {
         loop {
-            self.node.statistics.flush_wanted.notified().await;
+            let statistics = &self.node.statistics;
+            statistics.flush_wanted.notified().await;
+            let has_rows = !self.active.borrow().is_empty();
+            statistics
+                .requested_flushes
+                .fetch_add(has_rows.into(), Ordering::Relaxed);
             self.seal();
         }
     }
