@@ -86,20 +86,6 @@ impl CpuPriority {
     }
 }
 
-/// Yields every few tenths of a millisecond, in a loop whose steps take under a microsecond.
-#[derive(Default)]
-pub(crate) struct ShortSteps(u8);
-
-impl ShortSteps {
-    #[inline]
-    pub(crate) fn count(&mut self) {
-        self.0 = self.0.wrapping_add(1);
-        if self.0 == 0 {
-            yield_cpu();
-        }
-    }
-}
-
 /// The current time slice of one flush or compaction.
 pub(crate) struct TimeSlice {
     priority: Arc<CpuPriority>,

@@ -82,10 +82,11 @@ async fn flush(node: &Node, memtable: Memtable) -> Result<(), StorageError> {
     }
     let memtable = Arc::new(memtable);
     let flushed = node.flush_worker.flush(Arc::clone(&memtable)).await;
+    let priority = Arc::clone(&node.cpu_priority);
     // Freeing takes long; if no thread is to be had, it happens here.
     let _is_offloaded = node.env.spawn.offload_job(
         "drop an imported memtable",
-        Box::new(move || memtable.free()),
+        Box::new(move || memtable.free(&priority)),
     );
     flushed
 }

@@ -31,7 +31,7 @@ pub(crate) use row::{Row, large_row_bytes};
 use self::heavy_partitions::HeavyPartitions;
 use self::token_map::TokenMap;
 use crate::commitlog::{LogId, LogPosition};
-use crate::cpu_priority::ShortSteps;
+use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
 use crate::index::memtable::MemtablePostings;
@@ -268,14 +268,14 @@ impl Memtable {
     }
 
     /// Drops it on a background thread, if nobody else holds it. That takes long, so it yields to shards on the same CPU.
-    pub(crate) fn free(self: Arc<Self>) {
+    pub(crate) fn free(self: Arc<Self>, priority: &Arc<CpuPriority>) {
         let Some(memtable) = Arc::into_inner(self) else {
             return;
         };
-        let mut steps = ShortSteps::default();
+        let mut slice = TimeSlice::new(priority, Urgency::LOW);
         for slot in memtable.partitions.into_values() {
             if let Slot::One(partition) = slot {
-                partition.free(&mut steps);
+                partition.free(&mut slice);
             }
         }
     }

@@ -20,7 +20,6 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::cpu_priority::ShortSteps;
 use crate::layout::key::bare_row_of_header;
 
 /// A longer row costs more to copy than to find.
@@ -268,15 +267,20 @@ impl RowCache {
         }
     }
 
-    /// Removes the keys of an ingest, and takes no row until `install` has returned. Only one thread may call it.
-    pub(crate) fn invalidate<T>(&self, changed: ChangedKeys, install: impl FnOnce() -> T) -> T {
+    /// Removes the keys of an ingest, with a call of `give_way` for each, and takes no row until `install` has returned.
+    /// Only one thread may call it.
+    pub(crate) fn invalidate<T>(
+        &self,
+        changed: ChangedKeys,
+        mut give_way: impl FnMut(),
+        install: impl FnOnce() -> T,
+    ) -> T {
         self.advance_epoch();
         if changed.is_all {
             self.entries.clear();
         } else if !self.entries.is_empty() {
-            let mut steps = ShortSteps::default();
             for hash in changed.hashes {
-                steps.count();
+                give_way();
                 self.entries.remove(&hash);
             }
         }
@@ -301,7 +305,7 @@ mod tests {
     fn ingest(cache: &RowCache, key: &[u8], meanwhile: impl FnOnce()) {
         let mut changed = ChangedKeys::default();
         cache.note(&mut changed, key);
-        cache.invalidate(changed, meanwhile);
+        cache.invalidate(changed, || (), meanwhile);
     }
 
     #[test]
@@ -339,7 +343,7 @@ mod tests {
             is_all: false,
         };
         cache.note(&mut changed, ROW);
-        cache.invalidate(changed, || assert!(cache.get(ROW).is_none()));
+        cache.invalidate(changed, || (), || assert!(cache.get(ROW).is_none()));
     }
 
     #[test]

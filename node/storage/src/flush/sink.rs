@@ -338,7 +338,9 @@ impl Sink {
     fn install(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         if let Some(writer) = self.writer.take() {
             let changed = std::mem::take(&mut self.changed);
-            self.row_cache.invalidate(changed, || writer.finish())?;
+            let give_way = || _ = self.slice.count_entry();
+            self.row_cache
+                .invalidate(changed, give_way, || writer.finish())?;
             context.backlog.update(&*context.engine);
             context.compactor.wake();
         }

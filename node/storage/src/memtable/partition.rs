@@ -8,7 +8,7 @@ use cql_types::PartitionKey;
 use super::row::Row;
 use super::rows::Rows;
 use crate::commitlog::LogPosition;
-use crate::cpu_priority::ShortSteps;
+use crate::cpu_priority::TimeSlice;
 
 /// Rows of one partition, and what shadows them.
 #[derive(Debug)]
@@ -45,10 +45,12 @@ impl Extras {
 
 impl Partition {
     /// Drops it a row at a time.
-    pub(super) fn free(self, steps: &mut ShortSteps) {
-        steps.count();
+    pub(super) fn free(self, slice: &mut TimeSlice) {
+        slice.count_entry();
         if let Rows::Many(rows) = self.rows {
-            rows.into_iter().for_each(|_| steps.count());
+            for _row in rows {
+                slice.count_entry();
+            }
         }
     }
 

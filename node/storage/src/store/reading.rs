@@ -33,7 +33,7 @@ pub(super) struct Round<'a> {
 
 /// What a round gives.
 pub(super) trait RoundOutput: Send + 'static {
-    /// Whether the shard looks at its sockets between the turns. Otherwise the runtime does so only every 61 turns.
+    /// Whether the shard looks at its sockets between the turns. Otherwise the runtime does so only every few turns.
     const POLLS_SOCKETS: bool;
 
     fn reconciler<'c>(command: &'c ReadCommand, table: &'c Table) -> Reconciler<'c>;

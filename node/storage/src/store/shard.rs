@@ -276,7 +276,8 @@ impl Shard {
 
     /// Frees what belongs to a flushed memtable, on another thread: it may take long.
     pub(super) fn free(&self, memtable: Arc<Memtable>) {
-        let job = Box::new(move || memtable.free());
+        let priority = Arc::clone(&self.node.cpu_priority);
+        let job = Box::new(move || memtable.free(&priority));
         let spawn = &self.node.env.spawn;
         if let Err(error) = spawn.offload_job("drop a flushed memtable", job) {
             tracing::debug!(error = %error, "failed to offload; freeing a flushed memtable on its shard");
