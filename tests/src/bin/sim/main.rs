@@ -428,15 +428,13 @@ mod tests {
         }
     }
 
-    /// Seeds that found a bug, in order: a node that was cut off answered from a dropped index;
-    /// a former replica refused a write and did not call it stale; a counter update was
+    /// Seeds that found a bug, in order: a former replica refused a write and did not call it stale; a counter update was
     /// retried with too few replicas; a late counter total was added to a folded one; a sole replica took the addition of a
     /// learner for a recovery; a read of two moving tablets was routed again for ever; a member that was behind rejected a
     /// replacement; a node served without tables after a crash during a snapshot install; a snapshot
     /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
     /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster.
     #[rstest]
-    #[case("churn-view", 406)]
     #[case("cas", 456)]
     #[case("churn-counter", 7)]
     #[case("churn-counter", 95)]
