@@ -45,6 +45,7 @@ impl Levels {
         };
         Self {
             options,
+            // Only compared with a threshold that is a `u8` too.
             first_tables: u8::try_from(version.l0().table_count()).unwrap_or(u8::MAX),
             first_runs: version.l0().run_count(),
             first_bytes,
