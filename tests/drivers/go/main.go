@@ -67,6 +67,16 @@ func counters(session *gocql.Session) {
 	expect("counters", rows, []row{{"hits": int64(10)}, {"hits": int64(-4)}})
 }
 
+// Prints where each read goes, for ../routing.py.
+func routedReads(session *gocql.Session) {
+	keys, _ := strconv.Atoi(os.Getenv("DIALOGUE_ROUTED_KEYS")) // None if unset.
+	for key := 0; key < keys; key++ {
+		iter := session.Query("SELECT name FROM dialogue_go.t WHERE pk = ?", key).Iter()
+		must(iter.Close())
+		fmt.Println("routed", key, iter.Host().ConnectAddress())
+	}
+}
+
 func main() {
 	port, err := strconv.Atoi(os.Args[2])
 	must(err)
@@ -75,6 +85,7 @@ func main() {
 	cluster.Timeout = 30 * time.Second
 	cluster.ConnectTimeout = 30 * time.Second
 	cluster.Consistency = gocql.LocalOne
+	cluster.PoolConfig.HostSelectionPolicy = gocql.TokenAwareHostPolicy(gocql.RoundRobinHostPolicy())
 	session, err := cluster.CreateSession()
 	must(err)
 	defer session.Close()
@@ -119,5 +130,6 @@ func main() {
 	}
 	conditionalWrites(session)
 	counters(session)
+	routedReads(session)
 	fmt.Println("go: connect, create, insert, select ok")
 }

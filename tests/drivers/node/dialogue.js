@@ -36,9 +36,19 @@ async function counters(client) {
   assert.deepStrictEqual(result.rows.map((row) => row.hits.toNumber()), [10, -4]);
 }
 
+// Prints where the default policy, which is token-aware, sends each read, for ../routing.py.
+async function routedReads(client) {
+  for (let key = 0; key < Number(process.env.DIALOGUE_ROUTED_KEYS || 0); key++) {
+    const result = await client.execute('SELECT name FROM dialogue_node.t WHERE pk = ?', [key], { prepare: true });
+    console.log(`routed ${key} ${result.info.queriedHost.split(':')[0]}`);
+  }
+}
+
 async function main() {
   const client = new cassandra.Client({
     contactPoints: [`${host}:${port}`],
+    // The driver takes no ports from the peer tables: without this it seeks the other nodes on 9042.
+    protocolOptions: { port: Number(port) },
     localDataCenter: process.env.DIALOGUE_DATACENTER || 'datacenter1',
   });
   await client.connect();
@@ -72,6 +82,7 @@ async function main() {
     assert.deepStrictEqual(table.columns.map((column) => column.name).sort(), ['ck', 'm', 'name', 'pk', 'tags']);
     await conditionalWrites(client);
     await counters(client);
+    await routedReads(client);
   } finally {
     await client.shutdown();
   }

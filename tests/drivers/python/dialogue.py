@@ -10,6 +10,7 @@ import datetime
 import decimal
 import ipaddress
 import math
+import os
 import sys
 import threading
 import uuid
@@ -449,6 +450,13 @@ def after(session, cluster):
     assert session.execute("SELECT name FROM simple WHERE id = 99").one().name == "after"
 
 
+def routed_reads(session):
+    """Prints where the default policy, which is token-aware, sends each read, for ../routing.py."""
+    select = session.prepare("SELECT name FROM simple WHERE id = ?")
+    for key in range(int(os.environ.get("DIALOGUE_ROUTED_KEYS", "0"))):
+        print("routed", key, session.execute(select, [key]).response_future.coordinator_host.address)
+
+
 def connect(host, port):
     profile = ExecutionProfile(request_timeout=60, row_factory=named_tuple_factory, consistency_level=ConsistencyLevel.LOCAL_ONE)
     return Cluster([host], port=port, execution_profiles={EXEC_PROFILE_DEFAULT: profile})
@@ -457,7 +465,7 @@ def connect(host, port):
 def main():
     host, port, phase = sys.argv[1], int(sys.argv[2]), sys.argv[3]
     cluster = connect(host, port)
-    session = cluster.connect()
+    session = cluster.connect(wait_for_all_pools=True)
     try:
         if phase == "before":
             for each in STEPS:
@@ -465,6 +473,7 @@ def main():
                 print(f"python: {each.__name__} ok", flush=True)
         else:
             after(session, cluster)
+            routed_reads(session)
             print("python: after the restart ok", flush=True)
     finally:
         cluster.shutdown()

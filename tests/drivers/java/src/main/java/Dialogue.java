@@ -52,6 +52,17 @@ public class Dialogue {
     check(session.execute(select).map(row -> row.getLong(0)).all().equals(List.of(10L, -4L)), "counters");
   }
 
+  /** Prints where the default policy, which is token-aware, sends each read, for tests/drivers/routing.py. */
+  static void routedReads(CqlSession session) {
+    int keys = Integer.parseInt(System.getenv().getOrDefault("DIALOGUE_ROUTED_KEYS", "0"));
+    PreparedStatement select = session.prepare("SELECT name FROM dialogue_java.t WHERE pk = ?");
+    for (int key = 0; key < keys; key++) {
+      var coordinator = session.execute(select.bind(key)).getExecutionInfo().getCoordinator();
+      var address = (InetSocketAddress) coordinator.getEndPoint().resolve();
+      System.out.println("routed " + key + " " + address.getAddress().getHostAddress());
+    }
+  }
+
   public static void main(String[] arguments) {
     InetSocketAddress node = new InetSocketAddress(arguments[0], Integer.parseInt(arguments[1]));
     DriverConfigLoader config =
@@ -110,6 +121,7 @@ public class Dialogue {
           "metadata");
       conditionalWrites(session);
       counters(session);
+      routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
     }
   }
