@@ -31,7 +31,7 @@ use crate::options::CoordinatorOptions;
 use crate::paxos::{Ballots, MajorityChoice, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
-use crate::read::{PagedReader, ReplicatedReader};
+use crate::read::{DroppedIndexGuard, PagedReader, ReplicatedReader};
 use crate::remote_replicas::RemoteReplicas;
 use crate::schema_agreement::SchemaAgreement;
 use crate::strong_write::StrongWriter;
@@ -62,6 +62,8 @@ pub struct CoordinatorParts {
     pub down: Reader<BTreeSet<HostId>>,
     /// The schema versions of other nodes.
     pub peer_schemas: PeerSchemas,
+    /// The leader of group 0; nil while none is known.
+    pub leader: Box<dyn Fn() -> HostId>,
     /// The states of the cluster.
     pub states: Arc<Published<ClusterState>>,
     /// The node's clock.
@@ -119,6 +121,7 @@ impl Coordinator {
             strong,
             down,
             peer_schemas,
+            leader,
             states,
             clock,
             mut rng,
@@ -182,6 +185,12 @@ impl Coordinator {
                 virtual_memory: ReadMemory::new(virtual_bytes, large.clone()),
                 options: options.clone(),
             }),
+            dropped_index: DroppedIndexGuard {
+                local: Rc::clone(&local),
+                remote: Rc::clone(&remote),
+                schemas: peer_schemas.clone(),
+                leader,
+            },
             memory: ReadMemory::new(read_bytes - virtual_bytes, large),
             options: options.clone(),
         });

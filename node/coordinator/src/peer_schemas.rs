@@ -50,10 +50,16 @@ impl PeerSchemas {
     #[must_use]
     pub fn is_ahead_of(&self, state: &ClusterState) -> bool {
         let own = state.schema.version();
+        // A recovery may have lost the last change that an excluded node had.
         self.0
             .load()
-            .values()
-            .any(|version| is_newer(version, &own))
+            .iter()
+            .any(|(host, version)| is_newer(version, &own) && !state.topology.is_excluded(*host))
+    }
+
+    /// Whether a member has reported a version since this node started.
+    pub(crate) fn knows(&self, host: HostId) -> bool {
+        self.0.load().contains_key(&host)
     }
 
     /// Serves a read of one of the two tables; `None` for all others.

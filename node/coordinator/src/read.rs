@@ -15,6 +15,7 @@
 
 mod batchlog_v1;
 mod digest;
+mod dropped_index;
 mod executor;
 mod fragments;
 mod global_index;
@@ -45,6 +46,7 @@ use crate::quorum::needs_one_replica;
 use crate::system_tables::SystemRead;
 use paged::check_level;
 
+pub(crate) use dropped_index::DroppedIndexGuard;
 pub(crate) use executor::ReplicatedReader;
 pub use outcome::{PendingRead, ReadOutcome};
 pub(crate) use paged::PagedReader;

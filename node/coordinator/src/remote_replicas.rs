@@ -62,15 +62,6 @@ impl RemoteReplicas {
         !self.down.borrow_mut().load().contains(&host)
     }
 
-    /// Whether so many voters are marked down that group 0 may have committed changes unknown to this node.
-    pub(crate) fn is_cut_off(&self, state: &ClusterState) -> bool {
-        let mut down = self.down.borrow_mut();
-        let down = down.load();
-        let lacks_majority =
-            |voters: &BTreeSet<HostId>| 2 * voters.intersection(down).count() >= voters.len();
-        !down.is_empty() && state.voters().iter().any(lacks_majority)
-    }
-
     /// Follows the nodes that are marked down.
     pub(crate) fn watch_down(&self) -> Reader<BTreeSet<HostId>> {
         self.down.borrow().clone()

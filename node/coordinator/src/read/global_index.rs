@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use cql_mutation::{Candidates, IndexedCondition, PageLimit, ReadCommand};
 use cql_schema::{Index, Table};
-use cql_types::{Consistency, PartitionKey};
-use node_replica::{ReadError, ReadPage, ReadPermit, RoutedParts, ShardView, check_tombstones};
+use cql_types::PartitionKey;
+use node_replica::{ReadError, ReadPage, ReadPermit, ShardView, check_tombstones};
 
 use super::indexed::candidate_count;
 use super::page_reader::{PageReader, split};
-use crate::quorum::{Quorum, needs_one_replica};
-use crate::remote_replicas::RemoteReplicas;
 
 /// Where a global index has the entries of a read.
 pub(super) struct IndexLookup {
@@ -32,26 +30,6 @@ impl IndexLookup {
             index: Arc::clone(state.schema.table_by_id(condition.index.table?)?),
             terms: condition.index_partitions(table),
         })
-    }
-
-    /// A node that is cut off may have missed the DROP of the index, after which writes no longer reach it. So it answers only
-    /// if a scan could: then no write has been acknowledged without the replicas that it reaches.
-    pub(super) fn check_available(
-        remote: &RemoteReplicas,
-        state: &ShardView,
-        table: &Table,
-        parts: &RoutedParts,
-        level: Consistency,
-    ) -> Result<(), ReadError> {
-        if needs_one_replica(level) || !remote.is_cut_off(state) {
-            return Ok(());
-        }
-        let mut quorums = parts
-            .hosts()
-            .filter_map(|part| Quorum::for_table(state, table, level, part.hosts.iter().copied()));
-        quorums
-            .try_for_each(|quorum| quorum.check_alive(|host| remote.is_up(host)))
-            .map_err(ReadError::Unavailable)
     }
 
     /// Reads one page, in rounds of candidates.

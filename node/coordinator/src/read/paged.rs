@@ -15,6 +15,7 @@ use node_replica::{
 use system_tables::system::{batchlog, batchlog_v2};
 
 use super::batchlog_v1;
+use super::dropped_index::DroppedIndexGuard;
 use super::executor::ReplicatedReader;
 use super::global_index::IndexLookup;
 use super::nearest;
@@ -29,6 +30,7 @@ pub(crate) struct PagedReader {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) replicated: ReplicatedReader,
     pub(crate) system: Rc<SystemTableReader>,
+    pub(crate) dropped_index: DroppedIndexGuard,
     pub(crate) memory: ReadMemory,
     pub(crate) options: Setting<CoordinatorOptions>,
 }
@@ -37,7 +39,7 @@ impl PagedReader {
     /// Reads a page, wherever the partitions are.
     pub(crate) fn read_async(
         self: &Rc<Self>,
-        state: Rc<ShardView>,
+        mut state: Rc<ShardView>,
         table: Arc<Table>,
         command: ReadCommand,
         options: RequestOptions,
@@ -47,6 +49,7 @@ impl PagedReader {
             let Self {
                 local,
                 replicated,
+                dropped_index,
                 memory,
                 ..
             } = &*reader;
@@ -58,13 +61,25 @@ impl PagedReader {
                     SystemRead::Virtual(page) => page.await,
                 };
             }
+            let level = options.level;
+            let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
+            let mut lookup = IndexLookup::of(&state, &table, &command);
+            if lookup.is_some()
+                && !needs_one_replica(level)
+                && !dropped_index.is_schema_current(&state)
+            {
+                drop(state);
+                let is_current =
+                    Box::pin(dropped_index.await_schema(deadline.at.remaining())).await;
+                state = local.state();
+                lookup = IndexLookup::of(&state, &table, &command).filter(|_| is_current);
+            }
             if state
                 .route(table.id)
                 .is_some_and(|route| route.has_replaced(&table))
             {
                 return Err(ReadError::no_table(&table));
             }
-            let level = options.level;
             check_level(&state, &table, level)?;
             let scope = if needs_one_replica(level) {
                 Scope::Nearest
@@ -72,13 +87,11 @@ impl PagedReader {
                 Scope::Several
             };
             let parts = route_read(&state, &table, &command, scope)?;
-            let lookup = IndexLookup::of(&state, &table, &command);
-            if lookup.is_some() {
-                IndexLookup::check_available(&replicated.remote, &state, &table, &parts, level)?;
+            if lookup.is_some() && !needs_one_replica(level) {
+                dropped_index.check_available(&state, &table, &parts, level)?;
             }
             // A read may take long, and the state is large.
             drop(state);
-            let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
             let scheduler = &local.shard_client().scheduler;
             let _admitted = memory
                 .admit(scheduler, command.page.bytes, deadline.at)

@@ -214,6 +214,7 @@ impl ShardInit {
         let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;
         let peers = Rc::new(Peers::new(shared.endpoint.clone(), inbox.number));
+        let group0 = shared.group0.clone();
         let coordinator = Rc::new(Coordinator::new(CoordinatorParts {
             replica: Rc::clone(&replica),
             shard_client,
@@ -221,6 +222,7 @@ impl ShardInit {
             strong: shared.strong.clone(),
             down: shared.down.subscribe(),
             peer_schemas: shared.peer_schemas.clone(),
+            leader: Box::new(move || group0.leader()),
             states: Arc::clone(&shared.published),
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),

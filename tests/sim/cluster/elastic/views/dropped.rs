@@ -6,19 +6,32 @@ use cql_schema::IndexTarget;
 use cql_types::Consistency::{One, Quorum};
 use cql_types::{CqlType, PartitionKey};
 use node_env::InjectedBugs;
+use rstest::rstest;
 use tokio::time::sleep;
 
-use super::super::super::isolate;
+use super::super::super::{Member, address, isolate};
 use super::super::{Cluster, SECOND};
 use super::{INDEX, insert};
 use crate::machine::run;
 
-#[test]
-fn a_node_that_is_cut_off_gives_no_partial_answer_from_it() {
+/// What happens to the node before it is asked.
+#[derive(Clone, Copy)]
+enum Then {
+    Nothing,
+    /// It sees a majority again, and still cannot catch up.
+    ReachesFollower,
+    /// It has not marked the others down yet.
+    Restarts,
+}
+
+#[rstest]
+fn a_node_that_is_cut_off_gives_no_partial_answer_from_it(
+    #[values(Then::Nothing, Then::ReachesFollower, Then::Restarts)] then: Then,
+) {
     run(1, async {
-        let cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
+        let mut cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
         cluster.stop_balancer().await;
-        let (stale, state) = (cluster.node(3), cluster.node(3).state());
+        let state = cluster.node(3).state();
         let (base, index) = (
             state.schema.table("k", "t").unwrap(),
             state.views().next().unwrap(),
@@ -41,12 +54,54 @@ fn a_node_that_is_cut_off_gives_no_partial_answer_from_it() {
         cluster.node(1).run(One, "DROP INDEX k.on_a").await;
         cluster.node(1).run(Quorum, &insert(p, 0, a)).await;
 
+        match then {
+            Then::Nothing => {}
+            Then::ReachesFollower => {
+                let follower = 3 - cluster.leader().await;
+                cluster
+                    .network
+                    .set_cut(address(3), address(follower), false);
+                sleep(10 * SECOND).await;
+            }
+            Then::Restarts => {
+                let machine = cluster.kill(3).await;
+                cluster.members.push(Member::start(3, machine).await);
+            }
+        }
+        let stale = cluster.node(3);
+        assert_eq!(stale.state().schema.version(), state.schema.version());
         let mut client = stale.node.connect(0).await.unwrap();
         let answer = client
             .query_with(&select, &OutgoingParameters::new(Quorum))
             .await;
         let error = answer.map(|rows| rows.cells()).unwrap_err().to_string();
-        assert!(error.contains("Unavailable"), "{error}");
+        let is_refused = ["Unavailable", "ReadTimeout"].map(|kind| error.contains(kind));
+        assert!(is_refused.contains(&true), "{error}");
         assert!(stale.run(One, &select).await.is_empty());
+    });
+}
+
+/// It reaches two of the three replicas, but not the leader.
+#[rstest]
+fn a_node_that_is_behind_answers_by_a_scan(#[values(false, true)] catches_up: bool) {
+    run(1, async {
+        let cluster = Cluster::with_views(InjectedBugs::NONE, 3, 3, &[INDEX]).await;
+        let leader = cluster.node(cluster.leader().await);
+        let stale = cluster.node(1 + leader.number % 3);
+        let cut = |is_cut| {
+            cluster
+                .network
+                .set_cut(address(stale.number), address(leader.number), is_cut);
+        };
+        cut(true);
+        sleep(10 * SECOND).await;
+        leader.run(One, "DROP INDEX k.on_a").await;
+        leader.run(Quorum, &insert(7, 0, 1)).await;
+        sleep(SECOND).await;
+        assert_eq!(stale.state().views().count(), 1);
+
+        cut(!catches_up);
+        let select = "SELECT p FROM k.t WHERE a = 1 ALLOW FILTERING";
+        assert_eq!(stale.run(Quorum, select).await, [7]);
     });
 }
