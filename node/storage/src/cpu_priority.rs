@@ -21,6 +21,9 @@ const PRESSURE_MIN: u64 = 340;
 /// Each such time that a job of the flush worker has run doubles its slice, since repairs and operators wait for it.
 const AGING_PERIOD: Duration = Duration::from_secs(5);
 
+/// A background scan offers its CPU to clients after so many bytes.
+pub(crate) const YIELD_BYTES: usize = 16 << 10;
+
 const ENTRIES_PER_CLOCK_READ: u8 = 8;
 
 /// How often the time slice is doubled.

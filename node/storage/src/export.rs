@@ -12,6 +12,7 @@ use cql_mutation::{
 };
 use cql_types::{PartitionKey, Partitioner, Space, TableId, Token};
 
+use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
 use crate::flush::decode_header;
 use crate::layout::key::{
@@ -68,9 +69,6 @@ pub enum SmallRows {
 
 /// About what a mutation takes beside its keys and rows.
 const MUTATION_BYTES: usize = 32;
-
-/// A background scan offers its CPU to clients after so many bytes.
-pub(crate) const YIELD_BYTES: usize = 16 << 10;
 
 struct Partition {
     token: Token,

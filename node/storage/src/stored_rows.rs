@@ -5,7 +5,9 @@
 use bytes::Bytes;
 use cql_mutation::{ClusteringKey, DecodeError, PartitionUpdate, RowBuf, RowRef};
 use cql_types::{PartitionKey, Partitioner, Space, Token, WriteTime};
+use node_env::spawn::yield_cpu;
 
+use crate::cpu_priority::YIELD_BYTES;
 use crate::layout::key::{Kind, SUB_ROW, parse_front};
 use crate::layout::value::{put_bytes, take_bytes};
 
@@ -75,7 +77,7 @@ impl StoredRows {
     /// The version of the bytes of keys and rows. Nodes copy rows only if theirs are the same.
     pub const FORMAT: u8 = 1;
 
-    /// Checks every byte that came from another node.
+    /// Checks every byte that came from another node. It yields the CPU, so it is not for a shard.
     ///
     /// # Errors
     /// What is wrong with them.
@@ -91,6 +93,9 @@ impl StoredRows {
             }
             RowRef::parse(row.value)?;
             previous = row.key;
+            if last / YIELD_BYTES != at / YIELD_BYTES {
+                yield_cpu();
+            }
         }
         Ok(Self { bytes, last })
     }

@@ -12,8 +12,8 @@ use super::{
     SyncPoint,
 };
 
-/// Zero bytes written at once when a file is made.
-const FILL: usize = 128 << 10;
+/// Zero bytes written at once when a file is made; a shard on the same CPU waits for so many.
+const FILL: usize = 32 << 10;
 
 /// The operating system's files; paths mean what they mean to the process.
 #[derive(Clone, Copy, Debug, Default)]

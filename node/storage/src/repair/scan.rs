@@ -17,8 +17,9 @@ use cql_types::{TableId, WriteTime};
 use node_env::spawn::yield_cpu;
 
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
+use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, YIELD_BYTES, entry_key, owned_row};
+use crate::export::{ExportCursor, entry_key, owned_row};
 use crate::flush::decode_header;
 use crate::layout::key::{
     FRONT, Kind, PartitionPrefix, STATIC_ROW, parse_front, parse_space_token, prefix_len,
