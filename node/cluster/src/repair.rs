@@ -2,6 +2,7 @@
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{Seconds, TableId, Token, WriteTime};
+use node_env::injected_bug;
 
 use crate::state::ClusterState;
 use crate::tablet::RepairTimes;
@@ -41,6 +42,7 @@ impl ClusterState {
     #[must_use]
     pub fn predates_repair(&self, table: &Table, token: Token, began: Seconds) -> bool {
         table.options.tombstone_gc.mode == TombstoneGcMode::Repair
+            && !injected_bug!(self.local.bugs, ReplayAfterRepair)
             && self
                 .tablets
                 .get(table.id)

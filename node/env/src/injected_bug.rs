@@ -89,6 +89,8 @@ pub enum InjectedBug {
     SkipTabletBarrier,
     /// A tablet's Paxos state is not streamed.
     SkipPaxosStream,
+    /// A tablet's Paxos state is streamed after its rows.
+    StreamPaxosLast,
     /// A rebuild copies one of the old replicas.
     RebuildFromOneSource,
     /// A replica is dropped without streaming its data to those that stay.
@@ -121,6 +123,8 @@ pub enum InjectedBug {
     RepairTimeAtEnd,
     /// Tombstones are purged that no repair has covered.
     IgnoreRepairTime,
+    /// Hints, logged batches and view updates are replayed although a repair has let later tombstones go.
+    ReplayAfterRepair,
     /// Tombstones are purged between a repair's read and its write.
     PurgeDuringRepair,
     /// Pending view updates are not in the commit log frame of their base write.

@@ -364,6 +364,8 @@ impl Stream<'_> {
         // The Paxos state first, so that a ballot that arrives as committed has its rows behind it.
         let parts: &[bool] = if job.members.is_some() || injected_bug!(bugs, SkipPaxosStream) {
             &[false]
+        } else if injected_bug!(bugs, StreamPaxosLast) {
+            &[false, true]
         } else {
             &[true, false]
         };

@@ -4,6 +4,7 @@ mod injected_bugs;
 mod moves;
 mod nodes;
 mod repair;
+mod streams;
 mod strong;
 mod vectors;
 mod view_check;

@@ -3,7 +3,7 @@
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{All, Any, One, Quorum, Serial};
 use messina_tests::tablets::token;
-use node_env::injection::Action;
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use node_group0::NodeOperation;
 use node_topology::TabletChange;
@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use super::super::{Member, isolate};
 use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
+    until,
 };
 use crate::machine::run;
 
@@ -125,6 +126,37 @@ fn an_accepted_value_moves_with_its_tablet() {
         move_tablet(0, old[0], others[0]).await;
         move_tablet(0, old[1], others[1]).await;
         others[0].run(Serial, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn paxos_state_is_streamed_before_the_rows() {
+    assert_needed(InjectedBug::StreamPaxosLast, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        cluster.stop_hints();
+        let (injections, point) = (&to.node.shared.env.injections, "stream_before_fetch");
+        injections
+            .enable(point, HOLD, Times::Once { skip: 1 }, Parameters::new())
+            .unwrap();
+        begin_move(0, from, to).await;
+        until("the second fetch", || {
+            injections.state(point).unwrap().hits == 2
+        })
+        .await;
+        // Only the source gets the commit.
+        from.inject("rpc_send_write", Action::Fail);
+        let mut client = from.node.connect(0).await.unwrap();
+        let update = format!("{UPDATE} IF v = null");
+        client
+            .query_with(&update, &OutgoingParameters::new(Any))
+            .await
+            .unwrap();
+        from.node.purge().await.unwrap();
+        to.end_injections();
+        end_move(0, to).await;
+        to.run(Serial, SELECT).await == [7]
     });
 }
 

@@ -76,7 +76,7 @@ const CHURN_WORKLOADS: [&str; 12] = [
 const CHURN: &str = "churn";
 
 /// Workloads in which most voters die. [`RECOVERY`] stands for all of them.
-const RECOVERY_WORKLOADS: [&str; 15] = [
+const RECOVERY_WORKLOADS: [&str; 16] = [
     "recovery-survivors",
     "recovery-ddl",
     "recovery-roles",
@@ -92,6 +92,7 @@ const RECOVERY_WORKLOADS: [&str; 15] = [
     "recovery-counter",
     "recovery-index",
     "recovery-view",
+    "recovery-strong-cas",
 ];
 
 const RECOVERY: &str = "recovery";
@@ -404,6 +405,7 @@ mod tests {
             (2, "recovery-survivors"),
             (0, "recovery-register"),
             (0, "recovery-cas"),
+            (0, "recovery-strong-cas"),
         ] {
             let more = run(workload, &config_of(workload, seed));
             add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
@@ -433,7 +435,8 @@ mod tests {
     /// learner for a recovery; a read of two moving tablets was routed again for ever; a member that was behind rejected a
     /// replacement; a node served without tables after a crash during a snapshot install; a snapshot
     /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
-    /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster.
+    /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster;
+    /// a node that had missed a DROP INDEX read from that index.
     #[rstest]
     #[case("cas", 456)]
     #[case("churn-counter", 7)]
@@ -441,6 +444,7 @@ mod tests {
     #[case("churn-strong-cas", 133)]
     #[case("churn-strong-truncate", 91)]
     #[case("churn-list", 66)]
+    #[case("churn-view", 406)]
     #[case("ddl", 55)]
     #[case("ddl", 67)]
     #[case("ddl", 658)]
