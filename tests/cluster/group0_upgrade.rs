@@ -6,8 +6,8 @@ use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
 use crate::recovery::{
-    CREATE, POST_RAFT, assert_invalid, execute, inject, recover, restart, start, until_state,
-    until_voters,
+    CREATE, LEAVE, POST_RAFT, assert_invalid, execute, inject, recover, restart, start,
+    until_state, until_voters,
 };
 use crate::{cluster, until_log_says, until_rows};
 
@@ -80,6 +80,7 @@ async fn the_upgrade_waits_for_every_peer_and_for_changes_in_flight() {
     execute(&nodes[1], &["INSERT INTO k.t (p) VALUES (1)"]).await;
     restart(&mut nodes[1], &[]).await;
     until_state(&nodes[1], "synchronize").await;
+    assert_invalid(&nodes[1], LEAVE, "can only be set to 'recovery'").await;
     inject(&nodes[2], "DELETE", HOLD).await;
     for node in &nodes {
         until_state(node, POST_RAFT).await;

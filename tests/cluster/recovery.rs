@@ -15,7 +15,7 @@ pub(crate) const POST_RAFT: &str = "use_post_raft_procedures";
 pub(crate) const CREATE: &str = "CREATE TABLE k.after (p int PRIMARY KEY)";
 pub(crate) const ENTER: &str =
     "UPDATE system.scylla_local SET value = 'recovery' WHERE key = 'group0_upgrade_state'";
-const LEAVE: &str = "DELETE FROM system.scylla_local WHERE key = 'group0_upgrade_state'";
+pub(crate) const LEAVE: &str = "DELETE FROM system.scylla_local WHERE key = 'group0_upgrade_state'";
 const DETACH: &str = "DELETE value FROM system.scylla_local WHERE key = 'raft_group0_id'";
 const FORMER: &str = "the cluster was recovered without this node";
 
@@ -210,7 +210,14 @@ async fn the_recovery_leader_must_be_known_newest_and_agreed_on() {
     const OPTION: &str = "--recovery-leader";
     let (mut nodes, ids) = without_majority().await;
     for node in &nodes[2..] {
-        execute(node, &["TRUNCATE system.discovery", DETACH]).await;
+        // It is local, so the dead nodes need not confirm it.
+        let truncated = node
+            .connect()
+            .await
+            .query("TRUNCATE system.discovery")
+            .await;
+        assert_eq!(truncated.unwrap().warnings, [""; 0]);
+        execute(node, &[DETACH]).await;
     }
     restart(&mut nodes[3], &[OPTION, &ids[3]]).await;
     until_log_says(
@@ -228,8 +235,49 @@ async fn the_recovery_leader_must_be_known_newest_and_agreed_on() {
     nodes[3].start_again(1).await;
     restart(&mut nodes[3], &[OPTION, &ids[2]]).await;
     assert_recovered(&mut nodes).await;
+    for (dead, other) in [(&ids[0], &ids[1]), (&ids[1], &ids[0])] {
+        let remove = ["removenode", "--force", dead, "--ignore-dead-nodes", other];
+        nodes[2].nodetool(&remove).await.unwrap();
+    }
+    until_rows(&nodes[3], "SELECT peer FROM system.peers", 1).await;
     restart(&mut nodes[3], &[]).await;
     until_log_says(&nodes[3], "recovery_leader is ignored").await;
+}
+
+#[tokio::test]
+async fn roles_grants_and_service_levels_outlive_the_majority() {
+    let hash = format!("--auth-superuser-salted-password={}", cheap_hash(SUPERUSER));
+    let options = [
+        "--authenticator=PasswordAuthenticator",
+        "--authorizer=CassandraAuthorizer",
+        &hash,
+    ];
+    let mut nodes = cluster(&[1; 3], &options).await;
+    let role = format!(
+        "CREATE ROLE ann WITH LOGIN = true AND HASHED PASSWORD = '{}'",
+        cheap_hash("ann")
+    );
+    let statements = [
+        &role,
+        "GRANT SELECT ON k.t TO ann",
+        "CREATE SERVICE LEVEL gold",
+        "ATTACH SERVICE LEVEL gold TO ann",
+    ];
+    execute(&nodes[2], &statements).await;
+    nodes[..2].iter_mut().for_each(Node::kill);
+    let dead = [0, 1].map(|node| nodes[node].address().ip().to_string());
+    let dead = dead.join(",");
+    let login = ["-u", SUPERUSER, "-pw", SUPERUSER];
+    let command = [&login[..], &["recover", "--confirm-dead", &dead]].concat();
+    nodes[2].nodetool(&command).await.unwrap();
+
+    execute(&nodes[2], &[CREATE, "CREATE ROLE bob"]).await;
+    until_rows(&nodes[2], "LIST ATTACHED SERVICE LEVEL OF ann", 1).await;
+    let ann = Connection::open(nodes[2].address()).await.unwrap();
+    let mut ann = ann.log_in("ann", "ann").await.unwrap();
+    ann.query("SELECT p FROM k.t").await.unwrap();
+    let refused = ann.query("SELECT p FROM k.after").await;
+    assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Unauthorized));
 }
 
 #[tokio::test]

@@ -72,7 +72,9 @@ fn plan(status: &RecoveryStatus, dead: &[&RecoveryNode]) -> Vec<String> {
         lines.push("Group 0 has a quorum and needs no recovery.".to_owned());
         return lines;
     }
-    lines.push("Group 0 takes no changes. Nothing was changed yet.".to_owned());
+    lines.push(
+        "Group 0 has no quorum, or a node takes no part in it. Nothing was changed yet.".to_owned(),
+    );
     lines.extend(
         status
             .data_loss

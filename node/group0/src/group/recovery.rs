@@ -163,6 +163,9 @@ impl Group0 {
                 let markers = Markers::read(frame.system_cache()).map_err(failed)?;
                 removed_rows(&(&markers.removed | &nodes), at)
             }
+            RecoveryStep::Write(write) if write.skips_upgrade(self.machine.upgrade) => {
+                return Err(RecoveryError::Upgrading);
+            }
             RecoveryStep::Write(write) => write.rows(group, at),
             RecoveryStep::ForgetDiscovery => system::discovery::delete_partition(
                 &system::discovery::Key {

@@ -49,6 +49,11 @@ pub enum RecoveryError {
     /// The step needs recovery mode.
     #[error("this is only allowed in recovery mode; see docs/operations/recovery.md")]
     NotInRecovery,
+    /// An operator would end the upgrade on one node.
+    #[error(
+        "this node is upgrading onto group 0, so group0_upgrade_state can only be set to 'recovery'; see docs/operations/recovery.md"
+    )]
+    Upgrading,
     /// A client has written something else.
     #[error(
         "system.scylla_local takes only one of these at a time: setting group0_upgrade_state to at most 64 bytes, deleting it, or deleting raft_group0_id"

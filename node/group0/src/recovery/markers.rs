@@ -322,6 +322,17 @@ impl MarkerWrite {
         }
     }
 
+    /// Whether it takes a node in `state` to another step of the upgrade, without the other nodes.
+    pub(crate) fn skips_upgrade(&self, state: UpgradeState) -> bool {
+        let wanted = match self {
+            Self::State(None) => UpgradeState::PostRaft,
+            Self::State(Some(name)) => UpgradeState::parse(name).unwrap_or(UpgradeState::Recovery),
+            Self::Detach => UpgradeState::Recovery,
+        };
+        matches!(state, UpgradeState::PreRaft | UpgradeState::Synchronize)
+            && ![state, UpgradeState::Recovery].contains(&wanted)
+    }
+
     pub(crate) fn rows(&self, group: Id, at: WriteTime) -> Change<Local> {
         match self {
             Self::State(Some(value)) => scylla_local::set_value(&key(STATE_KEY), value, at),

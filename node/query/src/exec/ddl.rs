@@ -83,6 +83,9 @@ impl DdlExecutor {
             statement,
             Group0Statement::Schema(Change::CreateIndex(_) | Change::CreateView(_))
         );
+        // A step of a recovery, which changes only this node.
+        let is_local =
+            matches!(&statement, Group0Statement::Truncate(table) if &*table.keyspace == "system");
         let log = DdlLog::begin(&statement, login.as_ref(), description);
         let mut outcome = match statement {
             Group0Statement::Schema(mut change) => {
@@ -126,6 +129,9 @@ impl DdlExecutor {
                 .map_err(failed)?
             }
         };
+        if is_local {
+            return Ok(outcome);
+        }
         coordinator.note(|| "Change committed; waiting for the other nodes to apply it".to_owned());
         // Nodes of older versions can only wait for a schema.
         let unconfirmed = coordinator.schema_agreement().wait(|state| {
