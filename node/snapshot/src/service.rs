@@ -29,6 +29,10 @@ use crate::step::{Cursor, Description, Exported, Member, Message, Request, Step,
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
 
+const BEFORE_STEP: InjectionPoint = InjectionPoint::new(
+    "backup_before_step",
+    "a node is about to take any step of a backup or restore; a failure is retried",
+);
 const BEFORE_SNAPSHOT: InjectionPoint = InjectionPoint::new(
     "snapshot_before_write",
     "a snapshot has flushed, and is about to write its files",
@@ -86,6 +90,7 @@ pub(crate) fn fail(error: StepError) -> Bytes {
 impl BackupService {
     /// To be registered at the start.
     pub const POINTS: &[InjectionPoint] = &[
+        BEFORE_STEP,
         BEFORE_SNAPSHOT,
         BEFORE_EXPORT,
         AFTER_STATEMENT,
@@ -112,6 +117,7 @@ impl BackupService {
 
     pub(crate) async fn take_step(&self, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
         let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
+        env.injections.pass(BEFORE_STEP).await?;
         if step.needs_barrier() {
             // A cluster without a majority can still be saved, and the commands compare what nodes return.
             let _is_current = self.barrier().await;

@@ -1,6 +1,7 @@
 //! Backups and restores while clients write, nodes are killed and tablets move.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::time::Duration;
 
 use cql_protocol::Consistency::{All, One};
@@ -12,6 +13,7 @@ use super::{
 };
 use crate::elastic::grow;
 use crate::journal::Journal;
+use crate::recovery::restart;
 use crate::{OPTIONS, cluster, keys, post, request, until_all_are_up, until_rows};
 
 const TOKENS: [&str; 2] = ["--num-tokens", "2"];
@@ -105,6 +107,51 @@ async fn three_nodes_under_load_are_restored_into_one_and_into_five() {
     cql(&five[1], "DROP MATERIALIZED VIEW k.v\nDROP TABLE k.t").await;
     messina(&five[2], "restore --undo k.t").await.unwrap();
     assert_eq!(keys(&five[2], One).await, restored);
+}
+
+/// Kills the node before every step of a command: each start lets one step pass, and holds the next.
+async fn with_a_kill_at_each_step(node: &mut Node, line: &str) {
+    const OPTION: &str = "--error-injections-at-startup";
+    const STEP: &str = "backup_before_step";
+    let injection = format!("[{{name: {STEP}, action: await_message, one_shot: true, skip: 1}}]");
+    restart(node, &[OPTION, &injection]).await;
+    let contact = node.new_peer(1, &[]);
+    let (mut command, mut kills) = (pin!(messina(&contact, line)), 0);
+    let killing = async {
+        loop {
+            tokio::select! {
+                output = &mut command => return output.unwrap(),
+                () = until_hit(node, STEP, 2) => {}
+            }
+            node.kill();
+            node.start_again(1).await;
+            kills += 1;
+        }
+    };
+    timeout(Duration::from_secs(240), killing).await.unwrap();
+    assert!(kills >= 5, "{line}: {kills}");
+    node.forget_option(OPTION);
+    restart(node, &[]).await;
+}
+
+#[tokio::test]
+async fn a_backup_and_a_restore_survive_a_kill_at_each_step() {
+    let mut node = with_rows(&[]).await;
+    let directory = location(&node);
+    cql(
+        &node,
+        "CREATE MATERIALIZED VIEW k.v AS SELECT p FROM k.t WHERE p IS NOT NULL PRIMARY KEY (p)",
+    )
+    .await;
+    with_a_kill_at_each_step(&mut node, &format!("backup {directory}")).await;
+    assert_eq!(count(&node, "system.snapshots").await, 0);
+    with_a_kill_at_each_step(&mut node, &format!("restore {directory} --as copy")).await;
+    for table in ["copy.t", "copy.v"] {
+        assert_eq!(count(&node, table).await, 40);
+    }
+    let unmarked =
+        "system_schema.tables WHERE keyspace_name = 'copy' AND comment = '' ALLOW FILTERING";
+    assert_eq!(count(&node, unmarked).await, 1);
 }
 
 /// That node learns of it from a Raft snapshot, so its stale replica has the newest tag.
