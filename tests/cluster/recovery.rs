@@ -235,8 +235,8 @@ async fn the_recovery_leader_must_be_known_newest_and_agreed_on() {
     nodes[3].start_again(1).await;
     restart(&mut nodes[3], &[OPTION, &ids[2]]).await;
     assert_recovered(&mut nodes).await;
-    for (dead, other) in [(&ids[0], &ids[1]), (&ids[1], &ids[0])] {
-        let remove = ["removenode", "--force", dead, "--ignore-dead-nodes", other];
+    for names in [&[&*ids[0], "--ignore-dead-nodes", &ids[1]][..], &[&ids[1]]] {
+        let remove = [&["removenode", "--force"], names].concat();
         nodes[2].nodetool(&remove).await.unwrap();
     }
     until_rows(&nodes[3], "SELECT peer FROM system.peers", 1).await;

@@ -159,7 +159,10 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 variant = churn::variant(variant, config.nodes, config.seed);
             }
             let nodes = config.nodes + W::SPARE_NODES;
-            let variant = config.loss.map_or(variant, |loss| loss.variant(nodes));
+            let variant = config.loss.map_or(variant, |loss| Variant {
+                is_strong: config.is_strong,
+                ..loss.variant(nodes)
+            });
             let world = World::start(config.seed, nodes, variant, set_up, &machines);
             let operator = (config.has_churn || config.loss.is_some())
                 .then(|| Operator::new(&world, &machines, &set_up));

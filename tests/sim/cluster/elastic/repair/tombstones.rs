@@ -2,7 +2,7 @@
 
 use cql_types::Consistency::{All, Any, One};
 use node_api::RepairRequest;
-use node_env::injection::{Action, Parameters, Times};
+use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
@@ -144,27 +144,25 @@ fn a_failed_flush_of_hints_records_no_time() {
     });
 }
 
-/// The hint is stored after its node has flushed for the repair.
+/// Its coordinator joins after the repair with a clock that is behind, so the hint is dated before it.
 #[test]
 fn a_hint_from_before_a_repair_is_not_replayed() {
     assert_needed(InjectedBug::ReplayAfterRepair, async |bugs| {
-        let cluster = Cluster::for_repair(bugs, 3, &table(900, "repair")).await;
-        let (node, deaf) = (cluster.node(1), cluster.node(3));
-        cluster.set_hint_window(900);
-        node.set_options(|options| options.write_timeout = 60 * SECOND);
-        let (injections, once) = (&deaf.node.shared.env.injections, Times::Once { skip: 0 });
-        injections
-            .enable("rpc_receive_write", HOLD, once, Parameters::new())
-            .unwrap();
-        node.run(One, INSERT).await;
-        deaf.hit("rpc_receive_write").await;
-        node.run(All, DELETE).await;
+        let mut cluster = Cluster::for_repair(bugs, 3, &table(900, "repair")).await;
+        cluster.node(1).run(All, DELETE).await;
         sleep(2 * SECOND).await;
-        node.repair_all().await;
+        cluster.node(1).repair_all().await;
         cluster.purge_all().await;
-        assert_eq!(deaf.fragments().await, [""; 0]);
-        sleep(120 * SECOND).await;
-        node.run(All, "SELECT p FROM k.t").await.is_empty()
+        assert_eq!(cluster.node(1).fragments().await, [""; 0]);
+        let machine = cluster.machine(4);
+        machine.sim.clock.jump_wall_micros(-8_000_000);
+        cluster.start(4, machine).await;
+        let late = cluster.node(4);
+        late.inject("rpc_send_write", Action::Fail);
+        late.run(Any, INSERT).await;
+        late.end_injections();
+        sleep(60 * SECOND).await;
+        late.run(All, "SELECT p FROM k.t").await.is_empty()
     });
 }
 
