@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
+use backend_lsm::salvage::Losses;
 use fjall::config::{PartitioningPolicy, PinningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
@@ -39,6 +40,7 @@ pub(crate) struct Opened {
 pub(crate) struct Opener {
     pub(crate) cache_bytes: u64,
     pub(crate) hooks: Arc<dyn GcHooks>,
+    pub(crate) losses: Losses,
 }
 
 impl Opener {
@@ -53,6 +55,11 @@ impl Opener {
         let (database, keyspace) = self
             .open_files(&path)
             .map_err(|error| translate("open the database", error))?;
+        // New values must count as newer than a loss, even if that has taken the newest ones.
+        if let Some(lost) = self.losses.newest() {
+            database.supervisor.seqno.fetch_max(lost + 1);
+            database.supervisor.snapshot_tracker.set(lost + 1);
+        }
         Ok(Opened {
             database,
             map: Arc::new(Map {

@@ -1,18 +1,18 @@
-//! The engine, its snapshots and its scans.
+//! The engine.
 
-use std::ops::Bound;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use backend::{
-    Bytes, CompactionGoal, Direction, Engine, Entry, Error, Health, Ingest, MAX_KEY_BYTES,
-    Progress, Scan, Snapshot, Stats,
+    Bytes, CompactionGoal, Damage, Engine, Error, Health, Ingest, Progress, Snapshot, Stats,
 };
-use fjall::{Keyspace, Readable};
+use backend_lsm::salvage::Loss;
+use fjall::Keyspace;
 
-use crate::database::Map;
 use crate::error::translate;
 use crate::ingest::FjallIngest;
+use crate::snapshot::{FjallSnapshot, View};
 use crate::state::FjallState;
 
 /// From this many runs on, an ingest rewrites everything first: the worker has fallen far behind, and the manifest has
@@ -29,6 +29,20 @@ impl FjallEngine {
         Self {
             state: Arc::new(state),
         }
+    }
+
+    fn view(&self) -> Result<View, Error> {
+        self.state
+            .with(|opened| View::new(opened, self.state.losses()))
+    }
+
+    /// In this order, since the worker of a reopened database would meet the damage again.
+    fn salvage_and_recover(&self) -> Result<(), Error> {
+        self.state.check_worker()?;
+        if self.state.map().is_ok() {
+            self.state.salvage()?;
+        }
+        self.state.recover()
     }
 
     fn begin(&self) -> Result<(), Error> {
@@ -50,7 +64,11 @@ impl FjallEngine {
         let read_bytes = keyspace.disk_space();
         if let Err(error) = keyspace.major_compact() {
             self.state.mark_for_recovery();
-            return Err(translate("compact", error));
+            let error = translate("compact", error);
+            let is_damage = matches!(error, Error::Corrupt { .. });
+            let damaged = &self.state.losses().damaged;
+            damaged.fetch_or(is_damage, Ordering::Release);
+            return Err(error);
         }
         // fjall keeps the replaced tables until an ingest and another compaction have followed, or it is reopened.
         self.state.note_orphan_files();
@@ -74,21 +92,30 @@ fn runs(keyspace: &Keyspace) -> u64 {
 
 impl Engine for FjallEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        get(key, |key| {
-            self.state.map()?.keyspace.get(key).map_err(reading)
-        })
+        self.view()?.get(key)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        let view = self.state.with(|opened| {
-            let snapshot = opened.database.snapshot();
-            View {
-                // fjall takes a snapshot with the number 0 for none, and may then forget what others read.
-                snapshot: (snapshot.seqno() > 0).then_some(snapshot),
-                map: Arc::clone(&opened.map),
-            }
-        });
-        Arc::new(FjallSnapshot { view: view.ok() })
+        let view = self.view().ok();
+        Arc::new(FjallSnapshot { view })
+    }
+
+    fn survivors(&self) -> Arc<dyn Snapshot> {
+        let view = self.view().ok().map(View::survivors);
+        Arc::new(FjallSnapshot { view })
+    }
+
+    fn damage(&self) -> Damage {
+        let losses = self.state.losses();
+        Damage {
+            awaits_compaction: losses.damaged.load(Ordering::Acquire),
+            lost: losses.list().iter().map(Loss::range).collect(),
+        }
+    }
+
+    fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        self.state.map()?;
+        self.state.losses().remove(lost, restored)
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
@@ -103,13 +130,11 @@ impl Engine for FjallEngine {
 
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         match goal {
-            // A reader may have kept the last rewrite from deleting its old files.
-            CompactionGoal::Due if self.state.has_orphan_files.load(Ordering::Acquire) => {
-                self.state.recover().map(|()| Progress::Idle)
-            }
-            CompactionGoal::Due => self.state.map().map(|_| Progress::Idle),
+            // A flush cannot reopen the files, since it reads them. And a reader may have kept the last rewrite from deleting its
+            // old ones.
+            CompactionGoal::Due => self.salvage_and_recover().map(|()| Progress::Idle),
             CompactionGoal::Everything => {
-                let done = self.state.recover().and_then(|()| self.rewrite());
+                let done = self.salvage_and_recover().and_then(|()| self.rewrite());
                 let done = done.and_then(|progress| self.state.recover().map(|()| progress));
                 self.state.record_outcome(&done);
                 done
@@ -148,96 +173,5 @@ impl Engine for FjallEngine {
 
     fn close(&self) -> Result<(), Error> {
         self.state.close()
-    }
-}
-
-/// Reads a key that may be there.
-fn get(
-    key: &[u8],
-    read: impl FnOnce(&[u8]) -> Result<Option<fjall::UserValue>, Error>,
-) -> Result<Option<Bytes>, Error> {
-    match key.len() {
-        1..=MAX_KEY_BYTES => Ok(read(key)?.map(Bytes::from)),
-        _ => Ok(None),
-    }
-}
-
-fn reading(error: fjall::Error) -> Error {
-    translate("read a value", error)
-}
-
-/// The map at one moment.
-struct View {
-    /// `None` before the first ingest: nothing is there.
-    snapshot: Option<fjall::Snapshot>,
-    map: Arc<Map>,
-}
-
-struct FjallSnapshot {
-    /// `None` when the engine was closed already.
-    view: Option<View>,
-}
-
-impl Snapshot for FjallSnapshot {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let view = self.view.as_ref().ok_or(Error::Closed)?;
-        let Some(snapshot) = &view.snapshot else {
-            return Ok(None);
-        };
-        get(key, |key| {
-            snapshot.get(&view.map.keyspace, key).map_err(reading)
-        })
-    }
-
-    fn scan(
-        &self,
-        start: Bound<&[u8]>,
-        end: Bound<&[u8]>,
-        direction: Direction,
-    ) -> Result<Box<dyn Scan>, Error> {
-        let view = self.view.as_ref().ok_or(Error::Closed)?;
-        let snapshot = view.snapshot.as_ref().filter(|_| !is_empty(start, end));
-        let entries =
-            snapshot.map(|snapshot| snapshot.range::<&[u8], _>(&view.map.keyspace, (start, end)));
-        Ok(Box::new(FjallScan {
-            entries,
-            direction,
-            _map: Arc::clone(&view.map),
-        }))
-    }
-}
-
-/// Whether no key can lie between the bounds.
-fn is_empty(start: Bound<&[u8]>, end: Bound<&[u8]>) -> bool {
-    match (start, end) {
-        (Bound::Included(start), Bound::Included(end)) => start > end,
-        (Bound::Included(start), Bound::Excluded(end))
-        | (Bound::Excluded(start), Bound::Included(end) | Bound::Excluded(end)) => start >= end,
-        (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
-    }
-}
-
-struct FjallScan {
-    /// `None` at the end, and after an error.
-    entries: Option<fjall::Iter>,
-    direction: Direction,
-    _map: Arc<Map>,
-}
-
-impl Scan for FjallScan {
-    fn next(&mut self) -> Result<Option<Entry>, Error> {
-        let next = self
-            .entries
-            .as_mut()
-            .and_then(|entries| match self.direction {
-                Direction::Forward => entries.next(),
-                Direction::Reverse => entries.next_back(),
-            });
-        let entry = next.map(fjall::Guard::into_inner).transpose();
-        if !matches!(entry, Ok(Some(_))) {
-            self.entries = None;
-        }
-        let entry = entry.map_err(|error| translate("read a range", error))?;
-        Ok(entry.map(|(key, value)| (key.into(), value.into())))
     }
 }

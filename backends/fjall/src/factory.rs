@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend_lsm::salvage::Losses;
 
 use crate::database::Opener;
 use crate::engine::FjallEngine;
@@ -19,7 +20,11 @@ impl Factory for FjallFactory {
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        &[Capability::Persistent, Capability::Checksums]
+        &[
+            Capability::Persistent,
+            Capability::Checksums,
+            Capability::Salvage,
+        ]
     }
 
     fn open(
@@ -31,6 +36,7 @@ impl Factory for FjallFactory {
         let opener = Opener {
             cache_bytes: options.cache_bytes,
             hooks,
+            losses: Losses::read(folder.path())?,
         };
         Ok(Arc::new(FjallEngine::new(FjallState::open(
             opener, &folder,

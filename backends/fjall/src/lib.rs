@@ -15,6 +15,7 @@
 //!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a directory.
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
 //!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
+//! - **Salvage.** A table with a damaged block is replaced by its readable part, while the database is closed.
 //! - **Bounds.** Values are never inserted one by one: that may sleep in the caller, and its queue between the worker and
 //!   itself has deadlocked.
 //!
@@ -26,6 +27,8 @@ mod engine;
 mod error;
 mod factory;
 mod ingest;
+mod salvage;
+mod snapshot;
 mod state;
 
 pub use engine::FjallEngine;

@@ -6,13 +6,33 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Error, Health};
+use backend_lsm::salvage::Losses;
 use fjall::PersistMode;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::database::{Map, Opened, Opener};
+
+/// A salvage blocks new readers for at most so many milliseconds, while the others finish.
+const READERS_WAIT_MS: u32 = 50;
+
+/// Before that, it waits at most so long for a compaction of the worker.
+const WORKER_WAIT_MS: u32 = 5_000;
+
+/// Fails with [`Error::IngestInProgress`] after about `limit_ms`.
+fn wait_until(limit_ms: u32, holds: impl Fn() -> Result<bool, Error>) -> Result<(), Error> {
+    for _ in 0..limit_ms {
+        if holds()? {
+            return Ok(());
+        }
+        #[expect(clippy::disallowed_methods, reason = "an engine's calls block")]
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    Err(Error::IngestInProgress)
+}
 
 /// Whether there is a database.
 enum Status {
@@ -34,9 +54,14 @@ pub(crate) struct FjallState {
     /// An install has failed: what is on disk may be ahead of what is in memory.
     needs_recovery: AtomicBool,
     /// Half an ingest or replaced tables lie in the directory, and go when the files are opened.
-    pub(crate) has_orphan_files: AtomicBool,
+    has_orphan_files: AtomicBool,
     /// Why the last write failed, if it did.
     last_error: Mutex<Option<String>>,
+    /// Held during a salvage.
+    pub(crate) last_damaged_table: Mutex<Option<u64>>,
+    /// Of fjall's worker, since the last salvage.
+    pub(crate) failed_compactions: AtomicU64,
+    is_failure_counted: AtomicBool,
     pub(crate) ingests: AtomicU64,
     pub(crate) compactions: AtomicU64,
     pub(crate) compaction_written_bytes: AtomicU64,
@@ -52,10 +77,17 @@ impl FjallState {
             needs_recovery: AtomicBool::default(),
             has_orphan_files: AtomicBool::default(),
             last_error: Mutex::default(),
+            last_damaged_table: Mutex::default(),
+            failed_compactions: AtomicU64::default(),
+            is_failure_counted: AtomicBool::default(),
             ingests: AtomicU64::default(),
             compactions: AtomicU64::default(),
             compaction_written_bytes: AtomicU64::default(),
         })
+    }
+
+    pub(crate) const fn losses(&self) -> &Losses {
+        &self.opener.losses
     }
 
     fn status(&self) -> RwLockReadGuard<'_, Status> {
@@ -79,17 +111,29 @@ impl FjallState {
         self.with(|opened| Arc::clone(&opened.map))
     }
 
+    /// Whether the database refuses writes. A compaction that failed has poisoned the journal, which is empty otherwise.
+    pub(crate) fn check_worker(&self) -> Result<bool, Error> {
+        match self.with(|opened| opened.database.persist(PersistMode::Buffer)) {
+            Ok(Ok(())) => return Ok(false),
+            Ok(Err(_)) => {}
+            Err(Error::Closed) => return Err(Error::Closed),
+            Err(_) => return Ok(true),
+        }
+        // The worker does not say why it has failed. Looking for damage reads everything, which must stay rare on a full disk.
+        if !self.is_failure_counted.swap(true, Ordering::AcqRel)
+            && (self.failed_compactions.fetch_add(1, Ordering::Relaxed) + 1).is_power_of_two()
+        {
+            self.losses().damaged.store(true, Ordering::Release);
+        }
+        Ok(true)
+    }
+
     /// Makes sure that the database takes writes: after an error its files are reopened.
     ///
     /// # Errors
     /// [`Error::Io`] while somebody reads, and when the files cannot be opened; the next call tries again.
     pub(crate) fn recover(&self) -> Result<(), Error> {
-        // A compaction that failed has poisoned the journal, which is empty otherwise.
-        let poisoned = match self.with(|opened| opened.database.persist(PersistMode::Buffer)) {
-            Ok(persisted) => persisted.is_err(),
-            Err(Error::Closed) => return Err(Error::Closed),
-            Err(_) => true,
-        };
+        let poisoned = self.check_worker()?;
         let needed = poisoned || self.needs_recovery.load(Ordering::Acquire);
         if !needed && !self.has_orphan_files.load(Ordering::Acquire) {
             return Ok(());
@@ -109,12 +153,48 @@ impl FjallState {
             Status::Failed { folder, .. } => Arc::clone(folder),
             Status::Closed => return Err(Error::Closed),
         };
+        self.reopen(&mut status, folder)
+    }
+
+    /// Changes the files between closing and reopening them. Holding `map` until now has kept others from reopening them.
+    ///
+    /// # Errors
+    /// [`Error::IngestInProgress`] while somebody else holds the map; those of `change`, and of opening.
+    pub(crate) fn while_closed(
+        &self,
+        map: Arc<Map>,
+        change: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        // Closing waits for the worker, and readers would wait with it.
+        wait_until(WORKER_WAIT_MS, || {
+            let compactions = self.with(|opened| opened.database.active_compactions())?;
+            Ok(compactions == 0 || self.check_worker()?)
+        })?;
+        let mut status = self.status.write();
+        if !matches!(*status, Status::Open(_)) {
+            return Err(Error::Closed);
+        }
+        wait_until(READERS_WAIT_MS, || {
+            if self.ingesting.load(Ordering::Acquire) {
+                return Err(Error::IngestInProgress);
+            }
+            Ok(Arc::strong_count(&map) == 2)
+        })?;
+        let folder = Arc::clone(&map.folder);
+        drop(map);
+        *status = Status::Closed;
+        let changed = change();
+        self.reopen(&mut status, folder).and(changed)
+    }
+
+    fn reopen(&self, status: &mut Status, folder: Arc<DatabaseDirectory>) -> Result<(), Error> {
         // The old database must be gone first: it has the files in use.
         *status = Status::Closed;
         match self.opener.open(&folder) {
             Ok(opened) => {
                 *status = Status::Open(opened);
                 self.needs_recovery.store(false, Ordering::Release);
+                self.is_failure_counted.store(false, Ordering::Release);
                 self.has_orphan_files.store(false, Ordering::Release);
                 Ok(())
             }

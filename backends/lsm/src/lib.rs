@@ -42,7 +42,7 @@ mod losses;
 mod manifest;
 mod opener;
 mod run_scan;
-mod salvage;
+pub mod salvage;
 mod scan;
 mod space_amplification;
 mod state;

@@ -8,13 +8,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::ops::Range;
+use std::ops::{Bound, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use backend::Error;
 use backend::directory::sync_directory;
+use backend::{Direction, Error};
 use lsm_tree::SeqNo;
 use parking_lot::Mutex;
 
@@ -24,7 +24,7 @@ pub(crate) const LOST_FILE: &str = "lost";
 
 /// Keys of a table of which something may be lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Loss {
+pub struct Loss {
     /// Newer values are whole.
     pub(crate) seqno: SeqNo,
     pub(crate) table: u64,
@@ -33,7 +33,8 @@ pub(crate) struct Loss {
 
 impl Loss {
     /// The error that a read of these keys returns.
-    pub(crate) fn error(&self) -> Error {
+    #[must_use]
+    pub fn error(&self) -> Error {
         let end = self.keys.end.as_deref().unwrap_or_default();
         Error::Lost {
             what: self.to_string(),
@@ -41,8 +42,62 @@ impl Loss {
         }
     }
 
-    pub(crate) fn range(&self) -> Range<Vec<u8>> {
+    /// Its keys.
+    #[must_use]
+    pub fn range(&self) -> Range<Vec<u8>> {
         self.keys.start.clone()..self.keys.end.clone().unwrap_or_default()
+    }
+
+    /// The loss that a value of `key` must be newer than, if there is any.
+    #[must_use]
+    pub fn of_key<'a>(losses: &'a [Self], key: &[u8]) -> Option<&'a Self> {
+        let touched = losses.iter().filter(|loss| loss.keys.contains(key));
+        touched.max_by_key(|loss| loss.seqno)
+    }
+
+    /// Whether it may have replaced or deleted a value with this sequence number.
+    #[must_use]
+    pub const fn outdates(&self, seqno: SeqNo) -> bool {
+        seqno <= self.seqno
+    }
+
+    /// Of the losses that a range touches, the one that a scan comes to first.
+    #[must_use]
+    pub fn first_in_scan(
+        losses: &[Self],
+        start: Bound<&[u8]>,
+        end: Bound<&[u8]>,
+        direction: Direction,
+    ) -> Option<Self> {
+        let touched = losses.iter().filter(|loss| {
+            let begins = match end {
+                Bound::Unbounded => true,
+                Bound::Included(end) => loss.keys.start[..] <= *end,
+                Bound::Excluded(end) => loss.keys.start[..] < *end,
+            };
+            let ends = match (start, &loss.keys.end) {
+                (Bound::Unbounded, _) | (_, None) => true,
+                (Bound::Included(start) | Bound::Excluded(start), Some(end)) => *start < end[..],
+            };
+            begins && ends
+        });
+        let first = match direction {
+            Direction::Forward => touched.min_by_key(|loss| &loss.keys.start),
+            Direction::Reverse => touched.max_by_key(|loss| &loss.keys.end),
+        };
+        first.cloned()
+    }
+
+    /// Whether a scan has come to its keys, or beyond them, when it is at `key`; `None` is the scan's end.
+    #[must_use]
+    pub fn is_reached(&self, key: Option<&[u8]>, direction: Direction) -> bool {
+        match (key, direction) {
+            (None, _) => true,
+            (Some(key), Direction::Forward) => key >= &self.keys.start[..],
+            (Some(key), Direction::Reverse) => {
+                self.keys.end.as_ref().is_none_or(|end| key < &end[..])
+            }
+        }
     }
 
     fn to_line(&self) -> String {
@@ -78,16 +133,19 @@ impl std::fmt::Display for Loss {
 }
 
 /// The losses of a database.
-pub(crate) struct Losses {
+pub struct Losses {
     /// Somebody has met a damaged block, and nobody has looked for its table yet.
-    pub(crate) damaged: Arc<AtomicBool>,
+    pub damaged: Arc<AtomicBool>,
     file: PathBuf,
     list: Mutex<Arc<[Loss]>>,
 }
 
 impl Losses {
     /// Reads the file of a database; most have none.
-    pub(crate) fn read(directory: &Path) -> Result<Self, Error> {
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::Corrupt`].
+    pub fn read(directory: &Path) -> Result<Self, Error> {
         let file = directory.join(LOST_FILE);
         let text = match fs::read_to_string(&file) {
             Ok(text) => text,
@@ -107,12 +165,13 @@ impl Losses {
         }
     }
 
-    pub(crate) fn list(&self) -> Arc<[Loss]> {
+    /// As they are now.
+    pub fn list(&self) -> Arc<[Loss]> {
         self.list.lock().clone()
     }
 
     /// The newest sequence number of anything that was lost.
-    pub(crate) fn newest(&self) -> Option<SeqNo> {
+    pub fn newest(&self) -> Option<SeqNo> {
         self.list().iter().map(|loss| loss.seqno).max()
     }
 
@@ -128,11 +187,10 @@ impl Losses {
     }
 
     /// Takes the keys `restored` out of the losses of the keys `lost`, durably.
-    pub(crate) fn remove(
-        &self,
-        lost: &Range<Vec<u8>>,
-        restored: &Range<Vec<u8>>,
-    ) -> Result<(), Error> {
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn remove(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
         let rest = |loss: &Loss| {
             if loss.range() != *lost {
                 return vec![loss.clone()];

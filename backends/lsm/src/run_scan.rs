@@ -47,23 +47,8 @@ impl Bounds {
 
     /// Of the losses that the range touches, the one that a scan comes to first.
     pub(crate) fn first_loss(&self, losses: &[Loss]) -> Option<Loss> {
-        let touched = losses.iter().filter(|loss| {
-            let begins = match &self.end {
-                Bound::Unbounded => true,
-                Bound::Included(end) => loss.keys.start[..] <= end[..],
-                Bound::Excluded(end) => loss.keys.start[..] < end[..],
-            };
-            let ends = match (&self.start, &loss.keys.end) {
-                (Bound::Unbounded, _) | (_, None) => true,
-                (Bound::Included(start) | Bound::Excluded(start), Some(end)) => start[..] < end[..],
-            };
-            begins && ends
-        });
-        let first = match self.direction {
-            Direction::Forward => touched.min_by_key(|loss| &loss.keys.start),
-            Direction::Reverse => touched.max_by_key(|loss| &loss.keys.end),
-        };
-        first.cloned()
+        let [start, end] = [&self.start, &self.end].map(|bound| bound.as_ref().map(|key| &key[..]));
+        Loss::first_in_scan(losses, start, end, self.direction)
     }
 
     /// The tables of a run that the range touches.

@@ -2,23 +2,25 @@
 //!
 //! The tree cannot be told to leave a table alone, and a compaction that meets a damaged block fails, again and again. So the
 //! table gets a new file under its number, without the damaged blocks; the old file stays in the directory `damaged`, and the keys
-//! that may have been in the blocks are noted as [lost](crate::losses).
+//! that may have been in the blocks are noted as [lost](Losses).
+//!
+//! The `fjall` engine has the same tables, and uses this too.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
 use backend::Error;
 use backend::directory::{create_durably, sync_directory};
 use lsm_tree::table::Writer;
 use lsm_tree::{InternalValue, Table};
+use rustix::io::Errno;
 
 use crate::discards::KeyRange;
 use crate::error::translate;
-use crate::losses::Loss;
+pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
-use crate::table::TableReader;
 use crate::view::find;
 
 /// Where damaged files are kept.
@@ -33,83 +35,169 @@ impl LsmState {
         if !self.opener.losses.damaged.load(Ordering::Acquire) {
             return Ok(());
         }
-        let damaged = self
-            .view()?
-            .runs()
-            .iter()
-            .flatten()
-            .find(|reader| is_damaged(reader.table()))
-            .cloned();
+        let mut damaged = None;
+        for reader in self.view()?.runs().iter().flatten() {
+            if is_damaged(reader.table())? {
+                damaged = Some(reader.clone());
+                break;
+            }
+        }
         let Some(reader) = damaged else {
             self.opener.losses.damaged.store(false, Ordering::Release);
             return Ok(());
         };
         // There may be others: the next step looks again.
-        let temporary = open.directory.path.join(".tmp-salvaged");
-        let lost = self.copy_readable_entries(reader.table(), &temporary)?;
-        self.opener.losses.add(lost)?;
-        if self.reopen(open, || replace(&reader, &temporary, &open.directory.path))? {
+        let copy = SalvagedTable::write(
+            reader.table(),
+            &open.directory.path,
+            self.opener.block_bytes,
+        )?;
+        copy.record_losses(&self.opener.losses)?;
+        let replace = || {
+            copy.keep_original()?;
+            reader.set_replaced(true);
+            copy.rename().inspect_err(|_| reader.set_replaced(false))?;
+            copy.sync()
+        };
+        if self.reopen(open, replace)? {
             Ok(())
         } else {
             Err(Error::IngestInProgress)
         }
     }
+}
 
-    /// Writes what can be read of a table into a new file; what is lost.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "an engine owns the files of its directory"
-    )]
-    fn copy_readable_entries(&self, table: &Table, to: &Path) -> Result<Vec<Loss>, Error> {
-        let writing = |error| translate("write the readable part of a damaged table", error);
+/// A new file with what can be read of a damaged table.
+pub struct SalvagedTable {
+    id: u64,
+    original: PathBuf,
+    /// The engine's.
+    directory: PathBuf,
+    lost: Vec<Loss>,
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an engine owns the files of its directory"
+)]
+impl SalvagedTable {
+    /// Writes it into the engine's directory, which has room for one.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn write(table: &Table, directory: &Path, block_bytes: u32) -> Result<Self, Error> {
+        let mut copy = Self {
+            id: table.id(),
+            original: table.path.to_path_buf(),
+            directory: directory.to_owned(),
+            lost: Vec::new(),
+        };
         // A salvage before this one may have been cut short.
-        drop(fs::remove_file(to));
-        let mut writer = Writer::new(to.to_owned(), table.id(), 1)
-            .map_err(writing)?
-            .use_data_block_size(self.opener.block_bytes)
-            .use_data_block_compression(table.metadata.data_block_compression)
-            .use_index_block_compression(table.metadata.index_block_compression)
-            .use_partitioned_index()
-            .use_partitioned_filter();
-        let mut lost = Vec::new();
-        // The first key that may be lost, while the place is damaged.
-        let mut from: Option<Vec<u8>> = None;
-        let mut next = table.metadata.key_range.min().to_vec();
-        let mut written = 0_u64;
-        for item in table.iter() {
-            let Ok(mut item) = item else {
-                from.get_or_insert_with(|| next.clone());
-                continue;
-            };
-            let key = item.key.user_key.to_vec();
-            if let Some(from) = from.take() {
-                lost.push(KeyRange::new(&from, Some(&key)));
-            }
-            // The manifest adds the number of the table's ingest again.
-            item.key.seqno -= table.global_seqno();
-            writer.write(item).map_err(writing)?;
-            next = after(&key);
-            written += 1;
-        }
-        if let Some(from) = from {
-            let end = after(table.metadata.key_range.max());
-            lost.push(KeyRange::new(&from, Some(&end)));
-        }
-        if written == 0 {
-            // A table has at least one entry. This one hides nothing that is not lost.
-            let key = table.metadata.key_range.min().clone();
-            writer
-                .write(InternalValue::new_tombstone(key, 0))
-                .map_err(writing)?;
-        }
-        writer.finish().map_err(writing)?;
-        let loss = |keys| Loss {
+        drop(fs::remove_file(copy.path()));
+        let lost = copy_readable_entries(table, copy.path(), block_bytes)
+            .map_err(|error| translate("write the readable part of a damaged table", error))?;
+        copy.lost.extend(lost.into_iter().map(|keys| Loss {
             seqno: table.get_highest_seqno(),
             table: table.id(),
             keys,
-        };
-        Ok(lost.into_iter().map(loss).collect())
+        }));
+        Ok(copy)
     }
+
+    /// Takes the place of the original while the tree is closed, unless a compaction has removed that meanwhile.
+    ///
+    /// # Errors
+    /// [`Error::Io`]; the salvage can be repeated.
+    pub fn install(&self, losses: &Losses) -> Result<(), Error> {
+        if !self.original.try_exists().map_err(replacing)? {
+            return fs::remove_file(self.path()).map_err(replacing);
+        }
+        self.record_losses(losses)?;
+        self.keep_original()?;
+        self.rename()?;
+        self.sync()
+    }
+
+    fn path(&self) -> PathBuf {
+        self.directory.join(".tmp-salvaged")
+    }
+
+    fn record_losses(&self, losses: &Losses) -> Result<(), Error> {
+        losses.add(self.lost.clone())
+    }
+
+    fn keep_original(&self) -> Result<(), Error> {
+        let aside = self.directory.join(DAMAGED_DIRECTORY);
+        create_durably(&aside).map_err(replacing)?;
+        let kept = aside.join(self.id.to_string());
+        if !kept.try_exists().map_err(replacing)? {
+            fs::hard_link(&self.original, &kept).map_err(replacing)?;
+            sync_directory(&aside).map_err(replacing)?;
+        }
+        Ok(())
+    }
+
+    fn rename(&self) -> Result<(), Error> {
+        fs::rename(self.path(), &self.original).map_err(replacing)
+    }
+
+    fn sync(&self) -> Result<(), Error> {
+        let tables = self.original.parent();
+        tables.map_or(Ok(()), sync_directory).map_err(replacing)
+    }
+}
+
+fn replacing(error: std::io::Error) -> Error {
+    Error::io("replace a damaged table", error)
+}
+
+/// Returns the keys that may be lost.
+fn copy_readable_entries(
+    table: &Table,
+    to: PathBuf,
+    block_bytes: u32,
+) -> lsm_tree::Result<Vec<KeyRange>> {
+    let mut writer = Writer::new(to, table.id(), 1)?
+        .use_data_block_size(block_bytes)
+        .use_data_block_compression(table.metadata.data_block_compression)
+        .use_index_block_compression(table.metadata.index_block_compression)
+        .use_partitioned_index()
+        .use_partitioned_filter();
+    let mut lost = Vec::new();
+    // The first key that may be lost, while the place is damaged.
+    let mut from: Option<Vec<u8>> = None;
+    let mut next = table.metadata.key_range.min().to_vec();
+    let mut written = 0_u64;
+    for item in table.iter() {
+        let Some(mut item) = unless_damaged(item)? else {
+            from.get_or_insert_with(|| next.clone());
+            continue;
+        };
+        let key = item.key.user_key.clone();
+        next = after(&key);
+        if let Some(from) = from.take() {
+            // The damaged block may end with a newer version of this key.
+            let is_newest = unless_damaged(find(table, &key))?.is_some();
+            let end = if is_newest { &key[..] } else { &next[..] };
+            lost.push(KeyRange::new(&from, Some(end)));
+        }
+        // The manifest adds the number of the table's ingest again.
+        item.key.seqno -= table.global_seqno();
+        writer.write(item)?;
+        written += 1;
+    }
+    if let Some(from) = from {
+        let end = after(table.metadata.key_range.max());
+        lost.push(KeyRange::new(&from, Some(&end)));
+    }
+    if written == 0 {
+        // A table has at least one entry. This one hides nothing that is not lost.
+        let key = table.metadata.key_range.min().clone();
+        writer.write(InternalValue::new_tombstone(key, 0))?;
+    }
+    writer.finish()?;
+    lost.retain(|keys| !keys.is_empty());
+    Ok(lost)
 }
 
 /// The first key after this one.
@@ -117,40 +205,51 @@ fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// Whether a compaction or a read would fail at the table: reads it as both do, data, index and filters.
-fn is_damaged(table: &Table) -> bool {
-    let fails_in_compactions = table
-        .scan()
-        .map_or(true, |mut entries| entries.any(|entry| entry.is_err()));
-    fails_in_compactions
-        || table.iter().any(|entry| match entry {
-            Ok(entry) => find(table, &entry.key.user_key).is_err(),
-            Err(_) => true,
-        })
+/// `None` for damage. A lack of file descriptors or memory stays an error: it must not cost any key.
+fn unless_damaged<T>(read: lsm_tree::Result<T>) -> lsm_tree::Result<Option<T>> {
+    const TRANSIENT: [Errno; 6] = [
+        Errno::MFILE,
+        Errno::NFILE,
+        Errno::NOMEM,
+        Errno::ACCESS,
+        Errno::NOENT,
+        Errno::INTR,
+    ];
+    match read {
+        Err(lsm_tree::Error::Io(error))
+            if Errno::from_io_error(&error).is_some_and(|code| TRANSIENT.contains(&code)) =>
+        {
+            Err(error.into())
+        }
+        read => Ok(read.ok()),
+    }
 }
 
-/// Puts the new file in the place of the damaged one, which stays aside.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "an engine owns the files of its directory"
-)]
-fn replace(reader: &TableReader, new: &Path, directory: &Path) -> Result<(), Error> {
-    let table = reader.table();
-    let replacing = |error| Error::io("replace a damaged table", error);
-    let aside = directory.join(DAMAGED_DIRECTORY);
-    create_durably(&aside).map_err(replacing)?;
-    let kept = aside.join(table.id().to_string());
-    if !kept.try_exists().map_err(replacing)? {
-        fs::hard_link(&*table.path, &kept).map_err(replacing)?;
-        sync_directory(&aside).map_err(replacing)?;
+/// Whether a compaction or a read would fail at the table: reads it as both do, data, index and filters.
+///
+/// # Errors
+/// [`Error::Io`] if its file cannot be opened.
+pub fn is_damaged(table: &Table) -> Result<bool, Error> {
+    let read = || {
+        table.scan()?.try_for_each(|entry| entry.map(drop))?;
+        table
+            .iter()
+            .try_for_each(|entry| find(table, &entry?.key.user_key).map(drop))
+    };
+    unless_damaged(read())
+        .map(|read| read.is_none())
+        .map_err(|error| translate("check a table for damage", error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_bad_bytes_and_bad_sectors_are_damage() {
+        let read = |error: std::io::Error| unless_damaged::<()>(Err(error.into())).ok();
+        assert_eq!(read(Errno::IO.into()), Some(None));
+        assert_eq!(read(std::io::ErrorKind::UnexpectedEof.into()), Some(None));
+        assert_eq!(read(Errno::MFILE.into()), None);
     }
-    reader.set_replaced(true);
-    fs::rename(new, &*table.path)
-        .inspect_err(|_| reader.set_replaced(false))
-        .map_err(replacing)?;
-    table
-        .path
-        .parent()
-        .map_or(Ok(()), sync_directory)
-        .map_err(replacing)
 }

@@ -53,15 +53,8 @@ impl ViewScan {
             .taken
             .and_then(|taken| self.runs.get(taken))
             .map(RunScan::key);
-        let is_reached = |loss: &mut Loss| match (key, self.bounds.direction) {
-            (None, _) => true,
-            (Some(key), Direction::Forward) => key >= &loss.keys.start[..],
-            (Some(key), Direction::Reverse) => {
-                loss.keys.end.as_ref().is_none_or(|end| key < &end[..])
-            }
-        };
         self.loss
-            .take_if(is_reached)
+            .take_if(|loss| loss.is_reached(key, self.bounds.direction))
             .map_or(Ok(()), |loss| Err(loss.error()))
     }
 

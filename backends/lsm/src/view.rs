@@ -161,7 +161,7 @@ impl View {
             return Ok(None);
         }
         let loss = match lost {
-            OnLoss::Fails => self.losses.iter().find(|loss| loss.keys.contains(key)),
+            OnLoss::Fails => Loss::of_key(&self.losses, key),
             OnLoss::IsAbsent => None,
         };
         if let Some(loss) = loss {
@@ -267,7 +267,7 @@ impl View {
             .transpose()
             .map_err(|error| self.failed("read a value", error))?;
         let item = newest
-            .filter(|item| item.key.seqno > loss.seqno && !item.key.is_tombstone())
+            .filter(|item| !loss.outdates(item.key.seqno) && !item.key.is_tombstone())
             .ok_or_else(|| loss.error())?;
         Ok(Some(item.value.into()))
     }

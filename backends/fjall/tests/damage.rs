@@ -1,0 +1,143 @@
+//! A damaged block costs its keys, and nothing else.
+
+use std::fs::{self, File};
+use std::ops::{Bound, Range};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use backend::{CompactionGoal, Direction, Engine, Error, Factory as _, KeepAll, OpenOptions};
+use backend_fjall::FjallFactory;
+use tempfile::TempDir;
+
+const KEYS: u32 = 2_000;
+
+fn open(folder: &Path) -> Arc<dyn Engine> {
+    let opened = FjallFactory.open(&OpenOptions::new(folder), Arc::new(KeepAll));
+    opened.expect("opened")
+}
+
+fn key(number: u32) -> Vec<u8> {
+    format!("{number:06}").into_bytes()
+}
+
+fn value(number: u32, generation: u32) -> Vec<u8> {
+    format!("{number} of {generation} ").repeat(9).into_bytes()
+}
+
+fn put(
+    engine: &dyn Engine,
+    numbers: impl Iterator<Item = u32>,
+    generation: u32,
+) -> Result<(), Error> {
+    let mut ingest = engine.ingest()?;
+    for number in numbers {
+        ingest.put(&key(number), &value(number, generation))?;
+    }
+    ingest.finish().map(drop)
+}
+
+/// Two generations of all keys; the newer has a damaged block.
+fn damaged() -> (TempDir, Arc<dyn Engine>) {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    for generation in 0..2 {
+        put(&*engine, 0..KEYS, generation).expect("written");
+    }
+    engine.close().expect("closed");
+    drop(engine);
+    let tables = fs::read_dir(folder.path().join("database/keyspaces/1/tables")).expect("tables");
+    let newest = tables.map(|entry| entry.expect("an entry").path()).max();
+    let file = File::options().write(true).open(newest.expect("a table"));
+    let written = file.expect("opened").write_all_at(b"damage", 10_000);
+    written.expect("damaged");
+    let engine = open(folder.path());
+    (folder, engine)
+}
+
+/// The keys whose reads fail; no other has an outdated value.
+fn unreadable(engine: &dyn Engine) -> Range<u32> {
+    let fails = |number: &u32| match engine.get(&key(*number)) {
+        Ok(found) => {
+            assert_eq!(found.as_deref(), Some(&value(*number, 1)[..]));
+            false
+        }
+        Err(Error::Corrupt { .. } | Error::Lost { .. }) => true,
+        Err(other) => panic!("{other}"),
+    };
+    let keys = Vec::from_iter((0..KEYS).filter(fails));
+    let range = keys
+        .first()
+        .zip(keys.last())
+        .map_or(0..0, |(first, last)| *first..last + 1);
+    assert_eq!(keys.len(), range.len());
+    range
+}
+
+/// How many entries a scan returns before its end, or before an error.
+fn scanned(engine: &dyn Engine, direction: Direction) -> Result<u32, u32> {
+    let scan = engine
+        .snapshot()
+        .scan(Bound::Unbounded, Bound::Unbounded, direction);
+    let (mut scan, mut count) = (scan.expect("a scan"), 0);
+    while scan.next().map_err(|_| count)?.is_some() {
+        count += 1;
+    }
+    Ok(count)
+}
+
+#[test]
+fn lost_keys_fail_until_they_are_written_and_marked_as_restored() {
+    let (folder, engine) = damaged();
+    let lost = unreadable(&*engine);
+    assert!((1..100).contains(&lost.len()), "{lost:?}");
+    let reader = engine.snapshot();
+    let busy = engine.compact(CompactionGoal::Due);
+    assert!(matches!(busy, Err(Error::IngestInProgress)) && engine.damage().awaits_compaction);
+    drop(reader);
+    engine
+        .compact(CompactionGoal::Everything)
+        .expect("compacted");
+    engine.close().expect("closed");
+    drop(engine);
+
+    let engine = open(folder.path());
+    assert_eq!(unreadable(&*engine), lost);
+    assert_eq!(scanned(&*engine, Direction::Forward), Err(lost.start));
+    assert_eq!(scanned(&*engine, Direction::Reverse), Err(KEYS - lost.end));
+    let outdated = engine.survivors().get(&key(lost.start)).expect("read");
+    assert_eq!(outdated.as_deref(), Some(&value(lost.start, 0)[..]));
+    assert_eq!(
+        fs::read_dir(folder.path().join("damaged"))
+            .expect("kept")
+            .count(),
+        1
+    );
+
+    put(&*engine, lost, 1).expect("written");
+    assert_eq!(unreadable(&*engine), 0..0);
+    for keys in engine.damage().lost {
+        engine.mark_restored(&keys, &keys).expect("marked");
+    }
+    assert_eq!(scanned(&*engine, Direction::Forward), Ok(KEYS));
+}
+
+#[test]
+fn damage_that_only_the_worker_has_met_is_isolated() {
+    let (_folder, engine) = damaged();
+    // The worker fails at some point between two of these.
+    for _ in 0..1_000 {
+        // A flush reads while it writes.
+        let reader = engine.snapshot();
+        drop((put(&*engine, [0, KEYS - 1].into_iter(), 1), reader));
+        engine.compact(CompactionGoal::Due).expect("a step");
+        if !engine.damage().lost.is_empty() {
+            break;
+        }
+    }
+    assert_eq!(engine.damage().lost.len(), 1);
+    engine
+        .compact(CompactionGoal::Everything)
+        .expect("compacted");
+    assert!((1..100).contains(&unreadable(&*engine).len()));
+}
