@@ -160,6 +160,15 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         })
     }
 
+    fn damage(&self) -> backend::Damage {
+        self.inner.damage()
+    }
+
+    fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        self.fault_plan
+            .call(|| self.inner.mark_restored(lost, restored))
+    }
+
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
         Ok(Box::new(FaultInjectingEngine {
             inner: self.fault_plan.call(|| self.inner.ingest())?,

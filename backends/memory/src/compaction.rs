@@ -47,7 +47,10 @@ pub(crate) fn merge(version: &Version, discards: &[Range], gc: &mut dyn GcRun) -
     } else {
         vec![Arc::new(merged)]
     };
-    Version { runs }
+    Version {
+        runs,
+        lost: Vec::new(),
+    }
 }
 
 /// The version with `merged` in the place of the runs it was made of, below those that came since.
@@ -55,5 +58,8 @@ pub(crate) fn replace(current: &Version, merged_from: &Version, merged: Version)
     let newer = current.runs.len().saturating_sub(merged_from.runs.len());
     let mut runs: Vec<_> = current.runs.iter().take(newer).cloned().collect();
     runs.extend(merged.runs);
-    Version { runs }
+    Version {
+        runs,
+        lost: current.lost.clone(),
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
@@ -219,6 +220,13 @@ impl MemoryDisk {
         found
             .map(|(run, nth)| Arc::make_mut(run).damage(nth, 0))
             .is_some()
+    }
+
+    /// Loses the entries of `keys`, as with a damaged block. Reads of them fail until they are marked as restored.
+    pub fn lose(&self, directory: &Path, keys: Range<Vec<u8>>) {
+        if let Some(directory) = self.lock().directories.get_mut(directory) {
+            directory.version = Arc::new(directory.version.losing(keys));
+        }
     }
 
     /// Calls `body` while an install is held back, as if its sync took that long.

@@ -150,6 +150,27 @@ impl Engine for MemoryEngine {
         Arc::new(self.new_snapshot(Damaged::IsAbsent))
     }
 
+    fn damage(&self) -> backend::Damage {
+        backend::Damage {
+            awaits_compaction: false,
+            lost: self
+                .version()
+                .map_or(Vec::new(), |version| version.lost.clone()),
+        }
+    }
+
+    fn mark_restored(
+        &self,
+        lost: &std::ops::Range<Vec<u8>>,
+        restored: &std::ops::Range<Vec<u8>>,
+    ) -> Result<(), Error> {
+        self.state.open()?;
+        let change = |version: &Version| version.restoring(lost, restored);
+        self.state
+            .disk
+            .install(&self.state.lease, Operation::Install, 0, change)
+    }
+
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
         if self.version()?.runs.len() >= RUNS_SOFT_LIMIT {
             self.compact(CompactionGoal::Due)?;

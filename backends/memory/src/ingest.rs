@@ -61,7 +61,10 @@ impl MemoryIngest {
             .install(&self.state.lease, Operation::Install, 0, |version| {
                 let mut runs = vec![run];
                 runs.extend(version.runs.iter().cloned());
-                Version { runs }
+                Version {
+                    runs,
+                    lost: version.lost.clone(),
+                }
             })?;
         Ok(self.entries.taken())
     }

@@ -20,6 +20,7 @@ mod disk;
 mod engine;
 mod factory;
 mod ingest;
+mod losses;
 mod run;
 mod snapshot;
 

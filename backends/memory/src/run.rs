@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
-use std::ops::Bound;
+use std::ops::{self, Bound};
 use std::sync::Arc;
 
 use backend::{Bytes, Direction, Error};
@@ -174,6 +174,8 @@ impl Range {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Version {
     pub(crate) runs: Vec<Arc<Run>>,
+    /// The keys whose entries went with a damaged block.
+    pub(crate) lost: Vec<ops::Range<Vec<u8>>>,
 }
 
 impl Version {

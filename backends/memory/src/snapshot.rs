@@ -54,7 +54,11 @@ impl MemorySnapshot {
 
 impl Snapshot for MemorySnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        let cell = self.version()?.newest(key);
+        let version = self.version()?;
+        let cell = version.newest(key);
+        if self.damaged == Damaged::Fails && cell.is_none_or(|cell| cell.value.is_none()) {
+            version.check_key(key)?;
+        }
         cell.map_or(Ok(None), |cell| self.damaged.read(key, cell))
     }
 
@@ -83,14 +87,20 @@ struct MemoryScan {
 impl MemoryScan {
     fn step(&mut self, rest: &mut Range) -> Result<Option<Entry>, Error> {
         let version = self.snapshot.version()?;
-        while let Some((key, cell)) = version.edge(rest, self.direction) {
+        loop {
+            let next = version.edge(rest, self.direction);
+            if self.snapshot.damaged == Damaged::Fails {
+                version.check_scan(rest, next.map(|(key, _)| &key[..]), self.direction)?;
+            }
+            let Some((key, cell)) = next else {
+                return Ok(None);
+            };
             let value = self.snapshot.damaged.read(key, cell)?;
             rest.advance(key.clone(), self.direction);
             if let Some(value) = value {
                 return Ok(Some((key.clone(), value)));
             }
         }
-        Ok(None)
     }
 }
 
