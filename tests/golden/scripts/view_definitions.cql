@@ -539,7 +539,7 @@ ALTER TABLE t DROP a;
 ALTER TABLE t DROP l;
 -- error INVALID: Cannot drop column l on base table t with materialized views (every) (line 1:19 'l') [errors#definition]
 ALTER TABLE two DROP b;
--- error INVALID: Cannot drop column b on base table two with materialized views (same) (line 1:21 'b') [errors#definition]
+-- error INVALID: Cannot drop column b on base table two with materialized views (calls) (line 1:21 'b') [errors#definition]
 ALTER TABLE t WITH gc_grace_seconds = 0;
 -- error INVALID: Cannot alter gc_grace_seconds of the base table of a materialized view to 0, since this value is used to TTL undelivered updates. (line 1:19 'gc_grace_seconds') [errors#definition]
 ALTER TABLE t WITH default_time_to_live = 100000;

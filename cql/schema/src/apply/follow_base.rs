@@ -22,7 +22,10 @@ pub(super) fn altered_views(
 ) -> Result<Vec<Table>, SchemaError> {
     check_indexes(before, after)?;
     let mut altered = Vec::new();
-    for view in schema.views_of(before) {
+    // By name, so that an error does not depend on their ids.
+    let mut views = Vec::from_iter(schema.views_of(before));
+    views.sort_by_key(|view| &view.name);
+    for view in views {
         let Some(mut parts) = ViewParts::of(view) else {
             continue;
         };
