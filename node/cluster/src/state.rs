@@ -219,6 +219,19 @@ impl ClusterState {
             .filter(|(table, _)| catalog::find(*table).is_none())
     }
 
+    /// Every range of a space that has been handed out here and may hold data, dead ones included. `None` if a row is invalid.
+    #[must_use]
+    pub fn allocated_spaces(&self) -> Option<Vec<(Space, Token, Token)>> {
+        let rows = system_tables::system::messina_spaces::scan(&*self.system_cache).ok()?;
+        rows.into_iter()
+            .flat_map(|partition| partition.rows)
+            .map(|row| {
+                let space = Space(u32::try_from(row.space).ok()?);
+                Some((space, Token(row.first_token), Token(row.last_token)))
+            })
+            .collect()
+    }
+
     /// The spaces of a table on this node.
     #[must_use]
     pub fn space_assignments(&self, table: TableId) -> Option<&Arc<[SpaceAssignment]>> {

@@ -85,6 +85,18 @@ pub struct RepairTimes {
 }
 
 impl RepairTimes {
+    /// How many seconds the [ballot floor](TabletMap::ballot_floor) of a table stays behind its repairs.
+    #[must_use]
+    pub fn ballot_age_s(table: &cql_schema::Table) -> u32 {
+        // However short the propagation delay is, a transaction gets so long before its ballot is rejected.
+        const AGE_MIN_S: u32 = 60;
+        table
+            .options
+            .tombstone_gc
+            .propagation_delay_s
+            .max(AGE_MIN_S)
+    }
+
     /// What holds for both.
     #[must_use]
     pub fn earliest(self, other: Self) -> Self {

@@ -19,6 +19,7 @@ pub(crate) async fn restore_all(local: &Participant) -> Result<(), RepairError> 
     if storage.lost_ranges().is_empty() {
         return outcome;
     }
+    release_unused(local).await?;
     // Each restored part changes the list.
     let lost_in = |range| {
         storage
@@ -51,12 +52,26 @@ pub(crate) async fn restore_all(local: &Participant) -> Result<(), RepairError> 
             }
         }
     }
-    for dead in local.node.storage.dead_ranges() {
+    let dead = local.node.storage.dead_ranges();
+    for dead in dead.iter().flat_map(|dead| [*dead, dead.companion()]) {
         while let Some((range, lost)) = lost_in(dead) {
             mark_restored(local, lost, range).await?;
         }
     }
     outcome
+}
+
+async fn release_unused(local: &Participant) -> Result<(), RepairError> {
+    let (state, storage) = (local.node.states.load(), local.node.storage.for_repair());
+    let release = move || {
+        state.allocated_spaces().map_or(Ok(()), |spaces| {
+            let ranges = spaces.into_iter();
+            storage.release_unused(&Vec::from_iter(
+                ranges.map(|(space, first, last)| SpaceRange { space, first, last }),
+            ))
+        })
+    };
+    Ok(offload(&local.node.env.spawn, "release unused lost keys", release).await??)
 }
 
 async fn restore(
@@ -103,7 +118,7 @@ async fn restore(
     mark_restored(local, lost, range).await
 }
 
-async fn mark_restored(
+pub(crate) async fn mark_restored(
     local: &Participant,
     lost: LostRange,
     range: SpaceRange,

@@ -22,6 +22,7 @@ mod exchange;
 pub mod fuzz;
 mod job;
 mod local_session;
+mod lost_paxos;
 mod message;
 mod participant;
 mod schedule;

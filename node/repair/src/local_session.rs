@@ -226,7 +226,27 @@ impl LocalSession {
         from: Cursor,
     ) -> Result<PaxosPage, NodeError> {
         let (from, state) = (ExportCursor::from(from), self.check(tokens)?);
-        let (range, behind) = self.range_at(tokens, &from)?;
+        let (mut range, mut behind) = self.range_at(tokens, &from)?;
+        // Lost state is passed by: another replica has each value that a majority has accepted.
+        range.first = from.token;
+        let losses = self.node.storage.for_repair().lost_ranges();
+        let lost = losses
+            .iter()
+            .filter_map(|lost| lost.within(range.companion()));
+        if let Some(lost) = lost.min_by_key(|lost| lost.first) {
+            if lost.first == from.token {
+                let after = lost.last.next().filter(|next| *next <= range.last);
+                let next = after.map(ExportCursor::before).or(behind).map(Cursor::from);
+                return Ok(PaxosPage {
+                    undecided: None,
+                    next,
+                });
+            }
+            (range.last, behind) = (
+                Token(lost.first.0 - 1),
+                Some(ExportCursor::before(lost.first)),
+            );
+        }
         let (snapshot, table) = (self.snapshot(), self.table);
         let scan = move || {
             let export = |from: &ExportCursor, bytes| {

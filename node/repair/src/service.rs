@@ -16,6 +16,7 @@ use crate::context::RepairContext;
 use crate::damage::restore_all;
 use crate::error::RepairError;
 use crate::job::repair_table;
+use crate::lost_paxos::LostPaxosState;
 use crate::participant::Participant;
 use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
@@ -88,6 +89,7 @@ impl RepairService {
 
     async fn coordinate(&self, mut schedule: Schedule) {
         let (node, mut last_failure) = (&self.local.node, None);
+        let mut lost_paxos = LostPaxosState::default();
         loop {
             let period_s = Some((node.options)().interval_s)
                 .filter(|seconds| *seconds > 0)
@@ -110,16 +112,18 @@ impl RepairService {
                     && !node.env.clock.is_outvoted()
             };
             node.repairs.take_damage_alert();
+            let mut restored = Ok(());
             if is_automatic() || node.repairs.next_requested().is_some() {
-                let failure = restore_all(&self.local)
-                    .await
-                    .err()
-                    .map(|error| error.to_string());
-                if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
-                    tracing::warn!(error, "failed to restore a damaged range; retrying");
-                }
-                last_failure = failure;
+                restored = restore_all(&self.local).await;
             }
+            if is_enabled && node.env.clock.is_checked() && !node.env.clock.is_outvoted() {
+                restored = restored.and(lost_paxos.settle(&self.local, &mut schedule).await);
+            }
+            let failure = restored.err().map(|error| error.to_string());
+            if let Some(error) = failure.as_ref().filter(|_| failure != last_failure) {
+                tracing::warn!(error, "failed to restore a damaged range; retrying");
+            }
+            last_failure = failure;
             if let Some(task) = node.repairs.next_requested() {
                 self.run_requested(&task).await;
                 node.repairs.has_work.notify_one();

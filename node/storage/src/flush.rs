@@ -24,6 +24,7 @@ mod dictionaries;
 mod erase;
 mod index_build;
 mod large_row;
+mod lost_postings;
 mod memtable;
 mod metadata;
 mod partition;

@@ -15,6 +15,10 @@ impl LastError {
         is_new
     }
 
+    pub(crate) const fn is_failing(&self) -> bool {
+        self.0.is_some()
+    }
+
     /// Notes a success; whether it ends a failure.
     pub(crate) fn clear(&mut self) -> bool {
         self.0.take().is_some()

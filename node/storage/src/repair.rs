@@ -38,6 +38,12 @@ impl LostRange {
         })
     }
 
+    /// Whether it has all keys of another.
+    #[must_use]
+    pub fn covers(&self, other: &Self) -> bool {
+        self.0.start <= other.0.start && other.0.end <= self.0.end
+    }
+
     fn keys_within(&self, range: SpaceRange) -> Range<Vec<u8>> {
         let (start, end) = key_bounds(range);
         start.max(self.0.start.clone())..end.min(self.0.end.clone())
@@ -123,6 +129,30 @@ impl RepairStorage {
             .flush_worker
             .erase_outdated(lost.keys_within(range))
             .await
+    }
+
+    /// Ends the losses between the `used` ranges and their companions. A block can span such a gap, in which later tablets would be
+    /// lost from their beginning. Blocks.
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn release_unused(&self, used: &[SpaceRange]) -> Result<(), StorageError> {
+        let first_key = |space: Space| space.0.to_be_bytes().to_vec();
+        let both = used.iter().flat_map(|range| [*range, range.companion()]);
+        let mut bounds = Vec::from_iter(both.map(key_bounds));
+        bounds.sort_unstable();
+        bounds.push((first_key(Space::POSTINGS), Vec::new()));
+        let (engine, mut from) = (&self.0.engine, first_key(Space::FIRST_DYNAMIC));
+        let mut losses = engine.damage().lost;
+        for (start, end) in bounds {
+            let is_in_gap = |lost: &&Range<Vec<u8>>| from < lost.end && lost.start < start;
+            while let Some(lost) = losses.iter().find(is_in_gap).filter(|_| from < start) {
+                engine.mark_restored(lost, &(from.clone()..start.clone()))?;
+                losses = engine.damage().lost;
+            }
+            from = from.max(end);
+        }
+        Ok(())
     }
 
     /// Lets reads of a part of a lost range succeed again. Blocks.

@@ -8,9 +8,6 @@ use system_tables::{Change, Group0, Timestamp};
 
 use super::tablets::rows_for_each;
 
-/// However short the propagation delay is, a transaction gets so many seconds before its ballot is rejected.
-const BALLOT_AGE_MIN_S: u32 = 60;
-
 /// Advances the times of the tablets that a repair has covered, and the ballot floor of their table.
 pub(crate) fn repair_rows(
     state: &ClusterState,
@@ -39,11 +36,7 @@ pub(crate) fn repair_rows(
             rows.add(time_rows(id, tablet.last_token, old, new, at));
         }
     }
-    let age_s = table
-        .options
-        .tombstone_gc
-        .propagation_delay_s
-        .max(BALLOT_AGE_MIN_S);
+    let age_s = RepairTimes::ballot_age_s(table);
     let floor = record
         .times
         .repaired

@@ -11,6 +11,7 @@ use backend::Direction;
 use cql_mutation::{Postings, prefix_end};
 use cql_schema::{Index, Table};
 
+use super::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
 use super::sink::Sink;
 use super::{FlushContext, Step, WorkBudget};
 use crate::error::StorageError;
@@ -74,6 +75,9 @@ impl IndexBuilder {
     /// Begins a slice if one is due. Otherwise returns how long it may sleep, if that has a limit.
     pub(super) fn begin(&mut self, context: &mut FlushContext) -> Option<Duration> {
         self.jobs = 0;
+        if !self.last_error.is_failing() && has_lost_postings(context) {
+            self.due = Some(Duration::ZERO);
+        }
         if self.due.is_none() && !context.indexes.is_changed() {
             return None;
         }
@@ -97,10 +101,11 @@ impl IndexBuilder {
     }
 
     fn plan(&mut self, context: &mut FlushContext) -> Result<Slice, StorageError> {
+        restart_builds(context)?;
         let (mut sink, rules) = (Sink::of_background_work(context), context.spaces.rules());
         let indexes = Arc::clone(&sink.postings.indexes);
         self.remove_dropped(context, &rules, &mut sink)?;
-        let mut tasks = Vec::new();
+        let (mut tasks, lost) = (Vec::new(), context.engine.damage().lost);
         for id in indexes.defined() {
             let is_requested = indexes.must_rebuild(id);
             let mark = match indexes.marks().get(&id) {
@@ -110,7 +115,11 @@ impl IndexBuilder {
             };
             if mark.build_from.is_some() || mark.sweep_from.is_some() {
                 context.format.raise()?;
-                tasks.push((mark.is_built(), id));
+                if has_lost_rows(&lost, id.space) {
+                    self.due = Some(context.clock.monotonic() + RETRY);
+                } else {
+                    tasks.push((mark.is_built(), id));
+                }
                 sink.postings.restarted.extend(is_requested.then_some(id));
                 sink.postings.set_mark(id, Some(mark));
             }

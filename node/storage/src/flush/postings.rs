@@ -50,6 +50,8 @@ struct Change {
 struct Changes {
     keys: Vec<u8>,
     changes: Vec<Change>,
+    /// A vector index forgets its lists.
+    drops_header: bool,
     vectors: VectorChanges,
 }
 
@@ -160,6 +162,12 @@ impl PostingsBuffer {
         if self.mark(id) != mark.as_ref() {
             self.marks.insert(id, mark);
         }
+    }
+
+    /// Stores that no entry of an index can be trusted. The merge must change nothing else of it.
+    pub(super) fn start_over(&mut self, id: IndexId) {
+        self.marks.insert(id, Some(Mark::stale()));
+        self.changes.entry(id).or_default().drops_header = true;
     }
 
     /// Whether a build has gathered enough for one ingest.
@@ -317,6 +325,9 @@ impl PostingsBuffer {
     ) -> Result<BTreeMap<IndexId, Entries>, StorageError> {
         let mut entries = BTreeMap::new();
         for (&id, changes) in &mut self.changes {
+            if changes.drops_header {
+                entries.insert(id, Entries::from([(header_key(id), None)]));
+            }
             let vectors = std::mem::take(&mut changes.vectors);
             let definition = self.indexes.definition(id).filter(|_| vectors.len() > 0);
             let Some((table, index, options)) =
@@ -324,7 +335,7 @@ impl PostingsBuffer {
             else {
                 continue;
             };
-            // A rebuild does not end a loss, but it has written all that was lost again.
+            // Not every engine ends a loss, but a rebuild has written all that was lost again.
             let strict = Reader::new(&*context.engine);
             let lists = if self.indexes.was_damaged(id) {
                 reader

@@ -33,7 +33,7 @@ pub(crate) struct Indexes {
     marks: BTreeMap<IndexId, Mark>,
     /// Their builds are to begin again.
     rebuilds: BTreeSet<IndexId>,
-    /// A read has found them damaged. Each is rebuilt once, as that does not cure a lost block.
+    /// A read has found them damaged. Each is rebuilt once, until the engine has isolated the damage.
     damaged: BTreeSet<IndexId>,
 }
 
@@ -212,6 +212,11 @@ impl IndexCatalog {
             });
         }
         is_new
+    }
+
+    /// Their entries can be read again.
+    pub(crate) fn forget_damage(&self, ids: &[IndexId]) {
+        self.change(|indexes| indexes.damaged.retain(|id| !ids.contains(id)));
     }
 
     /// An ingest has replaced or removed marks, and begun some rebuilds.

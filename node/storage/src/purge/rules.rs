@@ -113,7 +113,7 @@ impl SpaceRules {
     }
 
     pub(crate) fn is_replicated(&self, space: Space) -> bool {
-        self.replicated.contains(&space)
+        self.replicated.contains(&space.primary())
     }
 
     fn grace(&self, space: Space) -> Option<Grace> {

@@ -169,8 +169,10 @@ impl IndexRead {
             > 0
         {
             tracing::error!(keyspace = %table.keyspace, table = %table.name, %error, "an index cannot be read; rebuilding it, and scanning meanwhile");
-            shard.node.flush_worker.wake();
         }
+        // The compactor isolates the block, and the flush worker then ends the loss.
+        shard.node.compactor.thread().waker().wake();
+        shard.node.flush_worker.wake();
     }
 
     /// What is left of a page after the searches so far; `None` if they have used it up.

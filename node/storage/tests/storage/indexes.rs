@@ -261,6 +261,48 @@ fn a_damaged_posting_makes_a_read_scan_and_is_rebuilt() {
 }
 
 #[test]
+fn lost_postings_are_rebuilt_and_searched_again() {
+    run(async {
+        let (world, instance) = indexed(ROWS).await;
+        let before = postings(&instance, 0);
+        let key = |numbers: [u32; 3]| numbers.map(u32::to_be_bytes).concat();
+        let (marks, second) = (
+            key([Space::POSTINGS.0, 0, 0]),
+            key([Space::POSTINGS.0, SPACE.0, 1]),
+        );
+        for start in [key([Space::POSTINGS.0, SPACE.0, 0]), marks] {
+            world
+                .disk
+                .lose(Path::new("/node/engine"), start..second.clone());
+            assert_eq!(find_seven(&instance).await, (30, ROWS));
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            assert!(instance.storage.engine().damage().lost.is_empty());
+            await_builds(&instance).await;
+            assert_eq!(find_seven(&instance).await, (30, 30));
+            assert_eq!(postings(&instance, 0), before);
+        }
+    });
+}
+
+#[test]
+fn a_build_waits_until_lost_rows_are_restored() {
+    run(async {
+        let (mut world, mut instance) = filled(ROWS).await;
+        let lost = SPACE.0.to_be_bytes().to_vec()..[&SPACE.0.to_be_bytes()[..], &[1]].concat();
+        world.disk.lose(Path::new("/node/engine"), lost.clone());
+        create_indexes(&mut world, &mut instance);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        assert!(!instance.storage.index_status(instance.table.id, 0).is_built);
+        instance
+            .storage
+            .engine()
+            .mark_restored(&lost, &lost)
+            .unwrap();
+        await_builds(&instance).await;
+    });
+}
+
+#[test]
 fn postings_go_with_their_tablet_and_their_table() {
     run(async {
         let (_world, instance) = indexed(ROWS).await;

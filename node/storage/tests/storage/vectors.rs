@@ -546,6 +546,27 @@ fn a_damaged_index_is_scanned_around_and_rebuilt(
     });
 }
 
+#[rstest]
+fn lost_entries_are_rebuilt(#[values(0, MEMBER, CENTROID, HEADER)] kind: u8) {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        for row in 0..1_200 {
+            if row == 700 {
+                run.flush().await;
+                let lost = entry_key(kind, &[])..entry_key(kind + 1, &[]);
+                run.world.disk.lose(Path::new("/node/engine"), lost);
+            }
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        run.flush().await;
+        run.rest().await;
+        assert!(run.instance.storage.engine().damage().lost.is_empty());
+        let (recall, rows) = run.recall(None).await;
+        assert!(recall >= 0.95 && rows >= 10, "{recall}, {rows} rows");
+    });
+}
+
 #[test]
 fn a_flush_rebuilds_an_index_that_has_lost_its_header() {
     run(async {

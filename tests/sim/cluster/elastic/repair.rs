@@ -1,6 +1,7 @@
 //! Repair: what it exchanges, and when it runs.
 
 mod bounded_state;
+mod damage;
 mod tombstones;
 
 use cql_types::Consistency::{All, One};

@@ -1,0 +1,89 @@
+//! What a damaged block held comes back without an operator.
+
+use std::ops::Range;
+use std::path::Path;
+
+use cql_types::Consistency::{All, One, Quorum, Serial};
+use cql_types::Space;
+use node_env::InjectedBugs;
+use node_env::injection::Action;
+use tokio::time::sleep;
+
+use super::super::super::Member;
+use super::super::{Cluster, SECOND, TABLE, until};
+use crate::machine::run;
+
+const PERIOD_S: u32 = 1_000_000;
+
+fn keys(first: Space, end: Space) -> Range<Vec<u8>> {
+    first.0.to_be_bytes().to_vec()..end.0.to_be_bytes().to_vec()
+}
+
+async fn lose(member: &Member, keys: Range<Vec<u8>>) {
+    member.node.purge().await.unwrap();
+    member.machine.disk.lose(Path::new("/node/engine"), keys);
+}
+
+fn has_losses(member: &Member) -> bool {
+    !member.node.shared.storage.engine().damage().lost.is_empty()
+}
+
+async fn cas(member: &Member, statement: &str) -> bool {
+    let parameters = cql_protocol::OutgoingParameters::new(Quorum);
+    let mut client = member.node.connect(0).await.unwrap();
+    client.query_with(statement, &parameters).await.is_ok()
+}
+
+#[test]
+fn lost_rows_are_restored_and_later_tables_are_not_lost() {
+    run(1, async {
+        let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, TABLE).await;
+        let node = cluster.node(2);
+        for p in 0..20 {
+            node.run(All, &format!("INSERT INTO k.t (p) VALUES ({p})"))
+                .await;
+        }
+        let before = node.fragments().await;
+        lose(node, keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)).await;
+        cluster.repair_automatically(PERIOD_S);
+        until("the rows are restored", || !has_losses(node)).await;
+        assert_eq!(node.fragments().await, before);
+    });
+}
+
+#[test]
+fn lost_paxos_state_is_unreadable_until_repair_has_settled_it() {
+    for is_committed in [true, false] {
+        run(1, async {
+            let table =
+                format!("{TABLE} WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}");
+            let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, &table).await;
+            let (other, node) = (cluster.node(1), cluster.node(2));
+            for member in cluster.members.iter().filter(|_| !is_committed) {
+                member.inject("rpc_receive_paxos_propose", Action::Fail);
+            }
+            let insert = "INSERT INTO k.t (p, v) VALUES (1, 7) IF NOT EXISTS";
+            assert_eq!(cas(other, insert).await, is_committed);
+            // Its value stays undecided.
+            for member in cluster.members.iter().filter(|_| !is_committed) {
+                member.inject("rpc_receive_paxos_prepare", Action::Fail);
+            }
+            lose(
+                node,
+                keys(Space::FIRST_DYNAMIC.companion(), Space::POSTINGS),
+            )
+            .await;
+            cluster.repair_automatically(PERIOD_S);
+            sleep(if is_committed { 100 } else { 300 } * SECOND).await;
+            assert!(node.stored("t").await.is_err());
+            cluster.members.iter().for_each(Member::end_injections);
+            assert!(cas(node, "UPDATE k.t SET v = 8 WHERE p = 1 IF v = 7").await);
+            sleep(300 * SECOND).await;
+            assert!(!has_losses(node));
+            other.inject("rpc_receive_paxos_prepare", Action::Fail);
+            assert!(cas(node, "UPDATE k.t SET v = 9 WHERE p = 1 IF v = 8").await);
+            assert_eq!(node.run(Serial, "SELECT v FROM k.t WHERE p = 1").await, [9]);
+            assert_eq!(node.run(One, "SELECT v FROM k.t").await, [9]);
+        });
+    }
+}
