@@ -153,6 +153,22 @@ async fn nodetool_recovers_from_the_newest_survivor_after_interruptions() {
 }
 
 #[tokio::test]
+async fn a_node_that_joins_after_a_recovery_stops_a_former_member() {
+    let (mut nodes, ids) = without_majority().await;
+    recover(&nodes[3], &nodes[..2]).await.unwrap();
+    // At the address of the node that it replaces, which the other former member knows.
+    let options = [&crate::OPTIONS[..], &["--replace-node-first-boot", &ids[1]]].concat();
+    let mut later = nodes[2].new_peer(2, &options);
+    assert_eq!(later.address(), nodes[1].address());
+    start(&mut later, &[]).await;
+    assert!(later.terminate().await.success());
+    nodes[2..].iter_mut().for_each(Node::kill);
+    later.begin_start(1, &[]);
+    assert_eq!(nodes[0].start_until_exit(1).await.code(), Some(1));
+    assert!(nodes[0].log().contains(FORMER), "{}", nodes[0].log());
+}
+
+#[tokio::test]
 async fn cql_and_restarts_recover_a_cluster() {
     let (mut nodes, ids) = without_majority().await;
     for node in &mut nodes[2..] {

@@ -15,7 +15,7 @@ use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
 use crate::error::StartError;
-use crate::recovery::markers::Markers;
+use crate::recovery::markers::{Ids, Markers};
 use crate::rows::markers::{incomplete_rows, key, read, stored_clock, stored_group};
 
 const LINEAGE_KEY: &str = "lineage";
@@ -32,6 +32,9 @@ const LOST_KEY: &str = "start_refusal_generation";
 
 /// There once the operator has said that this node is a cluster of its own.
 const STANDALONE_KEY: &str = "standalone";
+
+/// The groups that were replaced before this node joined.
+const INHERITED_KEY: &str = "group0_inherited_groups";
 
 /// A node whose disk takes longer to store a refusal ends without it.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -112,6 +115,8 @@ impl MembershipStore {
             tracing::warn!("force_start is set, but no start was refused; remove the option");
         }
         Markers::read(system_cache)?.announce(group_id(system_cache)?, membership);
+        let inherited: Option<Ids> = read(system_cache, INHERITED_KEY)?;
+        membership.set_inherited_groups(inherited.unwrap_or_default().0);
         membership.set_lineage(read(system_cache, LINEAGE_KEY)?.unwrap_or_default());
         for (name, _) in scylla_local::scan(&*system_cache)? {
             let host = name.key.strip_prefix(PEER_KEY).map(Uuid::parse_str);
@@ -167,6 +172,19 @@ impl MembershipStore {
         let peers = peers.into_iter();
         let peers = peers.map(|(host, last)| row(&format!("{PEER_KEY}{}", host.0), &last, at));
         self.write_rows(own.into_iter().chain(peers)).await
+    }
+
+    /// Stores the groups that were replaced before this node joined.
+    ///
+    /// # Errors
+    /// The local tables cannot be written.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn save_inherited_groups(&mut self, groups: Vec<u128>) -> Result<(), StartError> {
+        let at = self.env.clock.write_time();
+        self.write_rows(std::iter::once(row(INHERITED_KEY, &Ids(groups), at)))
+            .await
     }
 
     /// Ends the node, and keeps it from starting again until the operator has decided.

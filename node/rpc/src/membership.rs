@@ -12,6 +12,9 @@ use crate::error::Rejection;
 use crate::handshake::Hello;
 use crate::lineage::{Generation, Lineage};
 
+/// A node inherits at most so many former groups.
+const INHERITED_GROUPS_MAX: usize = 16;
+
 /// The part of a hello that the endpoint fills in for each peer. Older versions send none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -27,6 +30,9 @@ pub struct Claims {
     /// The groups that its own has replaced by recoveries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) former_groups: Vec<u128>,
+    /// The same for new members to inherit, with those that the sender has inherited. They stop nobody.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) group_history: Vec<u128>,
     /// Whether the receiver is a survivor of the last recovery, which may not have switched groups yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) awaits_receiver: bool,
@@ -75,6 +81,12 @@ struct State {
     former_groups: Vec<u128>,
     survivors: BTreeSet<HostId>,
     superseded_by: Option<SocketAddr>,
+    /// The groups that were replaced before this node joined.
+    inherited_groups: Vec<u128>,
+    /// A group and its history, from a hello.
+    heard_history: Option<(u128, Vec<u128>)>,
+    /// `None` until the topology is known.
+    members: Option<BTreeSet<HostId>>,
 }
 
 impl Membership {
@@ -92,6 +104,35 @@ impl Membership {
     pub fn set_groups(&self, group: Option<Uuid>, former: Vec<u128>, survivors: BTreeSet<HostId>) {
         let mut state = self.state.lock();
         (state.group, state.former_groups, state.survivors) = (group, former, survivors);
+    }
+
+    /// Sets the groups that were replaced before this node joined.
+    pub fn set_inherited_groups(&self, groups: Vec<u128>) {
+        self.state.lock().inherited_groups = groups;
+    }
+
+    /// Inherits the former groups that members of its own have named. If any is new, returns all, to be stored.
+    pub fn inherit_groups(&self) -> Option<Vec<u128>> {
+        let state = &mut *self.state.lock();
+        let own = state.group?.as_u128();
+        let (_, mut groups) = state
+            .heard_history
+            .take()
+            .filter(|(group, _)| *group == own)?;
+        let room = INHERITED_GROUPS_MAX.saturating_sub(state.inherited_groups.len());
+        groups.retain(|group| {
+            *group != own
+                && !state.former_groups.contains(group)
+                && !state.inherited_groups.contains(group)
+        });
+        groups.truncate(room);
+        state.inherited_groups.extend(&groups);
+        (!groups.is_empty()).then(|| state.inherited_groups.clone())
+    }
+
+    /// Inherited groups stop only other nodes than these, since a member may be a survivor that has not switched groups yet.
+    pub fn set_members(&self, members: Option<BTreeSet<HostId>>) {
+        self.state.lock().members = members;
     }
 
     /// A node that has recovered the cluster without this one.
@@ -129,7 +170,7 @@ impl Membership {
         self.state.lock().misdirected.take()
     }
 
-    /// Waits until there may be a lost generation, a misdirected call or a newer group. For one waiter.
+    /// Waits until there may be a lost generation, a misdirected call, a newer group or groups to inherit. For one waiter.
     ///
     /// # Cancel safety
     /// Safe.
@@ -140,24 +181,45 @@ impl Membership {
     /// What this node says to a peer, or to whoever is at an address.
     pub(crate) fn claims(&self, to: Option<HostId>) -> Claims {
         let state = self.state.lock();
+        let history = [&state.former_groups[..], &state.inherited_groups].concat();
+        let is_given_up = to
+            .zip(state.members.as_ref())
+            .is_some_and(|(host, members)| {
+                !members.contains(&host) && !state.survivors.contains(&host)
+            });
         Claims {
             group: state.group.map(|group| group.as_u128()),
             lineage: Some(state.lineage.clone()),
             expects: to.map(|host| host.0.as_u128()),
             remembers: to.and_then(|host| state.peers.get(&host).copied()),
-            former_groups: state.former_groups.clone(),
+            former_groups: if is_given_up {
+                history.clone()
+            } else {
+                state.former_groups.clone()
+            },
+            group_history: history,
             awaits_receiver: to.is_some_and(|host| state.survivors.contains(&host)),
         }
     }
 
     /// Notes what a peer's hello reveals about this node. Only members of a cluster of the same name count.
     pub(crate) fn observe(&self, own: &Hello, peer: &Hello) {
-        let (Some(group), Some(expected)) = (peer.claims.group, peer.claims.expects) else {
+        let Some(group) = peer
+            .claims
+            .group
+            .filter(|_| peer.cluster_name == own.cluster_name)
+        else {
             return;
         };
-        if peer.cluster_name != own.cluster_name {
-            return;
+        // A node that joins has no group yet.
+        if !peer.claims.group_history.is_empty() && own.claims.group.is_none_or(|own| own == group)
+        {
+            self.state.lock().heard_history = Some((group, peer.claims.group_history.clone()));
+            self.conflicts.notify_one();
         }
+        let Some(expected) = peer.claims.expects else {
+            return;
+        };
         let expected = HostId(Uuid::from_u128(expected));
         if let Some(generation) = own.generation_lost_to(peer) {
             self.state.lock().lost = Some(LostGeneration {
@@ -336,6 +398,29 @@ mod tests {
     }
 
     #[test]
+    fn a_later_member_stops_only_former_members_that_are_not_in_its_topology() {
+        let (survivor, later) = (Membership::default(), Membership::default());
+        survivor.set_groups(Some(Uuid::from_u128(8)), vec![7], BTreeSet::new());
+        later.observe(&says(&later, 2, 3), &says(&survivor, 3, 2));
+        assert_eq!(later.inherit_groups(), None);
+        later.set_group(Uuid::from_u128(8));
+        assert_eq!(later.inherit_groups(), Some(vec![7]));
+        for (members, stops) in [(None, false), (Some([1, 2]), false), (Some([2, 3]), true)] {
+            later.set_members(members.map(|numbers| numbers.map(|n| hello(n).host_id).into()));
+            let former = member(7);
+            let (one, two) = (says(&former, 1, 2), says(&later, 2, 1));
+            former.observe(&one, &two);
+            assert!(one.check_peer(&two).is_some() && two.check_peer(&one).is_some());
+            assert_eq!(former.superseded_by().is_some(), stops);
+        }
+        for (group, inherited) in [(8, Some(vec![7])), (9, None)] {
+            let next = member(group);
+            next.observe(&says(&next, 3, 2), &says(&later, 2, 3));
+            assert_eq!(next.inherit_groups(), inherited);
+        }
+    }
+
+    #[test]
     fn the_longest_claims_fit_in_a_hello() {
         let (own, mut lineage) = (member(u128::MAX), Lineage::default());
         lineage.supersede(0);
@@ -343,5 +428,10 @@ mod tests {
         own.set_peer_generation(hello(2).host_id, lineage.current().unwrap());
         own.set_lineage(lineage);
         assert!(says(&own, 1, 2).to_bytes().len() < HELLO_MAX / 4);
+        let groups = Vec::from_iter((1..=16).map(|number| u128::MAX - number));
+        own.set_groups(own.group(), groups.clone(), BTreeSet::new());
+        own.set_inherited_groups(groups);
+        own.set_members(Some(BTreeSet::new()));
+        assert!(says(&own, 1, 2).to_bytes().len() < HELLO_MAX);
     }
 }

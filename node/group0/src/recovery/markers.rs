@@ -134,6 +134,25 @@ fn parse_ids<T: FromIterator<Id>>(text: &str) -> Result<T, String> {
     text.split_terminator(',').map(str::parse).collect()
 }
 
+/// A stored list of group ids.
+#[derive(Default)]
+pub(crate) struct Ids(pub(crate) Vec<u128>);
+
+impl fmt::Display for Ids {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format_ids(&Vec::from_iter(self.0.iter().copied().map(Id))))
+    }
+}
+
+impl FromStr for Ids {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let ids: Vec<Id> = parse_ids(text)?;
+        Ok(Self(ids.into_iter().map(|id| id.0).collect()))
+    }
+}
+
 /// The ways to a new group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Procedure {

@@ -79,6 +79,7 @@ impl MembershipGuard {
         let mut states = book.published.subscribe();
         loop {
             self.announce_group(states.load(), book);
+            self.inherit_groups(states.load()).await;
             if let Some(refusal) = self.refusal(states.load()) {
                 return self.store.refuse(refusal).await;
             }
@@ -121,6 +122,20 @@ impl MembershipGuard {
             {
                 self.endpoint.disconnect(peer.address.ip());
             }
+        }
+    }
+
+    /// Lets a node that has joined after a recovery stop the former members too.
+    async fn inherit_groups(&mut self, state: &ClusterState) {
+        let (topology, membership) = (&state.topology, self.endpoint.membership());
+        let is_member = |host: &HostId| topology.is_member(*host) && !topology.is_excluded(*host);
+        let members = topology.nodes.keys().copied().filter(is_member);
+        membership.set_members(is_member(&state.local.host_id).then(|| members.collect()));
+        if let Some(groups) = membership.inherit_groups()
+            && let Err(error) = self.store.save_inherited_groups(groups).await
+        {
+            // The store reports its own problem, and the next start hears of them again.
+            tracing::debug!(%error, "failed to persist the former groups");
         }
     }
 
