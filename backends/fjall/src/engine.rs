@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
     Bytes, CompactionGoal, Damage, Engine, Error, Health, Ingest, Progress, Snapshot, Stats,
+    VerifyReport,
 };
-use backend_lsm::salvage::Loss;
-use fjall::Keyspace;
+use backend_lsm::salvage::{Loss, verify_tables};
+use fjall::{AbstractTree as _, Keyspace};
 
 use crate::error::translate;
 use crate::ingest::FjallIngest;
@@ -140,6 +141,16 @@ impl Engine for FjallEngine {
                 done
             }
         }
+    }
+
+    fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
+        let (map, losses) = (self.state.map()?, self.state.losses());
+        let (version, lost) = (map.keyspace.tree.current_version(), losses.list());
+        let report = verify_tables(map.folder.path(), version.iter_tables(), &lost, cancel)?;
+        // So that the next compaction isolates it, and repair can restore it.
+        let is_new = report.damage.len() > lost.len();
+        losses.damaged.fetch_or(is_new, Ordering::Release);
+        Ok(report)
     }
 
     fn stats(&self) -> Stats {

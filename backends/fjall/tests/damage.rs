@@ -5,6 +5,7 @@ use std::ops::{Bound, Range};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use backend::{CompactionGoal, Direction, Engine, Error, Factory as _, KeepAll, OpenOptions};
 use backend_fjall::FjallFactory;
@@ -37,6 +38,14 @@ fn put(
     ingest.finish().map(drop)
 }
 
+fn damage_newest(folder: &Path) {
+    let tables = fs::read_dir(folder.join("database/keyspaces/1/tables")).expect("tables");
+    let newest = tables.map(|entry| entry.expect("an entry").path()).max();
+    let file = File::options().write(true).open(newest.expect("a table"));
+    let written = file.expect("opened").write_all_at(b"damage", 10_000);
+    written.expect("damaged");
+}
+
 /// Two generations of all keys; the newer has a damaged block.
 fn damaged() -> (TempDir, Arc<dyn Engine>) {
     let folder = TempDir::new().expect("a folder");
@@ -46,11 +55,7 @@ fn damaged() -> (TempDir, Arc<dyn Engine>) {
     }
     engine.close().expect("closed");
     drop(engine);
-    let tables = fs::read_dir(folder.path().join("database/keyspaces/1/tables")).expect("tables");
-    let newest = tables.map(|entry| entry.expect("an entry").path()).max();
-    let file = File::options().write(true).open(newest.expect("a table"));
-    let written = file.expect("opened").write_all_at(b"damage", 10_000);
-    written.expect("damaged");
+    damage_newest(folder.path());
     let engine = open(folder.path());
     (folder, engine)
 }
@@ -140,4 +145,23 @@ fn damage_that_only_the_worker_has_met_is_isolated() {
         .compact(CompactionGoal::Everything)
         .expect("compacted");
     assert!((1..100).contains(&unreadable(&*engine).len()));
+}
+
+#[test]
+fn verify_finds_damage_behind_the_cache_and_accepts_the_salvaged_file() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    put(&*engine, 0..KEYS, 1).expect("written");
+    assert_eq!(unreadable(&*engine), 0..0);
+    damage_newest(folder.path());
+    let findings = || {
+        engine
+            .verify(&AtomicBool::new(false))
+            .expect("verified")
+            .damage
+    };
+    assert_eq!(findings().len(), 1);
+    engine.compact(CompactionGoal::Due).expect("salvaged");
+    assert_eq!(findings(), [""; 0]);
+    assert_eq!(unreadable(&*engine), 0..0);
 }

@@ -6,7 +6,8 @@
 //!
 //! The `fjall` engine has the same tables, and uses this too.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
@@ -21,10 +22,20 @@ use crate::error::translate;
 pub use crate::losses::{Loss, Losses};
 use crate::opener::OpenTree;
 use crate::state::LsmState;
+pub use crate::verify::verify_tables;
 use crate::view::find;
 
 /// Where damaged files are kept.
 const DAMAGED_DIRECTORY: &str = "damaged";
+
+/// Has the checksums of the new files, one a line, since the manifest keeps those of the old ones.
+const CHECKSUMS_FILE: &str = "salvaged";
+
+/// Whether a salvage has written a file with this checksum.
+pub(crate) fn is_salvaged(directory: &Path, checksum: u128) -> bool {
+    let text = fs::read_to_string(directory.join(CHECKSUMS_FILE));
+    text.is_ok_and(|text| text.contains(&format!("{checksum:032x}")))
+}
 
 impl LsmState {
     /// Looks for a table with a damaged block and replaces it. The caller holds `maintenance`.
@@ -52,7 +63,7 @@ impl LsmState {
             &open.directory.path,
             self.opener.block_bytes,
         )?;
-        copy.record_losses(&self.opener.losses)?;
+        copy.record(&self.opener.losses)?;
         let replace = || {
             copy.keep_original()?;
             reader.set_replaced(true);
@@ -74,6 +85,7 @@ pub struct SalvagedTable {
     /// The engine's.
     directory: PathBuf,
     lost: Vec<Loss>,
+    checksum: u128,
 }
 
 #[expect(
@@ -91,11 +103,13 @@ impl SalvagedTable {
             original: table.path.to_path_buf(),
             directory: directory.to_owned(),
             lost: Vec::new(),
+            checksum: 0,
         };
         // A salvage before this one may have been cut short.
         drop(fs::remove_file(copy.path()));
-        let lost = copy_readable_entries(table, copy.path(), block_bytes)
+        let (lost, checksum) = copy_readable_entries(table, copy.path(), block_bytes)
             .map_err(|error| translate("write the readable part of a damaged table", error))?;
+        copy.checksum = checksum;
         copy.lost.extend(lost.into_iter().map(|keys| Loss {
             seqno: table.get_highest_seqno(),
             table: table.id(),
@@ -112,7 +126,7 @@ impl SalvagedTable {
         if !self.original.try_exists().map_err(replacing)? {
             return fs::remove_file(self.path()).map_err(replacing);
         }
-        self.record_losses(losses)?;
+        self.record(losses)?;
         self.keep_original()?;
         self.rename()?;
         self.sync()
@@ -122,7 +136,16 @@ impl SalvagedTable {
         self.directory.join(".tmp-salvaged")
     }
 
-    fn record_losses(&self, losses: &Losses) -> Result<(), Error> {
+    fn record(&self, losses: &Losses) -> Result<(), Error> {
+        let path = self.directory.join(CHECKSUMS_FILE);
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(path)
+            .map_err(replacing)?;
+        writeln!(file, "{:032x}", self.checksum).map_err(replacing)?;
+        file.sync_all().map_err(replacing)?;
+        // This syncs the directory too.
         losses.add(self.lost.clone())
     }
 
@@ -147,16 +170,16 @@ impl SalvagedTable {
     }
 }
 
-fn replacing(error: std::io::Error) -> Error {
+fn replacing(error: io::Error) -> Error {
     Error::io("replace a damaged table", error)
 }
 
-/// Returns the keys that may be lost.
+/// Returns the keys that may be lost, and the checksum of the new file.
 fn copy_readable_entries(
     table: &Table,
     to: PathBuf,
     block_bytes: u32,
-) -> lsm_tree::Result<Vec<KeyRange>> {
+) -> lsm_tree::Result<(Vec<KeyRange>, u128)> {
     let mut writer = Writer::new(to, table.id(), 1)?
         .use_data_block_size(block_bytes)
         .use_data_block_compression(table.metadata.data_block_compression)
@@ -195,9 +218,9 @@ fn copy_readable_entries(
         let key = table.metadata.key_range.min().clone();
         writer.write(InternalValue::new_tombstone(key, 0))?;
     }
-    writer.finish()?;
+    let checksum = writer.finish()?.map_or(0, |(_, sum)| sum.into_u128());
     lost.retain(|keys| !keys.is_empty());
-    Ok(lost)
+    Ok((lost, checksum))
 }
 
 /// The first key after this one.
@@ -247,9 +270,9 @@ mod tests {
 
     #[test]
     fn only_bad_bytes_and_bad_sectors_are_damage() {
-        let read = |error: std::io::Error| unless_damaged::<()>(Err(error.into())).ok();
+        let read = |error: io::Error| unless_damaged::<()>(Err(error.into())).ok();
         assert_eq!(read(Errno::IO.into()), Some(None));
-        assert_eq!(read(std::io::ErrorKind::UnexpectedEof.into()), Some(None));
+        assert_eq!(read(io::ErrorKind::UnexpectedEof.into()), Some(None));
         assert_eq!(read(Errno::MFILE.into()), None);
     }
 }

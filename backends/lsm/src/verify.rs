@@ -6,10 +6,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{Error, VerifyReport};
+use lsm_tree::Table;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::directory::Directory;
+use crate::losses::Loss;
 use crate::manifest;
+use crate::salvage::is_salvaged;
 use crate::view::View;
 
 /// How much is read before looking whether to stop.
@@ -21,27 +24,40 @@ pub(crate) fn verify(
     view: &View,
     cancel: &AtomicBool,
 ) -> Result<VerifyReport, Error> {
-    let mut report = VerifyReport::default();
+    let mut report = verify_tables(&directory.path, view.tables(), view.losses(), cancel)?;
     match manifest::read(&directory.path) {
-        Err(Error::Corrupt { what }) => report.damage.push(what),
+        Err(Error::Corrupt { what }) => report.damage.insert(0, what),
         read => drop(read?),
     }
-    let lost = view.losses().iter().map(ToString::to_string);
-    report.damage.extend(lost);
-    for table in view.tables() {
+    Ok(report)
+}
+
+/// Checks the files of tables, past the block cache, and reports the known losses too.
+///
+/// # Errors
+/// [`Error::Io`] if a file cannot be read.
+pub fn verify_tables<'a>(
+    directory: &Path,
+    tables: impl Iterator<Item = &'a Table>,
+    losses: &[Loss],
+    cancel: &AtomicBool,
+) -> Result<VerifyReport, Error> {
+    let mut report = VerifyReport::default();
+    report.damage.extend(losses.iter().map(ToString::to_string));
+    for table in tables {
         let checked =
             checksum(&table.path, cancel).map_err(|error| Error::io("verify a table", error))?;
         let Some((checksum, bytes)) = checked else {
             return Ok(report);
         };
         report.bytes += bytes;
-        if checksum == table.checksum().into_u128() {
+        if checksum == table.checksum().into_u128() || is_salvaged(directory, checksum) {
             report.entries += table.metadata.item_count;
         } else {
             let keys = &table.metadata.key_range;
             report.damage.push(format!(
-                "table {} with keys {} to {} has a checksum mismatch",
-                table.id(),
+                "file {} with keys {} to {} has a checksum mismatch",
+                table.path.display(),
                 keys.min().escape_ascii(),
                 keys.max().escape_ascii()
             ));
