@@ -228,7 +228,7 @@ fn engine_error(error: &backend::Error, f: &mut fmt::Formatter<'_>) -> fmt::Resu
         return write!(
             f,
             "stored data is lost: a damaged block held rows of partitions with tokens from {first} to {last}; repair \
-             restores them if there are other replicas; otherwise write them again from a backup, then stop the node and remove the file engine/lost"
+             restores them if there are other replicas; otherwise write them again from a backup, then stop the node and remove the file data/engine/lost"
         );
     }
     write!(f, "{error}")

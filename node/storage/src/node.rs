@@ -27,7 +27,7 @@ use crate::flush::{
     FlushContext, FlushLoop, FlushWorker, LocalLog, MetadataChange, TombstoneGcState,
 };
 use crate::index::catalog::IndexCatalog;
-use crate::index::mark::Mark;
+use crate::index::mark::load_marks;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::{MetadataKey, RETIRED};
 use crate::layout::value::decode_number;
@@ -115,9 +115,9 @@ impl Node {
 
         let watermarks = Arc::new(PurgeWatermarks::before_replay());
         let spaces = found.purge_rules(env, &*engine)?;
-        spaces.check_losses(&*engine);
         let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
-        let marks = Mark::read_all(&Reader::for_flush(&*engine))?;
+        let marks = load_marks(&*engine)?;
+        spaces.check_losses(&*engine);
         let indexes = Arc::new(IndexCatalog::new(marks, &options));
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use backend::Direction;
+use backend::{CompactionGoal, Direction, Engine};
 use cql_mutation::{ANALYSIS_VERSION, prefix_end};
 use cql_types::Space;
 
@@ -29,6 +29,24 @@ fn marks_prefix() -> Vec<u8> {
     [Space::POSTINGS, Space::STORE]
         .map(|space| space.0.to_be_bytes())
         .concat()
+}
+
+/// The marks at a start. A damaged block among them is isolated first; its indexes are then rebuilt.
+pub(crate) fn load_marks(engine: &dyn Engine) -> Result<BTreeMap<IndexId, Mark>, StorageError> {
+    /// An engine may isolate one file in each step.
+    const STEPS_MAX: usize = 64;
+    let read = || Mark::read_all(&Reader::for_flush(engine));
+    for _ in 0..STEPS_MAX {
+        match read() {
+            Err(error) if error.is_damage() && engine.damage().awaits_compaction => {
+                tracing::warn!(%error, "looking for the damaged block, which reads all data files");
+                // The step may go on to fail at other damage.
+                drop(engine.compact(CompactionGoal::Due));
+            }
+            marks => return marks,
+        }
+    }
+    read()
 }
 
 impl Mark {
@@ -129,7 +147,7 @@ impl Mark {
     }
 
     /// All marks of a snapshot. One that cannot be decoded counts as one of another version.
-    pub(crate) fn read_all(reader: &Reader) -> Result<BTreeMap<IndexId, Self>, StorageError> {
+    fn read_all(reader: &Reader) -> Result<BTreeMap<IndexId, Self>, StorageError> {
         let prefix = marks_prefix();
         let mut scan = reader.scan(prefix.clone(), prefix_end(&prefix), Direction::Forward)?;
         let mut marks = BTreeMap::new();
