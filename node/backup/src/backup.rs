@@ -56,7 +56,7 @@ pub(crate) async fn run(
     if let Err(why) = upload.run(&mut backup).await {
         let _has_progress = repository.save_pending(&backup).await;
         return Err(format!(
-            "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one; until then the nodes keep the snapshot `{}`.",
+            "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one, as you must if stored data was damaged; until then the nodes keep the snapshot `{}`.",
             upload.tag
         ));
     }

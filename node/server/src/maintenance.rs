@@ -65,7 +65,7 @@ impl Maintainer {
     }
 }
 
-/// What an operator has switched off, and must not forget.
+/// What an operator has switched off, or has to look after.
 pub(crate) fn notices(node: &NodeShared) -> impl Iterator<Item = String> {
     let switches = [
         (
@@ -76,9 +76,13 @@ pub(crate) fn notices(node: &NodeShared) -> impl Iterator<Item = String> {
             node.storage.compaction_log().is_paused(),
             "Compactions are paused; run `messina nodetool enableautocompaction`",
         ),
+        (
+            !node.storage.engine().damage().lost.is_empty(),
+            "Data was lost with a damaged block, and is not restored yet; see docs/operations/repair.md#damaged-blocks",
+        ),
     ];
     switches
         .into_iter()
-        .filter(|(is_off, _)| *is_off)
+        .filter(|(applies, _)| *applies)
         .map(|(_, text)| text.to_owned())
 }

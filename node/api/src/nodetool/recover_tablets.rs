@@ -24,8 +24,8 @@ pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output,
             .await?,
     )?;
     if lost.is_empty() {
-        let line = "No tablet has lost its majority to excluded nodes; those that are merely down may come back. \
-                    If they are gone for good, exclude them with `removenode --force ID --ignore-dead-nodes OTHER_IDS`, and repeat this command.";
+        let line = "No tablet has lost its majority to excluded nodes, so there is nothing to recover. \
+                    If other nodes are down for good, exclude them with `removenode --force ID --ignore-dead-nodes OTHER_IDS`, and repeat this command.";
         return Ok(Output::new(vec![line.to_owned()], lost));
     }
     let rows = lost.iter().map(|one| {
