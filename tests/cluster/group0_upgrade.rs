@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use cql_protocol::Consistency;
 use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
+use crate::journal::Journal;
 use crate::recovery::{
     CREATE, LEAVE, POST_RAFT, assert_invalid, execute, inject, recover, restart, start,
     until_state, until_voters,
 };
-use crate::{cluster, until_log_says, until_rows};
+use crate::{cluster, until_all_are_up, until_log_says, until_rows};
 
 const OPTION: &str = "--consistent-cluster-management";
 const INJECTIONS: &str = "--error-injections-at-startup";
@@ -35,6 +37,27 @@ async fn until_log_repeats(node: &Node, text: &str) {
         }
     };
     timeout(Duration::from_secs(60), looking).await.unwrap();
+}
+
+#[tokio::test]
+async fn no_request_fails_during_the_rolling_restart() {
+    let mut nodes = cluster(&[1; 3], &[OPTION, "false"]).await;
+    let journal = Journal::begin(&nodes[0]).await;
+    let upgrade = async {
+        for number in 0..nodes.len() {
+            nodes[number].forget_option(OPTION);
+            restart(&mut nodes[number], &[]).await;
+            until_all_are_up(&nodes).await;
+            journal.until_connected(nodes.len()).await;
+            journal.some_steps().await;
+        }
+        for node in &nodes {
+            until_state(node, POST_RAFT).await;
+        }
+        execute(&nodes[2], &[CREATE]).await;
+    };
+    journal.during(upgrade).await;
+    journal.check(&nodes[0], Consistency::All).await;
 }
 
 #[tokio::test]

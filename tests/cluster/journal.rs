@@ -105,6 +105,21 @@ impl Journal {
         }
     }
 
+    /// Waits until the driver has connections to so many nodes.
+    pub(crate) async fn until_connected(&self, count: usize) {
+        let connected = || {
+            let state = self.session.get_cluster_state();
+            state
+                .get_nodes_info()
+                .iter()
+                .filter(|node| node.is_connected())
+                .count()
+        };
+        while connected() < count {
+            sleep(PAUSE).await;
+        }
+    }
+
     pub(crate) fn live(&self) -> BTreeSet<i32> {
         self.live.borrow().clone()
     }

@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use cql_protocol::Consistency::{self, All, One};
 use messina_tests::node::Node;
+use rstest::rstest;
 
 use crate::storage::{metric, until};
 use crate::{cluster, inject, post, request};
@@ -60,11 +61,22 @@ async fn repair(nodes: &[Node]) -> (String, u64) {
     (output, 1_000 * (after.0 - before.0) / (after.1 - before.1))
 }
 
+#[rstest]
+#[case("lsm", "tables")]
+#[case("fjall", "database/keyspaces/1/tables")]
 #[tokio::test]
-async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
+async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
+    #[case] engine: &str,
+    #[case] tables: &str,
+) {
     let mut nodes = cluster(
         &[1, 2, 1],
-        &["--hinted-handoff-enabled=false", "--num-tokens=1"],
+        &[
+            "--hinted-handoff-enabled=false",
+            "--num-tokens=1",
+            "--backend",
+            engine,
+        ],
     )
     .await;
     let table = "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c)) WITH tombstone_gc = {'mode': 'immediate'}";
@@ -93,7 +105,9 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
     );
 
     // The newest file deletes rows of older ones, and no replica keeps a tombstone.
-    nodes[2].nodetool(&["disableautocompaction"]).await.unwrap();
+    if engine == "lsm" {
+        nodes[2].nodetool(&["disableautocompaction"]).await.unwrap();
+    }
     write(&nodes[0], All, (0..2_000).step_by(2), 2).await;
     let deleted = Vec::from_iter((1..2_000).step_by(4).map(|row| row.to_string()));
     for rows in deleted.chunks(50) {
@@ -111,7 +125,8 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
     nodes[2].kill();
     let files = nodes[2]
         .workdir()
-        .join("data/engine/tables")
+        .join("data/engine")
+        .join(tables)
         .read_dir()
         .unwrap()
         .map(|entry| entry.unwrap());
@@ -131,6 +146,8 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
     }
     nodes[2].nodetool(&["verify"]).await.unwrap_err();
     nodes[2].nodetool(&["compact"]).await.unwrap();
+    let (_, status) = nodes[2].api("GET", "/messina/status").await.unwrap();
+    assert!(status.contains("lost with a damaged block"), "{status}");
     let kept = Vec::from_iter((0..2_000).step_by(8).map(|row| row.to_string()));
     // Without its deletion, an outdated row must not merge with a new write.
     crate::until_all_are_up(&nodes).await;
@@ -160,4 +177,64 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back() {
     for node in &nodes {
         assert_eq!(request(node, One, SELECT).await, Ok(ROWS - deleted.len()));
     }
+}
+
+#[tokio::test]
+async fn nodetool_shows_how_far_a_repair_is() {
+    const POINT: &str = "/v2/error_injection/injection/repair_before_write";
+    let nodes = cluster(&[1; 3], &["--hinted-handoff-enabled=false"]).await;
+    inject(&nodes[1], "rpc_receive_write").await;
+    request(
+        &nodes[0],
+        Consistency::Quorum,
+        "INSERT INTO k.t (p) VALUES (1)",
+    )
+    .await
+    .unwrap();
+    for node in &nodes {
+        post(node, &format!("{POINT}?action=await_message")).await;
+    }
+    let mut command = nodes[0].spawn_tool("nodetool", &["repair", "k", "t"]);
+    command.until_it_says("tablets left").await;
+    for node in &nodes {
+        node.api("DELETE", POINT).await.unwrap();
+    }
+    command.until_it_says("Repair of k finished").await;
+}
+
+#[rstest]
+#[case("lsm", "tables")]
+#[case("fjall", "database/keyspaces/1/tables")]
+#[tokio::test]
+async fn a_node_starts_with_a_damaged_block_between_rows_and_postings(
+    #[case] engine: &str,
+    #[case] tables: &str,
+) {
+    let mut nodes = cluster(&[1], &["--num-tokens=1", "--backend", engine]).await;
+    let node = &mut nodes[0];
+    for statement in [
+        "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c))",
+        "CREATE INDEX ON k.r (c) USING 'sai'",
+    ] {
+        request(node, One, statement).await.unwrap();
+    }
+    write(node, One, 0..1_000, 0).await;
+    post(node, "/storage_service/flush").await;
+    node.nodetool(&["compact"]).await.unwrap();
+    node.kill();
+    let files = node.workdir().join("data/engine").join(tables).read_dir();
+    let largest = files
+        .unwrap()
+        .map(Result::unwrap)
+        .max_by_key(|file| file.metadata().unwrap().len());
+    let path = largest.unwrap().path();
+    // The first key of the postings' space is a mark, which a start reads.
+    let bytes = std::fs::read(&path).unwrap();
+    let mark = bytes
+        .windows(4)
+        .position(|bytes| bytes == [0xff, 0xff, 0xff, 0xfd]);
+    let file = File::options().write(true).open(path).unwrap();
+    file.write_all_at(b"bad", mark.unwrap() as u64).unwrap();
+    node.start_again(1).await;
+    assert!(node.log().contains("looking for the damaged block"));
 }

@@ -173,7 +173,7 @@ async fn the_upgrade_fails_in_time_without_a_quorum_and_ends_with_all_nodes() {
     );
     let (status, text) = post(&nodes[1], UPGRADE).await;
     assert!(
-        status == 500 && text.contains("timed out"),
+        status == 500 && text.contains("timed out, there is no raft quorum"),
         "{status} {text}"
     );
     nodes[1].until_api_says(UPGRADE, "\"not_upgraded\"").await;

@@ -20,3 +20,4 @@ pub mod machine;
 pub mod node;
 pub mod render;
 pub mod tablets;
+pub mod tool;

@@ -464,13 +464,8 @@ impl Node {
         arguments: &[&str],
         environment: &[(&str, &str)],
     ) -> Result<String, String> {
-        let mut command = Command::new(&self.program);
-        command
-            .env_clear()
-            .envs(environment.iter().copied())
-            .args([name, "--host", &self.ip.to_string()])
-            .args(["--port", &self.ports.api.to_string()])
-            .args(arguments);
+        let mut command = self.tool_command(name, arguments);
+        command.envs(environment.iter().copied());
         #[expect(
             clippy::disallowed_methods,
             reason = "a test of real processes has no offload pool"
@@ -483,6 +478,26 @@ impl Node {
         } else {
             Err(String::from_utf8_lossy(&output.stderr).into_owned())
         }
+    }
+
+    /// As [`Self::tool`], without waiting for it.
+    ///
+    /// # Panics
+    /// It cannot be started.
+    #[must_use]
+    pub fn spawn_tool(&self, name: &str, arguments: &[&str]) -> crate::tool::RunningTool {
+        crate::tool::RunningTool::spawn(self.tool_command(name, arguments))
+            .unwrap_or_else(|error| panic!("cannot start {name}: {error}"))
+    }
+
+    fn tool_command(&self, name: &str, arguments: &[&str]) -> Command {
+        let mut command = Command::new(&self.program);
+        command
+            .env_clear()
+            .args([name, "--host", &self.ip.to_string()])
+            .args(["--port", &self.ports.api.to_string()])
+            .args(arguments);
+        command
     }
 
     /// The token for REST, which a node with an authenticator has.

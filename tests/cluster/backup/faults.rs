@@ -154,6 +154,30 @@ async fn a_backup_and_a_restore_survive_a_kill_at_each_step() {
     assert_eq!(count(&node, unmarked).await, 1);
 }
 
+#[tokio::test]
+async fn commands_show_their_progress_and_go_on_after_they_are_killed() {
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    let (backup, restore) = ([&*directory], [&*directory, "--as", "copy"]);
+    for (name, arguments, point, again) in [
+        ("backup", &backup[..], "backup_before_export", " --resume"),
+        ("restore", &restore[..], IMPORT, ""),
+    ] {
+        inject(&node, &format!("{point}?action=await_message")).await;
+        let mut command = node.spawn_tool(name, arguments);
+        until_hit(&node, point, 1).await;
+        command.until_it_says(" left").await;
+        drop(command);
+        node.api("DELETE", &format!("{POINTS}/{point}"))
+            .await
+            .unwrap();
+        let line = format!("{name} {}{again}", arguments.join(" "));
+        messina(&node, &line).await.unwrap();
+    }
+    assert_eq!(count(&node, "copy.t").await, 40);
+    assert_eq!(count(&node, "system.snapshots").await, 0);
+}
+
 /// That node learns of it from a Raft snapshot, so its stale replica has the newest tag.
 async fn undo_a_drop_that_a_node_has_missed(nodes: &mut [Node]) {
     assert!(nodes[2].terminate().await.success());

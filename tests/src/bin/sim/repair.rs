@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cql_types::Consistency::One;
+use cql_types::Consistency::{self, Any, One};
 use node_env::{Rng as _, SeededRng};
 use tokio::time::sleep;
 
@@ -62,24 +62,28 @@ impl Repairs {
         .extend(first..first + count);
     }
 
-    async fn delete(&self, world: &World, node: usize, row: i32) {
-        let rows = [
-            String::new(),
-            format!("AND c = {row}"),
-            format!("AND c >= {row} AND c < {}", row + 1),
-        ];
-        let delete = format!(
-            "DELETE FROM k.t USING TIMESTAMP {} WHERE p = {} {}",
-            2 * row + 1,
-            partition_of(row),
-            rows[usize::try_from(row % 3).unwrap()]
-        );
-        if world
-            .request(node, world.durable_level(), &delete)
-            .await
-            .is_ok()
-        {
-            self.deleted.borrow_mut().insert(row);
+    /// Several rows go in a logged batch.
+    async fn delete(&self, world: &World, node: usize, level: Consistency, rows: &[i32]) {
+        let deletes = String::from_iter(rows.iter().map(|row| {
+            let kinds = [
+                String::new(),
+                format!("AND c = {row}"),
+                format!("AND c >= {row} AND c < {}", row + 1),
+            ];
+            format!(
+                "DELETE FROM k.t USING TIMESTAMP {} WHERE p = {} {};",
+                2 * row + 1,
+                partition_of(*row),
+                kinds[usize::try_from(row % 3).unwrap()]
+            )
+        }));
+        let statement = match rows {
+            [] => return,
+            [_] => deletes,
+            _ => format!("BEGIN BATCH {deletes} APPLY BATCH"),
+        };
+        if world.request(node, level, &statement).await.is_ok() {
+            self.deleted.borrow_mut().extend(rows);
         }
     }
 }
@@ -145,9 +149,15 @@ impl Workload for Repairs {
             5 if self.has_hints.get() => self.uncertain.borrow_mut().pop_last(),
             _ => return purge(world, node).await,
         };
-        if let Some(row) = row {
-            self.delete(world, node, row).await;
-        }
+        let second = rng.one_in(3).then(|| self.kept.borrow_mut().pop_first());
+        let rows = Vec::from_iter(row.into_iter().chain(second.flatten()));
+        // Only a repair in mode `repair` delivers the hints before the check.
+        let may_be_hinted = self.has_hints.get() && world.least_factor.get() > 1;
+        let level = match world.durable_level() {
+            One if may_be_hinted && rng.one_in(2) => Any,
+            level => level,
+        };
+        self.delete(world, node, level, &rows).await;
     }
 
     async fn check(&self, world: &World) {
