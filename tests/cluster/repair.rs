@@ -122,6 +122,10 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     for node in &nodes {
         post(node, "/storage_service/flush").await;
     }
+    if engine == "fjall" {
+        // Or the newest file might be the unfinished output of its worker.
+        nodes[2].nodetool(&["compact"]).await.unwrap();
+    }
     nodes[2].kill();
     let files = nodes[2]
         .workdir()
