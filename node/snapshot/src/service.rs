@@ -242,7 +242,7 @@ impl BackupService {
         Ok(())
     }
 
-    /// Takes a snapshot. With `may_exist`, as for a backup, one that has the tag is returned instead.
+    /// Takes a snapshot. With `may_exist`, one that has the tag is returned instead.
     ///
     /// # Errors
     /// A name is unknown, the tag is invalid or taken, or the disk fails.
@@ -296,7 +296,6 @@ impl BackupService {
             ));
         }
         if !skip_flush {
-            let _backup = may_exist.then(|| self.snapshots.storage.begin_backup_flush());
             self.flush(catalog.ranges().map(SavedRange::stored).collect())
                 .await?;
         }

@@ -5,7 +5,7 @@
 //! A lower thread priority would not do: a process without privileges cannot raise it again.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use node_env::Stopwatch;
@@ -20,9 +20,6 @@ const PRESSURE_MIN: u64 = 340;
 
 /// Each such time that a job of the flush worker has run doubles its slice, since repairs and operators wait for it.
 const AGING_PERIOD: Duration = Duration::from_secs(5);
-
-/// The same while a backup waits. It flushes all replicas at once, so that no quorum avoids the longer slices.
-const BACKUP_AGING_PERIOD: Duration = Duration::from_secs(20);
 
 /// A background scan offers its CPU to clients after so many bytes.
 pub(crate) const YIELD_BYTES: usize = 16 << 10;
@@ -52,8 +49,8 @@ impl Urgency {
             .min(Self::BEHIND)
     }
 
-    fn of_age(age: Duration, period: Duration) -> Self {
-        u8::try_from(age.as_secs() / period.as_secs())
+    pub(crate) fn of_age(age: Duration) -> Self {
+        u8::try_from(age.as_secs() / AGING_PERIOD.as_secs())
             .map_or(Self::HIGH, Self)
             .min(Self::HIGH)
     }
@@ -65,36 +62,23 @@ impl Urgency {
 
 /// The highest urgency since the last job of the flush worker ended.
 #[derive(Debug, Default)]
-pub(crate) struct CpuPriority {
-    urgency: AtomicU8,
-    /// The live [`BackupFlush`]es.
-    backups: AtomicUsize,
-}
+pub(crate) struct CpuPriority(AtomicU8);
 
 impl CpuPriority {
     pub(crate) fn urgency(&self) -> Urgency {
-        Urgency(self.urgency.load(Ordering::Relaxed))
+        Urgency(self.0.load(Ordering::Relaxed))
     }
 
     #[inline]
     pub(crate) fn raise(&self, urgency: Urgency) {
         // All shards call it for each write, so it must seldom write.
         if urgency > self.urgency() {
-            self.urgency.fetch_max(urgency.0, Ordering::Relaxed);
+            self.0.fetch_max(urgency.0, Ordering::Relaxed);
         }
     }
 
-    /// For a job of the flush worker that has run so long.
-    pub(crate) fn raise_for_age(&self, age: Duration) {
-        let period = match self.backups.load(Ordering::Relaxed) {
-            0 => AGING_PERIOD,
-            _ => BACKUP_AGING_PERIOD,
-        };
-        self.raise(Urgency::of_age(age, period));
-    }
-
     pub(crate) fn reset(&self) {
-        self.urgency.store(Urgency::NONE.0, Ordering::Relaxed);
+        self.0.store(Urgency::NONE.0, Ordering::Relaxed);
     }
 
     /// For work that has steps of a few tenths of a millisecond.
@@ -102,23 +86,6 @@ impl CpuPriority {
         if self.urgency() < Urgency::BEHIND {
             yield_cpu();
         }
-    }
-}
-
-/// While it lives, flushes keep their short time slices for longer.
-#[derive(Debug)]
-pub struct BackupFlush(Arc<CpuPriority>);
-
-impl BackupFlush {
-    pub(crate) fn new(priority: &Arc<CpuPriority>) -> Self {
-        priority.backups.fetch_add(1, Ordering::Relaxed);
-        Self(Arc::clone(priority))
-    }
-}
-
-impl Drop for BackupFlush {
-    fn drop(&mut self) {
-        self.0.backups.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -182,21 +149,9 @@ mod tests {
             ]
         );
         assert_eq!(
-            [4, 5, 20, 100_000]
-                .map(|age| micros(Urgency::of_age(Duration::from_secs(age), AGING_PERIOD))),
+            [4, 5, 20, 100_000].map(|age| micros(Urgency::of_age(Duration::from_secs(age)))),
             [100, 200, 1_600, 1_600].map(Some)
         );
-    }
-
-    #[test]
-    fn slices_grow_later_while_a_backup_waits() {
-        let (priority, age) = (Arc::new(CpuPriority::default()), 2 * AGING_PERIOD);
-        let backup = BackupFlush::new(&priority);
-        priority.raise_for_age(age);
-        assert_eq!(priority.urgency(), Urgency::NONE);
-        drop(backup);
-        priority.raise_for_age(age);
-        assert_eq!(priority.urgency(), Urgency::MEDIUM);
     }
 
     #[test]

@@ -92,7 +92,6 @@ pub use commitlog::{
 pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
 pub use compression::codec::fuzz_compression;
 pub use compression::engine::with_decompression;
-pub use cpu_priority::BackupFlush;
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use error::{StorageError, WriteError};

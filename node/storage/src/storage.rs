@@ -150,12 +150,6 @@ impl Storage {
         self.node.spaces.rules().is_dead(space, token)
     }
 
-    /// To be held while a backup waits for a flush, which may take long rather than delay clients.
-    #[must_use]
-    pub fn begin_backup_flush(&self) -> crate::BackupFlush {
-        crate::BackupFlush::new(&self.node.cpu_priority)
-    }
-
     /// The ranges that are dead and not forgotten.
     #[must_use]
     pub fn dead_ranges(&self) -> Vec<SpaceRange> {

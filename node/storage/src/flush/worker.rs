@@ -219,7 +219,7 @@ impl FlushLoop {
             Phase::Running => priority.raise(waiting.unwrap_or(Urgency::NONE)),
         }
         if !self.active.is_empty() {
-            priority.raise_for_age(self.job_age.elapsed());
+            priority.raise(Urgency::of_age(self.job_age.elapsed()));
         }
         // Some steps read many entries that their sink does not count.
         priority.yield_unless_behind();
