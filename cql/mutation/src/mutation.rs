@@ -9,7 +9,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Partitioner, TableId, Token, Uuid};
 
@@ -141,10 +140,8 @@ impl Mutation {
             token,
             partitioner,
         } = read_header(&mut reader)?;
-        let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key)).map_err(|_| {
-            DecodeError::Invalid {
-                what: "a mutation has an invalid partition key",
-            }
+        let key = PartitionKey::from_slice(key).map_err(|_| DecodeError::Invalid {
+            what: "a mutation has an invalid partition key",
         })?;
         let update = PartitionUpdate::decode(&mut reader)?;
         reader.finish("a mutation")?;

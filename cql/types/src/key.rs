@@ -33,7 +33,8 @@ mod marks;
 mod number;
 
 pub use decode::{
-    ClusteringDecoder, decode_clustering, decode_partition_key, decode_value, split_partition_key,
+    ClusteringDecoder, decode_clustering, decode_partition_key, decode_partition_key_into,
+    decode_value, split_partition_key,
 };
 pub use encode::{encode_clustering, encode_clustering_prefix, encode_partition_key, encode_value};
 

@@ -66,8 +66,9 @@ pub use id::{
 pub use identifier::{RESERVED_WORDS, quoted};
 pub use key::{
     BoundKind, ClusteringDecoder, bound_bytes, canonical, decode_bound, decode_clustering,
-    decode_partition_key, decode_value, encode_clustering, encode_clustering_prefix,
-    encode_partition_key, encode_value, is_exact, is_lossless, split_partition_key,
+    decode_partition_key, decode_partition_key_into, decode_value, encode_clustering,
+    encode_clustering_prefix, encode_partition_key, encode_value, is_exact, is_lossless,
+    split_partition_key,
 };
 pub use length::{length_u32, length_usize};
 pub use literal::{parse_scalar, to_literal};

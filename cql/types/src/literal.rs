@@ -254,12 +254,14 @@ fn hex(text: &str) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_bytes().as_chunks::<2>() else {
         return None;
     };
-    let digit = |byte: u8| char::from(byte).to_digit(16);
-    let mut bytes = vec![0; pairs.len()];
-    for (byte, [high, low]) in bytes.iter_mut().zip(pairs) {
-        *byte = u8::try_from(digit(*high)? * 16 + digit(*low)?).ok()?;
-    }
-    Some(bytes)
+    // Neither loop has a branch, so both are vectorised.
+    let is_hex = |all: bool, byte: u8| all & byte.is_ascii_hexdigit();
+    let digit = |byte: u8| (byte & 0x0f) + 9 * (byte >> 6);
+    let byte = |[high, low]: &[u8; 2]| digit(*high) << 4 | digit(*low);
+    digits
+        .bytes()
+        .fold(true, is_hex)
+        .then(|| pairs.iter().map(byte).collect())
 }
 
 /// An IPv4 address written as IPv6 is stored as IPv4.

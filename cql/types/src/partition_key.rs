@@ -4,7 +4,9 @@
 //! Several are written one after the other as `[u16 length][bytes][0x00]`.
 //! These are also the routing-key bytes that drivers compute.
 
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -13,15 +15,36 @@ use crate::error::ValueError;
 /// The longest serialized partition key, component, or clustering component: 65,535 bytes.
 pub const MAX_KEY_BYTES: usize = u16::MAX as usize;
 
-/// A serialized partition key of at most [`MAX_KEY_BYTES`]; cloning shares the bytes.
+/// Keys up to this length fit into the room of a shared one.
+const INLINE_BYTES: usize = 23;
+
+/// A serialized partition key of at most [`MAX_KEY_BYTES`]. A short one lives in the value itself, which spares an allocation
+/// and a cache miss; clones of a long one share its bytes.
 ///
 /// Equality and hash are those of the bytes. The order is that of the bytes too and means nothing in CQL:
 /// partitions are ordered by token first.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct PartitionKey(Bytes);
+#[derive(Clone)]
+pub struct PartitionKey(Repr);
+
+/// The length decides which, and the rest of an inline key is zero, so equal keys are equal here.
+#[derive(Clone, PartialEq)]
+enum Repr {
+    Inline { len: u8, bytes: [u8; INLINE_BYTES] },
+    Shared(Bytes),
+}
+
+impl Repr {
+    #[inline]
+    fn inline(key: &[u8]) -> Option<Self> {
+        let mut bytes = [0; INLINE_BYTES];
+        bytes.get_mut(..key.len())?.copy_from_slice(key);
+        let len = u8::try_from(key.len()).ok()?;
+        Some(Self::Inline { len, bytes })
+    }
+}
 
 impl PartitionKey {
-    /// Builds the key from its serialized components, in key order. One allocation.
+    /// Builds the key from its serialized components, in key order.
     ///
     /// # Errors
     /// [`KeyError::NoComponents`], [`KeyError::EmptyKey`] for one empty component,
@@ -29,7 +52,7 @@ impl PartitionKey {
     pub fn from_components(components: &[&[u8]]) -> Result<Self, KeyError> {
         match components {
             [] => Err(KeyError::NoComponents),
-            [single] => Self::from_bytes(Bytes::copy_from_slice(check_len(single)?)),
+            [single] => Self::from_slice(check_len(single)?),
             several => {
                 let len = several.iter().map(|c| c.len() + 3).sum();
                 if len > MAX_KEY_BYTES {
@@ -46,7 +69,7 @@ impl PartitionKey {
                     out.put_slice(component);
                     out.put_u8(0);
                 }
-                Ok(Self(out.freeze()))
+                Self::from_bytes(out.freeze())
             }
         }
     }
@@ -57,10 +80,23 @@ impl PartitionKey {
     /// # Errors
     /// [`KeyError::TooLong`].
     pub fn from_bytes(bytes: Bytes) -> Result<Self, KeyError> {
-        if !bytes.is_empty() {
-            check_len(&bytes)?;
+        if let Some(inline) = Repr::inline(&bytes) {
+            return Ok(Self(inline));
         }
-        Ok(Self(bytes))
+        check_len(&bytes)?;
+        Ok(Self(Repr::Shared(bytes)))
+    }
+
+    /// As [`PartitionKey::from_bytes`], with a copy.
+    ///
+    /// # Errors
+    /// [`KeyError::TooLong`].
+    #[inline]
+    pub fn from_slice(bytes: &[u8]) -> Result<Self, KeyError> {
+        Ok(Self(match Repr::inline(bytes) {
+            Some(inline) => inline,
+            None => Repr::Shared(Bytes::copy_from_slice(check_len(bytes)?)),
+        }))
     }
 
     /// The components of a key that has `count` of them, in key order. Allocates nothing.
@@ -71,9 +107,9 @@ impl PartitionKey {
     pub fn components(&self, count: usize) -> Result<Components<'_>, KeyError> {
         match count {
             0 => Err(KeyError::NoComponents),
-            1 => Ok(Components(Rest::Single(Some(&self.0)))),
+            1 => Ok(Components(Rest::Single(Some(self.as_bytes())))),
             _ => {
-                let mut rest: &[u8] = &self.0;
+                let mut rest = self.as_bytes();
                 for _ in 0..count {
                     let Some((_, after)) = split_component(rest) else {
                         return Err(KeyError::Malformed {
@@ -83,7 +119,7 @@ impl PartitionKey {
                     rest = after;
                 }
                 match rest {
-                    [] => Ok(Components(Rest::Several(&self.0))),
+                    [] => Ok(Components(Rest::Several(self.as_bytes()))),
                     _ => Err(KeyError::Malformed {
                         what: "bytes after the last partition key component",
                     }),
@@ -94,27 +130,63 @@ impl PartitionKey {
 
     /// The serialized key.
     #[must_use]
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
-        &self.0
+        match &self.0 {
+            Repr::Inline { len, bytes } => bytes.get(..usize::from(*len)).unwrap_or_default(),
+            Repr::Shared(bytes) => bytes,
+        }
     }
 
-    /// The serialized key, sharing its memory.
+    /// The serialized key, sharing the memory of a long one.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
-        self.0.clone()
+        match &self.0 {
+            Repr::Inline { .. } => Bytes::copy_from_slice(self.as_bytes()),
+            Repr::Shared(bytes) => bytes.clone(),
+        }
+    }
+}
+
+impl PartialEq for PartitionKey {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
+
+impl Eq for PartitionKey {}
+
+impl PartialOrd for PartitionKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for PartitionKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_bytes().cmp(other.as_bytes())
+    }
+}
+
+impl Hash for PartitionKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_bytes().hash(state);
     }
 }
 
 impl AsRef<[u8]> for PartitionKey {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        self.as_bytes()
     }
 }
 
 impl fmt::Debug for PartitionKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PartitionKey(")?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.as_bytes()
+            .iter()
+            .try_for_each(|byte| write!(f, "{byte:02x}"))?;
         f.write_str(")")
     }
 }
@@ -199,6 +271,24 @@ pub enum KeyError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_and_long_keys_compare_as_their_bytes() {
+        assert_eq!(size_of::<PartitionKey>(), size_of::<Bytes>());
+        let all = Vec::from_iter((0..40).flat_map(|len| [vec![0; len], vec![7; len]]));
+        for one in &all {
+            let key = PartitionKey::from_slice(one).unwrap();
+            assert_eq!((key.as_bytes(), &key.to_bytes()[..]), (&one[..], &one[..]));
+            for other in &all {
+                let shared = PartitionKey::from_bytes(other.clone().into()).unwrap();
+                assert_eq!(
+                    (key == shared, key.cmp(&shared)),
+                    (one == other, one.cmp(other))
+                );
+            }
+        }
+        PartitionKey::from_slice(&vec![1; MAX_KEY_BYTES + 1]).unwrap_err();
+    }
 
     #[test]
     fn one_component_is_raw_and_several_are_framed() {

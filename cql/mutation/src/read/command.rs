@@ -3,7 +3,6 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, TableId, Token, Uuid};
 
 use super::{
@@ -412,9 +411,9 @@ fn decode_partitions(reader: &mut Reader<'_>) -> Result<Partitions, DecodeError>
             let count = reader.count(2).or_truncated(WHAT)?;
             let mut keys = Vec::with_capacity(count);
             for _ in 0..count {
-                let key = Bytes::copy_from_slice(reader.bytes().or_truncated(WHAT)?);
+                let key = reader.bytes().or_truncated(WHAT)?;
                 keys.push(
-                    PartitionKey::from_bytes(key).map_err(|_| DecodeError::Invalid {
+                    PartitionKey::from_slice(key).map_err(|_| DecodeError::Invalid {
                         what: "a read command has an invalid partition key",
                     })?,
                 );

@@ -8,7 +8,6 @@
 //! The checksum is against accidents, not against malice: a forged state can only name another place
 //! in the same table.
 
-use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 
@@ -103,10 +102,8 @@ impl Position {
         }
         let token = Token(i64::from_be_bytes(reader.array().or_truncated(WHAT)?));
         let key = reader.bytes().or_truncated(WHAT)?;
-        let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key)).map_err(|_| {
-            DecodeError::Invalid {
-                what: "a paging state has an invalid key",
-            }
+        let key = PartitionKey::from_slice(key).map_err(|_| DecodeError::Invalid {
+            what: "a paging state has an invalid key",
         })?;
         let clustering = match flags & FLAG_CLUSTERING {
             0 => None,

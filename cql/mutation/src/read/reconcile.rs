@@ -18,6 +18,7 @@
 //! [`Statics::StandAlone`].
 
 mod retain;
+mod single_row_partitions;
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -13,7 +13,6 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 
@@ -250,7 +249,7 @@ fn slice_at<'s>(slices: &'s [Slice], position: &[u8]) -> Option<&'s Slice> {
 }
 
 fn read_key(key: &[u8], table: &Table) -> Result<(Token, PartitionKey), DecodeError> {
-    let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key));
+    let key = PartitionKey::from_slice(key);
     let key = key.map_err(|_| DecodeError::Invalid {
         what: "a replica returned an invalid partition key",
     })?;

@@ -5,6 +5,7 @@ use cql_types::WriteTime;
 
 use super::columns::{RawColumns, split_plain};
 use super::format::{FLAG_MARKER, ROW_FORMAT};
+use super::front::narrow_base;
 use super::view::RowRef;
 use super::write::{HEADER_BYTES, put_head};
 use crate::codec::Reader;
@@ -31,6 +32,17 @@ impl<'a> RowRef<'a> {
     #[inline(always)]
     pub fn plain_values(self, mut visit: impl FnMut(ColumnNumber, &'a [u8])) -> bool {
         self.visit_plain(|number, value, _| visit(number, value))
+    }
+
+    /// The one write time of the usual row, and a bit for each of its columns; `None` also if they do not fit.
+    #[inline]
+    pub(crate) fn plain_columns(self) -> Option<(WriteTime, u64)> {
+        let [_format, _flags, base @ ..] = *self.as_bytes().first_chunk::<HEADER_BYTES>()?;
+        let (mut columns, mut last) = (0_u64, 0);
+        let is_plain = self.visit_plain(|ColumnNumber(number), _, _| {
+            (columns, last) = (columns | 1_u64.wrapping_shl(number.into()), number);
+        });
+        (is_plain && u32::from(last) < u64::BITS).then(|| (narrow_base(base), columns))
     }
 
     /// What [`RowRef::write_plain`] appends, if that is the beginning of the usual row.

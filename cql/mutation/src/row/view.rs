@@ -149,6 +149,9 @@ impl<'a> RowRef<'a> {
         self,
         pick: impl Fn(WriteTime, WriteTime) -> WriteTime,
     ) -> Option<WriteTime> {
+        if let Some((time, _)) = self.plain_columns() {
+            return Some(time);
+        }
         let front = self.front()?;
         let mut found = None;
         let mut add = |time: WriteTime| found = Some(found.map_or(time, |other| pick(other, time)));

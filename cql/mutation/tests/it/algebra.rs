@@ -219,3 +219,32 @@ proptest! {
         prop_assert_eq!(Mutation::decode(&bytes), Ok(mutation));
     }
 }
+
+#[test]
+fn an_insert_keeps_the_columns_that_it_does_not_overwrite() {
+    use cql_mutation::{Liveness, RowBuilder};
+    use cql_schema::ColumnNumber;
+    use cql_types::WriteTime;
+
+    let insert = |time, columns: &[u16]| {
+        let mut row = RowBuilder::new();
+        row.liveness(Liveness::non_expiring(WriteTime(time)));
+        for column in columns {
+            row.set(ColumnNumber(*column), WriteTime(time), &time.to_be_bytes());
+        }
+        row.finish()
+    };
+    let up_to_64 = Vec::from_iter(0..=64);
+    let sets = [&[][..], &[0], &[1], &[0, 1], &up_to_64[..64], &up_to_64];
+    for old in sets {
+        for new in sets {
+            for time in [-1, 5, 6] {
+                let (old, new) = (insert(5, old), insert(time, new));
+                let mut by_cell = Vec::new();
+                cql_mutation::merge(old.as_ref(), new.as_ref(), &mut by_cell);
+                assert_eq!(new.as_ref().min_timestamp(), Some(WriteTime(time)));
+                assert_eq!(new.into_merged(&old).as_bytes(), by_cell);
+            }
+        }
+    }
+}

@@ -272,7 +272,7 @@ pub(crate) fn partition_key(parts: &[&[u8]]) -> Result<PartitionKey, PlanError> 
             return Err(PlanError::invalid("Key may not be empty"));
         }
         if single.len() <= cql_types::MAX_KEY_BYTES {
-            return PartitionKey::from_bytes(Bytes::copy_from_slice(single))
+            return PartitionKey::from_slice(single)
                 .map_err(|error| PlanError::invalid(error.to_string()));
         }
     }

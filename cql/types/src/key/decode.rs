@@ -17,11 +17,23 @@ use crate::vint;
 /// # Errors
 /// [`KeyError::Malformed`] if `input` does not start with an encoded partition key.
 pub fn decode_partition_key(input: &[u8]) -> Result<(Vec<u8>, &[u8]), KeyError> {
-    let mut reader = Reader::new(input);
     let mut key = Vec::with_capacity(input.len());
-    reader.unescape(&mut key)?;
+    let rest = decode_partition_key_into(input, &mut key)?;
+    Ok((key, rest))
+}
+
+/// As [`decode_partition_key`], appending the key to `out`.
+///
+/// # Errors
+/// As [`decode_partition_key`].
+pub fn decode_partition_key_into<'a>(
+    input: &'a [u8],
+    out: &mut Vec<u8>,
+) -> Result<&'a [u8], KeyError> {
+    let mut reader = Reader::new(input);
+    reader.unescape(out)?;
     reader.expect(TERMINATOR)?;
-    Ok((key, reader.rest()))
+    Ok(reader.rest())
 }
 
 /// The encoded partition key at the front of `input`, and what follows it. Copies nothing.

@@ -88,8 +88,7 @@ impl<'r, 'c> View<'r, 'c> {
             .row
             .is_some_and(|old| std::ptr::eq(old.partition.key, row.partition.key));
         if !same && self.splits_key {
-            let key = bytes::Bytes::copy_from_slice(row.partition.key);
-            self.key = PartitionKey::from_bytes(key).ok();
+            self.key = PartitionKey::from_slice(row.partition.key).ok();
         }
         self.row = Some(*row);
         self.rows += 1;
