@@ -85,7 +85,8 @@ impl SpaceToken {
 }
 
 /// The key of one entry, for a look-up or a change. One of usual length allocates nothing.
-pub(crate) type EntryKey = SmallVec<[u8; 64]>;
+pub(crate) type EntryKey = SmallVec<[u8; ENTRY_KEY_BYTES]>;
+const ENTRY_KEY_BYTES: usize = 64;
 
 /// The keys of one partition: its prefix, to which kinds and clustering keys are added.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,9 +109,17 @@ impl PartitionPrefix {
         [self.0.as_slice(), &[kind], rest, sub].concat()
     }
 
+    #[inline]
     fn entry(&self, kind: Kind, clustering: &[u8]) -> EntryKey {
-        let mut out = EntryKey::with_capacity(self.0.len() + clustering.len() + 2);
-        out.extend_from_slice(&self.0);
+        let mut inline = [0; ENTRY_KEY_BYTES];
+        let mut out = match inline.get_mut(..self.0.len()) {
+            // The methods of a small vector cost more than the copy.
+            Some(front) => {
+                front.copy_from_slice(&self.0);
+                EntryKey::from_buf_and_len(inline, self.0.len())
+            }
+            None => EntryKey::from_slice(&self.0),
+        };
         out.push(kind.byte());
         // A small vector takes two calls of `memcpy` for nothing, and every read of a row has an empty key.
         if !clustering.is_empty() {
@@ -234,8 +243,17 @@ pub(crate) fn parse_front(key: &[u8]) -> Option<(Space, Token, PartitionKey, Par
     let (space, token) = parse_space_token(key)?;
     let (pk, rest) = cql_types::decode_partition_key(key.get(FRONT..)?).ok()?;
     let prefix = key.get(..key.len().checked_sub(rest.len())?)?;
-    let key = PartitionKey::from_bytes(bytes::Bytes::from(pk)).ok()?;
+    let key = PartitionKey::from_slice(&pk).ok()?;
     Some((space, token, key, PartitionPrefix(prefix.to_vec())))
+}
+
+/// Reads the key of a row that has an empty clustering key: returns its token, and replaces `partition_key`.
+#[inline]
+pub(crate) fn parse_bare_row(key: &[u8], partition_key: &mut Vec<u8>) -> Option<Token> {
+    let (_, token) = parse_space_token(key)?;
+    partition_key.clear();
+    let rest = cql_types::decode_partition_key_into(key.get(FRONT..)?, partition_key).ok()?;
+    (rest == [Kind::Row.byte(), SUB_ROW]).then_some(token)
 }
 
 /// The length of the prefix of the partition that a key belongs to. Copies nothing.

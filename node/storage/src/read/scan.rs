@@ -21,7 +21,7 @@ use super::row_lookups::{RowLookups, StoredRow};
 use super::source::{EngineRows, Source};
 use crate::error::StorageError;
 use crate::layout::key::{
-    PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front, prefix_len,
+    PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_bare_row, parse_front, prefix_len,
 };
 use crate::layout::long_keys::Reader;
 use crate::layout::parts::StoredParts;
@@ -173,6 +173,7 @@ impl<'c> MergeScan<'c> {
             return self.open_partition(*opening, work);
         }
         let Some(open) = &mut self.open else {
+            self.take_single_row_partitions(work)?;
             return self.next_partition(work);
         };
         match self.reconciler.run(&mut open.sources, work)? {
@@ -210,6 +211,28 @@ impl<'c> MergeScan<'c> {
         let page_left = self.command.page.remaining_after(&result);
         let again = result.more.clone().zip(page_left);
         ScanOutput { result, again }
+    }
+
+    /// Passes partitions that have nothing but a row in the engine, for so much work. A header would lie before the row.
+    fn take_single_row_partitions(&mut self, work: u64) -> Result<(), StorageError> {
+        let (Some(cursor), Some((start, end))) = (&mut self.cursor, self.ranges.front()) else {
+            return Ok(());
+        };
+        let reconciler = &mut self.reconciler;
+        if !reconciler.takes_single_row_partitions() {
+            return Ok(());
+        }
+        let next_copied = self.copied.front().map(|copied| copied.prefix.as_bytes());
+        // A later range may be in a space with a lower number.
+        let next_copied = next_copied.filter(|next| (&start[..]..&end[..]).contains(next));
+        let (work_end, mut partition_key) = (reconciler.work() + work, Vec::new());
+        cursor.take_while(|key, value| {
+            reconciler.work() < work_end
+                && next_copied.is_none_or(|next| key < next)
+                && parse_bare_row(key, &mut partition_key).is_some_and(|token| {
+                    reconciler.offer_partition(token, &partition_key, RowRef::trusted(value))
+                })
+        })
     }
 
     fn next_partition(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
