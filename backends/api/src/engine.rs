@@ -133,6 +133,12 @@ pub trait Engine: Send + Sync {
         None
     }
 
+    /// [`Stats::cache_bytes`], without a lock that an install holds and without a walk over files. The row cache borrows the
+    /// rest of the cache's capacity. The default, `None`, lends nothing.
+    fn cache_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// About how many bytes of files wait for compaction; as cheap as [`stats`](Self::stats).
     ///
     /// The default assumes runs of equal size, of which three may stay.

@@ -73,6 +73,10 @@ impl LsmEngine {
         }
     }
 
+    fn cache_usage(&self) -> u64 {
+        self.state.opener.cache.size() + self.state.opener.pin_budget.used()
+    }
+
     fn new_snapshot(&self, lost: OnLoss) -> LsmSnapshot {
         LsmSnapshot {
             view: self.state.view().ok(),
@@ -185,7 +189,7 @@ impl Engine for LsmEngine {
             entries: view.tables().map(|table| table.metadata.item_count).sum(),
             runs: view.runs().len() as u64,
             runs_limit: Some(RUNS_SOFT_LIMIT as u64),
-            cache_bytes: self.state.opener.cache.size() + self.state.opener.pin_budget.used(),
+            cache_bytes: self.cache_usage(),
             pinned_bytes: view.tables().map(pinned).sum(),
             pending_discards: self.state.discards.len(),
             ingests: self.state.ingests.load(Ordering::Relaxed),
@@ -200,6 +204,10 @@ impl Engine for LsmEngine {
 
     fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
         Some(self.state.opener.cache_counters.take())
+    }
+
+    fn cache_bytes(&self) -> Option<u64> {
+        Some(self.cache_usage())
     }
 
     fn compaction_backlog_bytes(&self) -> u64 {

@@ -15,6 +15,7 @@ mod bloom;
 mod cache_counters;
 mod cursor;
 mod data_block;
+mod last_blocks;
 mod pin_budget;
 mod reader;
 

@@ -61,6 +61,7 @@ struct State {
     faults: Vec<(Operation, u64, Fault)>,
     /// Every so many nonblocking reads, one misses the cache; and how many have come since the last miss.
     cache_misses: Option<(u64, u64)>,
+    cache_bytes: Option<u64>,
 }
 
 #[derive(Default)]
@@ -147,6 +148,15 @@ impl MemoryDisk {
     /// Lets every `period`th nonblocking read miss the cache, so that it would block; `None` ends that.
     pub fn miss_cache_every(&self, period: Option<u64>) {
         self.lock().cache_misses = period.map(|period| (period, 0));
+    }
+
+    /// Lets the engines on it report a block cache of this size, which they do not have.
+    pub fn set_cache_bytes(&self, bytes: Option<u64>) {
+        self.lock().cache_bytes = bytes;
+    }
+
+    pub(crate) fn cache_bytes(&self) -> Option<u64> {
+        self.lock().cache_bytes
     }
 
     /// Counts a nonblocking read.

@@ -237,6 +237,10 @@ impl Engine for MemoryEngine {
         Ok(report)
     }
 
+    fn cache_bytes(&self) -> Option<u64> {
+        self.state.disk.cache_bytes()
+    }
+
     fn stats(&self) -> Stats {
         let version = self.version().unwrap_or_default();
         let pending = self.discards.lock().len();
@@ -246,7 +250,7 @@ impl Engine for MemoryEngine {
             entries: version.entries(),
             runs: version.runs.len() as u64,
             runs_limit: Some(RUNS_SOFT_LIMIT as u64),
-            cache_bytes: 0,
+            cache_bytes: self.cache_bytes().unwrap_or(0),
             pinned_bytes: 0,
             pending_discards: pending as u64,
             ingests: self.state.ingests.load(Ordering::Relaxed),

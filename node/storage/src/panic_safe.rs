@@ -104,6 +104,10 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| Ok(self.0.take_cache_lookups())).ok()?
     }
 
+    fn cache_bytes(&self) -> Option<u64> {
+        catch_panic(|| Ok(self.0.cache_bytes())).ok()?
+    }
+
     fn compaction_backlog_bytes(&self) -> u64 {
         catch_panic(|| Ok(self.0.compaction_backlog_bytes())).unwrap_or(0)
     }

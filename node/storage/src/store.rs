@@ -8,6 +8,7 @@
 //!
 //! The local store of a node is the same thing with a log of its own.
 
+mod cache_lending;
 mod flush;
 mod index_read;
 mod maintenance;
@@ -163,12 +164,13 @@ impl ShardStore {
     /// Safe; a flush that was begun ends by itself.
     pub fn run(&self) -> impl Future<Output = ()> + 'static {
         type Task = Pin<Box<dyn Future<Output = ()>>>;
-        let mut tasks: [Task; 6] = [
+        let mut tasks: [Task; 7] = [
             Box::pin(Rc::clone(&self.shard).wake_sync_thread()),
             Box::pin(Rc::clone(&self.shard).wake_waiters()),
             Box::pin(Rc::clone(&self.shard).limit_log_size()),
             Box::pin(Rc::clone(&self.shard).seal_for_new_indexes()),
             Box::pin(Rc::clone(&self.shard).seal_for_purging()),
+            Box::pin(Rc::clone(&self.shard).lend_block_cache()),
             Box::pin(Rc::clone(&self.shard).flush_sealed()),
         ];
         poll_fn(move |context| {

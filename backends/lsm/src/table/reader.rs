@@ -16,6 +16,7 @@ use super::block_index::BlockIndex;
 use super::bloom::Bloom;
 use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
+use super::last_blocks;
 use super::pin_budget::PinBudget;
 
 /// A block that is decoded for pinning grows to at most so many times its size.
@@ -325,9 +326,18 @@ impl TableReader {
         if let Some(block) = self.cached_block(handle, key) {
             return Ok(block);
         }
-        let block = self.read(handle, BlockType::Data, options)?;
+        if options.bypass_cache
+            && let Some(block) = last_blocks::get(self.id, *handle.offset())
+        {
+            self.cache_counters.count(key, true);
+            return self.checked(Ok(block));
+        }
+        let block = self.read(handle, BlockType::Data, options)?.data.into();
         self.cache_counters.count(key, false);
-        Ok(block.data.into())
+        if options.bypass_cache {
+            last_blocks::put(self.id, *handle.offset(), &block);
+        }
+        Ok(block)
     }
 
     fn pin_top<'a, T>(

@@ -133,6 +133,10 @@ impl Engine for CompressingEngine {
         self.engine.take_cache_lookups()
     }
 
+    fn cache_bytes(&self) -> Option<u64> {
+        self.engine.cache_bytes()
+    }
+
     fn compaction_backlog_bytes(&self) -> u64 {
         self.engine.compaction_backlog_bytes()
     }

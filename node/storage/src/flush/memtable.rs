@@ -188,7 +188,12 @@ impl MemtableFlush {
                 break;
             }
             let key = prefix.row(clustering);
-            let older = self.sink.older(&key)?;
+            let is_bare = clustering.is_empty();
+            let older = if is_bare {
+                self.sink.older_bare_row(&key, row.as_ref())?
+            } else {
+                self.sink.older(&key)?
+            };
             let stored = older.as_ref().map(|older| RowRef::trusted(older));
             if is_large(stored, row, context.part_bytes) {
                 end = RowsEnd::Large;
@@ -201,7 +206,12 @@ impl MemtableFlush {
                 newer: row.as_ref(),
                 deletion: None,
             };
-            self.sink.row(space_token.space(), policy, change)?;
+            if is_bare && matches!(self.memtable.origin(), Origin::Log(_)) {
+                self.sink
+                    .visible_bare_row(space_token.space(), policy, change)?;
+            } else {
+                self.sink.row(space_token.space(), policy, change)?;
+            }
             last = Some(clustering);
         }
         self.flushed_to = last.cloned().or(after);

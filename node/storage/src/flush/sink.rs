@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use backend::Engine;
+use backend::{Engine, ReadOptions};
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
 use cql_types::{Space, WriteTime};
@@ -33,6 +33,8 @@ use crate::stats::NodeCounters;
 pub(super) struct Sink {
     /// The engine as it was when the merge began; nobody writes it meanwhile.
     pub(super) reader: Reader,
+    /// The same, for rows whose blocks are not worth caching; made when the first one comes.
+    bypassing: Option<Reader>,
     /// While some range is lost: a reader that fails for the entries that a damaged block may have superseded.
     strict: Option<(Reader, Arc<SpaceRules>)>,
     engine: Arc<dyn Engine>,
@@ -48,7 +50,10 @@ pub(super) struct Sink {
     pub(super) stats: MergeStats,
     observer: Observer,
     slice: TimeSlice,
+    /// The row that was merged last.
     scratch: Vec<u8>,
+    /// Rows that lost something to a deletion or a purge.
+    trimmed: u64,
 }
 
 /// Counts of a merge; added to the node's only when it is installed.
@@ -95,6 +100,7 @@ impl Sink {
     pub(super) fn new(context: &FlushContext) -> Self {
         Self {
             reader: Reader::for_flush(&*context.engine),
+            bypassing: None,
             strict: context
                 .spaces
                 .check_losses(&*context.engine)
@@ -110,6 +116,7 @@ impl Sink {
             observer: Observer::of_ingest(&context.statistics),
             slice: TimeSlice::new(&context.cpu_priority, Urgency::NONE),
             scratch: Vec::new(),
+            trimmed: 0,
         }
     }
 
@@ -143,6 +150,28 @@ impl Sink {
             }
             read => read,
         }
+    }
+
+    /// As [`Sink::older`], for a row with an empty clustering key. Lookups of such rows touch blocks all over the table, and
+    /// would fill the block cache with them.
+    pub(super) fn older_bare_row(
+        &mut self,
+        key: &[u8],
+        newer: RowRef<'_>,
+    ) -> Result<Option<Bytes>, StorageError> {
+        if self.strict.is_none() && self.row_cache.replaces_block(newer.as_bytes()) {
+            let options = ReadOptions {
+                nonblocking: false,
+                bypass_cache: true,
+            };
+            let snapshot = || Reader::of(self.engine.snapshot_with(options));
+            // An error is met again below.
+            if let Ok(older) = self.bypassing.get_or_insert_with(snapshot).get(key) {
+                self.slice.count_entry();
+                return Ok(older);
+            }
+        }
+        self.older(key)
     }
 
     /// Notes that a stored value is damaged, and keeps its bytes if there are any.
@@ -246,6 +275,21 @@ impl Sink {
         written
     }
 
+    /// As [`Sink::row`], for a row with an empty clustering key from a memtable that reads see. It stays in the row cache.
+    pub(super) fn visible_bare_row(
+        &mut self,
+        space: Space,
+        policy: &PurgePolicy,
+        change: RowChange<'_>,
+    ) -> Result<(), StorageError> {
+        let (key, has_older, trimmed) = (change.key, change.older.is_some(), self.trimmed);
+        self.row(space, policy, change)?;
+        if has_older && self.trimmed == trimmed {
+            self.row_cache.update(&mut self.changed, key, &self.scratch);
+        }
+        Ok(())
+    }
+
     /// As [`Sink::row`], where the newer version has the older one in it.
     pub(super) fn merged_row(
         &mut self,
@@ -256,6 +300,7 @@ impl Sink {
         self.stats.rows += 1;
         self.stats.with_older += u64::from(change.older.is_some());
         let left = self.trim(space, policy, change.newer, change.deletion);
+        self.trimmed += u64::from(!matches!(left, Remainder::Same));
         let newer = match &left {
             Remainder::Same => Some(change.newer.as_bytes()),
             Remainder::Less(row) => Some(row.as_bytes()),

@@ -47,7 +47,7 @@ pub(super) fn stored_row(
         access.counters.row_cache_misses.add(1);
         let spares_row =
             |deletion| matches!(shadow(RowRef::trusted(row), deletion), Shadowed::Untouched);
-        if access.sampler.admits(access.cache) && deletion.is_none_or(spares_row) {
+        if access.sampler.admits(access.cache, table, row) && deletion.is_none_or(spares_row) {
             let header = header.as_deref();
             access.cache.insert(access.epoch, &key, header, row);
         }

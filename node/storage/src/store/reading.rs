@@ -110,7 +110,9 @@ impl Shard {
         };
         let options = ReadOptions {
             nonblocking: true,
-            bypass_cache: command.bypass_cache,
+            bypass_cache: command.bypass_cache
+                || self.cache_sampler.bypasses_block_cache(table)
+                    && !self.node.spaces.has_had_losses(),
         };
         self.with_memtables(options, |memtables, reader| {
             // Only the snapshot knows which rows a damaged block has made incomplete.

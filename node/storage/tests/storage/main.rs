@@ -21,6 +21,7 @@ mod index_model;
 mod indexed_table;
 mod indexes;
 mod injected_bugs;
+mod key_value_scans;
 mod large_data;
 mod large_rows;
 mod long_keys;

@@ -1,9 +1,10 @@
 //! Single rows through the row cache, and from the disk, compared with the model.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{
-    ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand,
+    CellRef, ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand,
     RowBuilder, Slice, Slices,
 };
 use cql_schema::{ColumnNumber, Table};
@@ -58,7 +59,7 @@ fn cached_rows_follow_writes_deletions_and_flushes(#[values(None, Some(5))] miss
                     let found = seen(&instance.read(0, &command).await.unwrap().result);
                     let found = found.get(&pk).and_then(|found| found.rows.get(&ck));
                     assert_eq!(found, partition(pk, batches.iter()).rows.get(&ck), "{time}");
-                    tokio::time::sleep(std::time::Duration::from_micros(300)).await;
+                    tokio::time::sleep(Duration::from_micros(300)).await;
                 }
             };
             let flush = async {
@@ -74,7 +75,7 @@ fn cached_rows_follow_writes_deletions_and_flushes(#[values(None, Some(5))] miss
 }
 
 /// A node with a table without clustering columns.
-async fn key_value_node(world: &mut World, keys: &str) -> Instance {
+pub(crate) async fn key_value_node(world: &mut World, keys: &str) -> Instance {
     let table = Table::builder("ks", "t").partition_key("pk", CqlType::Int);
     let mut table = table.regular("v", CqlType::Text).build().unwrap();
     table.options.caching.insert("keys".into(), keys.into());
@@ -83,12 +84,7 @@ async fn key_value_node(world: &mut World, keys: &str) -> Instance {
 }
 
 async fn write_and_flush(instance: &Instance, pk: i32, update: PartitionUpdate) {
-    let batch = WriteBatch {
-        mutations: vec![(SPACE, Mutation::new(&instance.table, key(pk), update))],
-        assigned: None,
-    };
-    instance.shards[0].admit(batch.encoded_len()).await.unwrap();
-    instance.shards[0].apply(batch).unwrap();
+    write(instance, pk, update).await;
     instance.shards[0].flush().await.unwrap();
 }
 
@@ -126,6 +122,124 @@ fn a_cached_row_knows_of_its_partitions_deletion() {
             instance.read(0, &command).await.unwrap().result.row_count(),
             0
         );
+    });
+}
+
+/// A write of any kind to a table without clustering columns. Its time may be older than those before.
+pub(crate) fn random_update(rng: &mut impl Rng, now: i64) -> PartitionUpdate {
+    let (mut row, time) = (RowBuilder::new(), WriteTime(now - rng.below(30) as i64));
+    let deletion = Deletion {
+        timestamp: time,
+        deleted_at: Seconds(i64::from(i32::MAX)),
+    };
+    let value = format!("{now:>200}");
+    match rng.below(24) {
+        0 => {
+            return PartitionUpdate {
+                deletion: Some(deletion),
+                ..PartitionUpdate::default()
+            };
+        }
+        1 => row.delete_row(deletion),
+        2 => row.cell(
+            ColumnNumber(0),
+            CellRef::tombstone(time, deletion.deleted_at),
+        ),
+        3 | 4 => row.set(ColumnNumber(0), time, value.as_bytes()),
+        _ => {
+            row.liveness(Liveness::non_expiring(time))
+                .set(ColumnNumber(0), time, value.as_bytes())
+        }
+    };
+    PartitionUpdate::of_row(ClusteringKey::default(), row.take())
+}
+
+pub(crate) async fn write(instance: &Instance, pk: i32, update: PartitionUpdate) {
+    let batch = WriteBatch {
+        mutations: vec![(SPACE, Mutation::new(&instance.table, key(pk), update))],
+        assigned: None,
+    };
+    instance.shards[0].admit(batch.encoded_len()).await.unwrap();
+    instance.shards[0].apply(batch).unwrap();
+}
+
+#[rstest]
+fn rows_that_flushes_update_in_the_cache_equal_those_of_the_engine(#[values(1, 2, 3)] seed: u64) {
+    run(async {
+        let mut world = World::new(seed);
+        let instance = key_value_node(&mut world, "ALL").await;
+        let mut rng = world.rng.fork("rows");
+        for round in 1..40 {
+            // More than a step of a flush, so that reads come in between.
+            for time in 0..400 {
+                let update = random_update(&mut rng, round * 20 + time / 20);
+                write(&instance, rng.below(600) as i32, update).await;
+            }
+            let reads = async {
+                for _ in 0..12 {
+                    for _ in 0..25 {
+                        let cached = row_command(&instance.table, rng.below(600) as i32, &[]);
+                        let stored = ReadCommand {
+                            bypass_cache: true,
+                            ..cached.clone()
+                        };
+                        let cached = instance.read(0, &cached).await.unwrap().result;
+                        let stored = instance.read(0, &stored).await.unwrap().result;
+                        assert!(cached.has_same_rows(&stored), "round {round}");
+                    }
+                    tokio::time::sleep(Duration::from_micros(200)).await;
+                }
+            };
+            tokio::join!(reads, instance.shards[0].flush()).1.unwrap();
+        }
+        assert!(instance.shards[0].counters().row_cache_hits.get() > 5_000);
+    });
+}
+
+#[test]
+fn an_overwritten_row_stays_cached() {
+    run(async {
+        let mut world = World::new(1);
+        let instance = key_value_node(&mut world, "ALL").await;
+        let command = row_command(&instance.table, 1, &[]);
+        for time in 1..=4 {
+            write_and_flush(&instance, 1, insert(time)).await;
+            let found = instance.read(0, &command).await.unwrap().result;
+            let row = found.iter().next().unwrap().row.unwrap();
+            assert_eq!(row.max_timestamp(), Some(WriteTime(time)));
+        }
+        assert_eq!(instance.shards[0].counters().row_cache_misses.get(), 1);
+    });
+}
+
+#[rstest]
+#[case::unused(Some(0), 10_000)]
+#[case::not_reported(None, 0)]
+#[case::full(Some(16 << 20), 0)]
+fn it_borrows_what_the_block_cache_leaves(
+    #[case] block_cache_bytes: Option<u64>,
+    #[case] least: usize,
+) {
+    run(async {
+        let mut world = World::new(1);
+        world.disk.set_cache_bytes(block_cache_bytes);
+        let instance = key_value_node(&mut world, "ALL").await;
+        for pk in 0..12_000 {
+            write(&instance, pk, insert(1)).await;
+        }
+        instance.shards[0].flush().await.unwrap();
+        for pk in (0..12_000).chain(0..12_000) {
+            let command = row_command(&instance.table, pk, &[]);
+            instance.read(0, &command).await.unwrap();
+            tokio::task::yield_now().await;
+        }
+        assert!(instance.storage.cached_rows() >= least);
+        let is_borrowing = || instance.storage.row_cache_usage().1 > world.memtable_bytes;
+        assert_eq!(is_borrowing(), least > 0);
+        world.disk.set_cache_bytes(Some(15 << 20));
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        assert!(!is_borrowing());
+        assert!(instance.storage.row_cache_usage().0 <= world.memtable_bytes);
     });
 }
 
