@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  read ─ a few rows on one shard ─► served inline, or by that shard
+//!       ├ one row on several nodes ─► short_row ─► digest, as below
 //!       └ otherwise ─► paged ─ a part on this node ─► its shard
 //!                            └ a part on several ─► digest ─ equal ─► rows
 //!                                                          └ mismatch ─► read_repair, or indexed
@@ -25,6 +26,7 @@ mod outcome;
 mod page_reader;
 mod paged;
 mod read_repair;
+mod short_row;
 mod speculation;
 
 use std::rc::Rc;
@@ -130,8 +132,8 @@ impl Coordinator {
         {
             return Ok(ReadOutcome::Pending(self.reader.read_short_row(
                 table.token(key),
-                Arc::clone(table),
-                command.clone(),
+                table,
+                command,
                 options,
             )));
         }

@@ -21,11 +21,11 @@ use node_replica::messages::update;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
-    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, Step, Trace, Update, Updated,
-    WriteCause, WriteError,
+    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, ShardView, Step, Trace,
+    Update, Updated, WriteCause, WriteError,
 };
 use node_rpc::{
-    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, body, verb,
+    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, SentCall, Verb, body, verb,
 };
 
 use crate::counters::CoordinatorCounters;
@@ -230,6 +230,28 @@ impl RemoteReplicas {
             .await
     }
 
+    /// Asks another node for its digest, if the connection can take the request now.
+    pub(crate) fn try_send_digest_read(
+        &self,
+        state: &ShardView,
+        host: HostId,
+        command: &ReadCommand,
+        (version, timeout): (i64, Duration),
+    ) -> Option<SentCall> {
+        let request = encode_read(state, command, version);
+        self.peers
+            .try_call(peer(state, host)?, &verb::DIGEST, &request, timeout)
+    }
+
+    /// The digest in the response to [`RemoteReplicas::try_send_digest_read`].
+    pub(crate) fn decode_digest(
+        &self,
+        host: HostId,
+        response: Result<Bytes, CallError>,
+    ) -> Result<u128, ReadError> {
+        self.decode_response(host, response, |content| read::decode_digest(content))
+    }
+
     /// The rows and tombstones of one replica, which may be this node.
     pub(crate) async fn read_mutations(
         &self,
@@ -264,16 +286,17 @@ impl RemoteReplicas {
         (version, deadline): (i64, Deadline),
         decode: impl FnOnce(&Bytes) -> Result<T, MessageError>,
     ) -> Result<T, ReadError> {
-        let state = self.local.state();
-        let version = state.may_migrate().then_some(version);
-        let request = read::encode(
-            version,
-            request_truncation(&state, [command.table]),
-            command,
-            |feature| state.feature_enabled(feature),
-        );
-        drop(state);
+        let request = encode_read(&self.local.state(), command, version);
         let response = self.call(host, verb, &request, deadline).await;
+        self.decode_response(host, response, decode)
+    }
+
+    fn decode_response<T>(
+        &self,
+        host: HostId,
+        response: Result<Bytes, CallError>,
+        decode: impl FnOnce(&Bytes) -> Result<T, MessageError>,
+    ) -> Result<T, ReadError> {
         let response = response.map_err(|error| read_call_error(host, error))?;
         decode(&decode_read(&response)?)
             .inspect_err(|_| self.counters.bad_responses.add(1))
@@ -347,6 +370,15 @@ impl FencedWriter<'_> {
         }
         try_join_all(window).await.map(drop)
     }
+}
+
+fn encode_read(state: &ShardView, command: &ReadCommand, version: i64) -> Vec<u8> {
+    read::encode(
+        state.may_migrate().then_some(version),
+        request_truncation(state, [command.table]),
+        command,
+        |feature| state.feature_enabled(feature),
+    )
 }
 
 /// The result of a write that was sent to a node.

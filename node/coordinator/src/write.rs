@@ -91,7 +91,7 @@ impl Coordinator {
         if has_unrouted && let Some(write) = self.virtual_tables.write_stored(&mutations) {
             return Ok(WriteOutcome::Pending(write));
         }
-        if owner.is_none() && self.write_virtual(&mutations)? {
+        if has_unrouted && owner.is_none() && self.write_virtual(&mutations)? {
             return Ok(WriteOutcome::Local(LogPosition::NONE));
         }
         let (assigned, planned) = (Some(self.clock.newest_time()), state.time());

@@ -149,13 +149,16 @@ fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
         unreachable!("a body of {} bytes passed the size check", body.len())
     };
     out.reserve(HEADER + body.len());
-    out.put_u32_le(length);
-    out.put_u8(header.kind.number());
-    out.put_u8(flags);
-    out.put_u16_le(header.detail);
-    out.put_u32_le(header.call);
-    out.put_u32_le(header.timeout);
-    out.put_slice(body);
+    let mut bytes = [0; HEADER];
+    let mut head = &mut bytes[..];
+    head.put_u32_le(length);
+    head.put_u8(header.kind.number());
+    head.put_u8(flags);
+    head.put_u16_le(header.detail);
+    head.put_u32_le(header.call);
+    head.put_u32_le(header.timeout);
+    out.extend_from_slice(&bytes);
+    out.extend_from_slice(body);
 }
 
 /// Takes the next frame from what has arrived; `None` until it is whole.

@@ -6,6 +6,7 @@
 //! ```
 
 use std::cell::{Cell, RefCell};
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -119,24 +120,10 @@ impl OutboundConnection {
         body: &[u8],
         deadline: Deadline,
     ) -> CallResult {
-        let mut response = loop {
+        let response = loop {
             match &mut *self.state.borrow_mut() {
                 State::Open(client) => {
-                    let (sender, response) = oneshot::channel();
-                    let now = self.endpoint.now();
-                    let call = client.send_request(
-                        verb,
-                        body,
-                        now,
-                        deadline.remaining(),
-                        Waiter::Future(sender),
-                    )?;
-                    self.waker.wake();
-                    break PendingCall {
-                        connection: Rc::clone(&self),
-                        call,
-                        response,
-                    };
+                    break self.begin(client, verb, body, deadline.remaining())?;
                 }
                 State::Connecting { .. } => {}
                 State::Backoff { error, .. } => {
@@ -150,12 +137,37 @@ impl OutboundConnection {
                 CallError::NotSent(SendError::Connect(Arc::new(timeout)))
             })?;
         };
-        let result = (&mut response.response).await;
-        // The connection completes all calls when it ends; only a node that stops drops it.
-        result.unwrap_or_else(|_| {
-            Err(CallError::ConnectionLost(Arc::new(
-                ConnectionError::Shutdown,
-            )))
+        response.await
+    }
+
+    /// Sends a request if it can go immediately.
+    pub(crate) fn try_call(
+        self: &Rc<Self>,
+        verb: &Verb,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Option<PendingCall> {
+        let State::Open(client) = &mut *self.state.borrow_mut() else {
+            return None;
+        };
+        self.begin(client, verb, body, timeout).ok()
+    }
+
+    fn begin(
+        self: &Rc<Self>,
+        client: &mut ClientState<Waiter>,
+        verb: &Verb,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<PendingCall, CallError> {
+        let (sender, response) = oneshot::channel();
+        let now = self.endpoint.now();
+        let call = client.send_request(verb, body, now, timeout, Waiter::Future(sender))?;
+        self.waker.wake();
+        Ok(PendingCall {
+            connection: Rc::clone(self),
+            call,
+            response,
         })
     }
 
@@ -413,10 +425,40 @@ impl Drop for CloseGuard {
 }
 
 /// A call in flight; dropping it sends a cancellation to the peer.
-struct PendingCall {
+pub(crate) struct PendingCall {
     connection: Rc<OutboundConnection>,
     call: u32,
     response: oneshot::Receiver<CallResult>,
+}
+
+impl Future for PendingCall {
+    type Output = CallResult;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<CallResult> {
+        // The connection completes all calls when it ends; only a node that stops drops it.
+        let stopped = |_| {
+            Err(CallError::ConnectionLost(Arc::new(
+                ConnectionError::Shutdown,
+            )))
+        };
+        let response = Pin::new(&mut self.response).poll(context);
+        response.map(|response| response.unwrap_or_else(stopped))
+    }
+}
+
+/// The response to [`Peers::try_call`](crate::Peers::try_call), which comes by its deadline. Dropping it cancels the call.
+pub struct SentCall(pub(crate) PendingCall);
+
+impl Future for SentCall {
+    type Output = CallResult;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<CallResult> {
+        let response = Pin::new(&mut self.0).poll(context);
+        if let Poll::Ready(Err(_)) = response {
+            self.0.connection.endpoint.counters().calls_failed.add(1);
+        }
+        response
+    }
 }
 
 impl Drop for PendingCall {

@@ -14,7 +14,7 @@ use node_env::{Deadline, TaskGroup};
 use crate::endpoint::Endpoint;
 use crate::error::{CallError, SendError};
 use crate::handshake::Preamble;
-use crate::outbound::{OutboundConnection, ResponseCallback};
+use crate::outbound::{OutboundConnection, ResponseCallback, SentCall};
 use crate::verb::{Class, Verb};
 
 /// Another node.
@@ -110,6 +110,25 @@ impl Peers {
                 .try_send(verb, body, timeout, to, tag);
         self.endpoint.counters().calls.add(is_sent.into());
         is_sent
+    }
+
+    /// Sends a request if the connection is open and has room for it. Otherwise [`Peers::call`] waits, or says why not.
+    #[must_use]
+    pub fn try_call(
+        &self,
+        peer: Peer,
+        verb: &Verb,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Option<SentCall> {
+        if self.endpoint.inner.injections.is_enabled(verb.send_point) {
+            return None;
+        }
+        let call = self
+            .connection(peer, verb.class)
+            .try_call(verb, body, timeout)?;
+        self.endpoint.counters().calls.add(1);
+        Some(SentCall(call))
     }
 
     /// Tells a peer something, if a connection takes it or is about to.

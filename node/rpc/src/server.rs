@@ -4,10 +4,10 @@
 //! * Every request is answered once, and by its deadline: if not with what it asked for, then with the reason.
 //! * A peer that exceeds its flow control window is disconnected.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use hashbrown::HashMap;
 
 use crate::client::{CALL_OVERHEAD, TIMEOUT_MAX};
 use crate::connection_error::ConnectionError;
@@ -22,7 +22,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Requests of one peer on one connection.
 pub(crate) struct ServerState {
     /// By the numbers of the peer.
-    in_flight: BTreeMap<u32, InFlightRequest>,
+    in_flight: HashMap<u32, InFlightRequest>,
     /// How many requests there were.
     requests: u64,
     due: TimerQueue,
@@ -72,7 +72,7 @@ impl ServerState {
     /// Of a connection that begins `now`, to a peer with this flow control window and this limit for a response.
     pub(crate) fn new(window: usize, response_max: usize, now: Duration) -> Self {
         Self {
-            in_flight: BTreeMap::new(),
+            in_flight: HashMap::new(),
             requests: 0,
             due: TimerQueue::default(),
             in_flight_bytes: 0,

@@ -297,3 +297,73 @@ fn reads_of_short_rows_do_not_wait_for_each_other() {
         }
     });
 }
+
+#[test]
+fn a_quorum_read_of_a_local_row_outlasts_a_slow_or_failing_replica() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        // It has one shard, which has the row. The write opens its connections.
+        let reader = &members[1];
+        reader.insert(All, "k.t", 1).await.unwrap();
+        let slow = |millis| Some(Action::Delay(Duration::from_millis(millis)));
+        let prepare = async |policy: &str, digest: Option<Action>, rows: Option<Action>| {
+            let alter = format!("ALTER TABLE k.t WITH speculative_retry = '{policy}'");
+            members.iter().for_each(Member::end_injections);
+            reader.request(One, &alter).await.unwrap();
+            for other in [&members[0], &members[2]] {
+                for (point, action) in [("rpc_receive_digest", digest), ("rpc_receive_read", rows)]
+                {
+                    if let Some(action) = action {
+                        other.inject(point, action);
+                    }
+                }
+            }
+        };
+        for (policy, digest, rows, millis) in [
+            // The delay counts from the first request.
+            ("200ms", slow(1_000), None, 200..230),
+            ("50ms", slow(1_000), None, 50..80),
+            // That request still counts, and is not repeated.
+            ("200ms", slow(300), slow(1_000), 300..330),
+            // The third replica stands in at once.
+            ("NEVER", Some(Action::Fail), None, 0..30),
+        ] {
+            prepare(policy, digest, rows).await;
+            let began = Instant::now();
+            assert_eq!(reader.request(Quorum, SELECT).await.unwrap(), [1]);
+            let took = began.elapsed();
+            assert!(millis.contains(&took.as_millis()), "{millis:?}: {took:?}");
+        }
+        for policy in ["200ms", "NEVER"] {
+            prepare(policy, slow(3_000), slow(3_000)).await;
+            let select = format!("{SELECT} USING TIMEOUT 500ms");
+            let Err(ClientError::Server(rejection)) = reader.request(Quorum, &select).await else {
+                panic!("{policy}: it does not time out");
+            };
+            assert_eq!(
+                rejection.error.kind,
+                ErrorKind::ReadTimeout {
+                    consistency: Quorum,
+                    received: 1,
+                    block_for: 2,
+                    data_present: true
+                },
+                "{policy}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_quorum_read_does_not_wait_for_the_disk_of_its_coordinator() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        let reader = &members[1];
+        reader.insert(All, "k.t", 2).await.unwrap();
+        reader.machine.stall.hold(Duration::from_secs(3));
+        reader.insert(Quorum, "k.t", 1).await.unwrap();
+        let began = Instant::now();
+        assert_eq!(reader.request(Quorum, SELECT).await.unwrap(), [1]);
+        assert!(began.elapsed().as_millis() < 100, "{:?}", began.elapsed());
+    });
+}

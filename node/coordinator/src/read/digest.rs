@@ -1,6 +1,8 @@
 //! Digest reads: the rows of the nearest replica, and digests of as many more as the level needs. A mismatch starts a read repair.
 
+use std::cell::RefCell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{IndexedCondition, Partitions, ReadCommand, ReadResult};
 use cql_schema::{Index, Table};
@@ -11,6 +13,7 @@ use node_rpc::verb;
 use smallvec::SmallVec;
 
 use super::executor::{ReadKind, ReplicatedRead, ReplicatedReader};
+use super::short_row::SentDigest;
 use crate::quorum::{Quorum, needs_one_replica};
 use crate::remote_replicas::verb_supported;
 
@@ -23,7 +26,7 @@ impl ReplicatedReader {
     /// Reads a part of a page whose partitions these nodes keep in the current topology, from as many as the level needs.
     ///
     /// It fails as [stale](ReadError::stale) once this node has a newer topology to route it by.
-    pub(crate) async fn read(
+    pub(crate) fn read(
         &self,
         hosts: &ReadHosts,
         table: &Arc<Table>,
@@ -31,13 +34,31 @@ impl ReplicatedReader {
         level: Consistency,
         mode: ReadMode,
         deadline: Deadline,
+    ) -> impl Future<Output = Result<ReadResult, ReadError>> {
+        self.read_with(None, hosts, table, command, (level, mode), deadline)
+    }
+
+    /// As [`ReplicatedReader::read`]; one replica may have been asked for its digest already.
+    pub(super) async fn read_with(
+        &self,
+        sent: Option<SentDigest>,
+        hosts: &ReadHosts,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        (level, mode): (Consistency, ReadMode),
+        deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
         if table.is_strongly_consistent && !needs_one_replica(level) {
             return Box::pin(self.strong.read(table, command, level, mode, deadline)).await;
         }
         let hold = self.local.replica().hold_version();
         let version = hold.version();
-        let read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
+        let mut read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
+        // In another topology, its replica may no longer be one.
+        let sent = sent.filter(|sent| sent.version == version);
+        if let Some(sent) = &sent {
+            read.waited = self.clock.monotonic() - sent.at;
+        }
         let is_one_response = read.quorum.is_one_response();
         let condition = if is_one_response || table.indexes().is_empty() {
             None
@@ -57,11 +78,12 @@ impl ReplicatedReader {
             || digested.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
         let matched = if digests_suffice {
             let skips_rejected = injected_bug!(self.bugs, DigestWithoutRejected);
-            self.read_and_match_digests(&read, if skips_rejected { command } else { digested })
-                .await
+            let command = if skips_rejected { command } else { digested };
+            self.read_and_match_digests(&read, command, sent).await
         } else {
             Ok(None)
         };
+        read.waited = Duration::ZERO;
         let late = |_| ReadError::Timeout(ReadCause::RepairTimedOut);
         // Mismatches are rare, and their futures large: other reads need not carry them.
         let rows = match (matched.transpose(), condition) {
@@ -125,6 +147,7 @@ impl ReplicatedReader {
             quorum,
             hosts: nearest,
             may_speculate: matches!(command.partitions, Partitions::Keys(_)),
+            waited: Duration::ZERO,
         })
     }
 
@@ -133,6 +156,7 @@ impl ReplicatedReader {
         &self,
         read: &ReplicatedRead<'_>,
         command: &ReadCommand,
+        sent: Option<SentDigest>,
     ) -> Result<Option<ReadResult>, ReadError> {
         let ReplicatedRead {
             table,
@@ -141,7 +165,14 @@ impl ReplicatedReader {
             mode,
             ..
         } = *read;
+        let sent = &RefCell::new(sent);
         let send = |host, kind| async move {
+            let is_sent = |sent: &mut SentDigest| sent.host == host && kind == ReadKind::Digest;
+            let sent = sent.borrow_mut().take_if(is_sent);
+            if let Some(sent) = sent {
+                let digest = self.remote.decode_digest(host, sent.response().await);
+                return digest.map(ReadResponse::Digest);
+            }
             match kind {
                 ReadKind::Digest if host != self.local.state().local.host_id => self
                     .remote

@@ -32,8 +32,8 @@ pub(crate) struct ReplicatedReader {
     pub(super) strong: Rc<StrongClient>,
     pub(super) counters: Arc<CoordinatorCounters>,
     pub(super) bugs: InjectedBugs,
-    clock: Arc<NodeClock>,
-    speculation: RefCell<Speculation>,
+    pub(super) clock: Arc<NodeClock>,
+    pub(super) speculation: RefCell<Speculation>,
     /// Replicas whose read repair has failed, and until when reads contact them last.
     unrepaired: RefCell<BTreeMap<HostId, Deadline>>,
 }
@@ -50,6 +50,8 @@ pub(super) struct ReplicatedRead<'r> {
     pub(super) hosts: SmallVec<[HostId; 3]>,
     /// Only reads by key take about the same time, so only they can tell a slow replica.
     pub(super) may_speculate: bool,
+    /// For how long a replica has had its request already.
+    pub(super) waited: Duration,
 }
 
 impl ReplicatedRead<'_> {
@@ -139,10 +141,12 @@ impl ReplicatedReader {
         let mut delay = self.speculation_delay(read);
         // One timer: first for a slow replica, then for the end. That comes before the page gives up, which
         // knows nothing of who has responded.
-        let first = delay.map_or(read.deadline, |delay| {
-            Deadline::after(delay).or_earlier(read.deadline)
-        });
-        let mut timer = pin!(tokio::time::sleep_until(first.instant()));
+        let end = read.deadline.instant();
+        let slow_at =
+            delay.and_then(|delay| Deadline::after(delay).instant().checked_sub(read.waited));
+        let mut timer = pin!(tokio::time::sleep_until(
+            slow_at.map_or(end, |at| at.min(end))
+        ));
         while quorum.verdict() != Verdict::Reached {
             for host in &read.hosts {
                 if !contacted.contains(host) && quorum.needs(*host, &contacted) {
@@ -212,12 +216,12 @@ impl ReplicatedReader {
         if read.may_speculate {
             self.speculation
                 .borrow_mut()
-                .record(self.clock.monotonic() - began);
+                .record(self.clock.monotonic() - began + read.waited);
         }
         Ok(responses)
     }
 
-    fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
+    pub(super) fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
         if !read.may_speculate {
             return None;
         }
@@ -232,23 +236,24 @@ impl ReplicatedReader {
     pub(crate) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
         let state = self.local.state();
         let local = &state.local;
-        let mut hosts: SmallVec<[HostId; 3]> = hosts
-            .iter()
-            .copied()
-            .filter(|host| self.remote.is_up(*host))
-            .collect();
-        hosts.sort_by_key(|host| {
+        let mut ranked = SmallVec::<[_; 3]>::new();
+        for host in hosts.iter().filter(|host| self.remote.is_up(**host)) {
             let node = state.topology.nodes.get(host);
             let is_near = node.is_some_and(|node| node.data_center == local.data_center);
             let is_next = is_near && node.is_some_and(|node| node.rack == local.rack);
-            (
-                self.is_unrepaired(*host),
-                *host != local.host_id,
-                !is_near,
-                !is_next,
-            )
-        });
-        hosts
+            let rank = u32::from_be_bytes(
+                [
+                    self.is_unrepaired(*host),
+                    *host != local.host_id,
+                    !is_near,
+                    !is_next,
+                ]
+                .map(u8::from),
+            );
+            ranked.push((rank, *host));
+        }
+        ranked.sort_by_key(|(rank, _)| *rank);
+        ranked.iter().map(|(_, host)| *host).collect()
     }
 
     /// Contacts a replica last for a while.

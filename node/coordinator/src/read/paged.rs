@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
-use cql_types::{Consistency, Token};
-use node_env::{Deadline, Setting};
+use cql_types::Consistency;
+use node_env::Setting;
 use node_replica::{
-    LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadHosts, ReadMemory, ReadMode,
-    ReadPage, Scope, ShardView, check_tombstones, route_read,
+    LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadMemory, ReadPage, Scope,
+    ShardView, route_read,
 };
 use system_tables::system::{batchlog, batchlog_v2};
 
@@ -169,54 +169,6 @@ impl PagedReader {
                 .await
                 .map_err(|_| deadline.timed_out())?
         }))))
-    }
-
-    /// Reads one row from its replicas, in the hope that it is short. There are permits for a few pages at a time only, and
-    /// so few would be on their way between nodes; a short row takes no more than its request, which is counted.
-    pub(super) fn read_short_row(
-        self: &Rc<Self>,
-        token: Token,
-        table: Arc<Table>,
-        mut command: ReadCommand,
-        options: RequestOptions,
-    ) -> PendingRead {
-        let (reader, limit) = (Rc::clone(self), command.page);
-        let deadline = Deadline::after(self.page_timeout(&command, options));
-        command.page = ReadMode::short_row_limit(limit);
-        Box::pin(async move {
-            let route = reader.local.state().route(table.id);
-            let route = route.ok_or_else(|| ReadError::no_table(&table))?;
-            let hosts =
-                ReadHosts::new(route.replica_sets(token), !needs_one_replica(options.level));
-            drop(route);
-            match reader
-                .replicated
-                .read(
-                    &hosts,
-                    &table,
-                    &command,
-                    options.level,
-                    ReadMode::ShortRow,
-                    deadline,
-                )
-                .await
-            {
-                Ok(row) if row.more.is_none() => {
-                    check_tombstones(&row.stats, &limit)?;
-                    return Ok(ReadPage::of(row, LogPosition::NONE));
-                }
-                Ok(_) | Err(ReadError::RowOutgrowsPage) => command.page = limit,
-                Err(error) if error.is_stale() => command.page = limit,
-                Err(error) => return Err(error),
-            }
-            let options = RequestOptions {
-                timeout: Some(deadline.remaining()),
-                ..options
-            };
-            reader
-                .read_async(reader.local.state(), table, command, options)
-                .await
-        })
     }
 
     /// How long a page may take.

@@ -10,13 +10,14 @@
 //! No task, future or timer for a replica, unless the queue of its connection or shard is full.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{Consistency, HostId, WriteTime};
+use hashbrown::HashMap;
 use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::{fence_of, tables_of};
@@ -58,7 +59,7 @@ pub(crate) struct InFlightWrites {
 /// The response handlers of one shard.
 #[derive(Default)]
 struct ResponseHandlers {
-    open: RefCell<BTreeMap<usize, Box<WriteResponseHandler>>>,
+    open: RefCell<HashMap<usize, Box<WriteResponseHandler>>>,
     next_id: Cell<usize>,
     has_open: Notify,
     /// Those that this shard has applied, in the order of its log.
@@ -409,10 +410,12 @@ impl InFlightWrites {
     pub(crate) fn expire(&self, until: Deadline) {
         let open = self.handlers.open.borrow();
         let late = open.iter().filter(|(_, handler)| handler.deadline <= until);
-        let timed_out: Vec<_> = late
+        let mut timed_out: Vec<_> = late
             .flat_map(|(id, handler)| handler.quorum.pending().map(|host| (*id, host)))
             .collect();
         drop(open);
+        // The order of the map is random, and a simulation must repeat.
+        timed_out.sort_by_key(|(id, _)| *id);
         for (id, host) in timed_out {
             self.count_response(
                 id,

@@ -45,8 +45,12 @@ impl LocalShards {
         Ok(result)
     }
 
-    /// As [`LocalShards::read_local`], if this shard can do it by a few look-ups.
-    pub(crate) fn read_local_now(
+    /// As [`LocalShards::read_local`], if this shard can do it by a few look-ups. The rows may be told when the position is
+    /// durable.
+    ///
+    /// # Errors
+    /// As [`LocalShards::read_local`].
+    pub fn read_local_now(
         &self,
         table: &Arc<Table>,
         command: &ReadCommand,
