@@ -17,6 +17,7 @@ use crate::losses::Loss;
 use crate::run_scan::Bounds;
 use crate::scan::ViewScan;
 use crate::state::LsmState;
+use crate::table::LastBlocks;
 use crate::verify;
 use crate::view::{OnLoss, View};
 
@@ -82,6 +83,7 @@ impl LsmEngine {
             view: self.state.view().ok(),
             lost,
             options: ReadOptions::default(),
+            last_blocks: LastBlocks::default(),
         }
     }
 
@@ -96,7 +98,7 @@ impl Engine for LsmEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.state
             .view()?
-            .get(key, OnLoss::Fails, ReadOptions::default())
+            .get(key, OnLoss::Fails, ReadOptions::default(), None)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
@@ -255,6 +257,7 @@ struct LsmSnapshot {
     view: Option<Arc<View>>,
     lost: OnLoss,
     options: ReadOptions,
+    last_blocks: LastBlocks,
 }
 
 impl LsmSnapshot {
@@ -265,7 +268,8 @@ impl LsmSnapshot {
 
 impl Snapshot for LsmSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.view()?.get(key, self.lost, self.options)
+        let last_blocks = self.options.bypass_cache.then_some(&self.last_blocks);
+        self.view()?.get(key, self.lost, self.options, last_blocks)
     }
 
     fn multi_get(&self, keys: &[&[u8]], out: &mut Vec<Option<Bytes>>) -> Result<(), Error> {

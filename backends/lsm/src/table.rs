@@ -22,5 +22,6 @@ mod reader;
 pub(crate) use cache_counters::{CacheCounters, FileCounters};
 pub(crate) use cursor::{Opened, TableCursor};
 pub(crate) use data_block::prefetch_restart_points;
+pub(crate) use last_blocks::LastBlocks;
 pub(crate) use pin_budget::PinBudget;
 pub(crate) use reader::{Lookup, TableReader};

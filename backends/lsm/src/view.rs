@@ -14,7 +14,7 @@ use crate::error::translate;
 use crate::filter_limit;
 use crate::losses::Loss;
 use crate::opener::{OpenTree, Opener};
-use crate::table::{FileCounters, Lookup, TableReader, prefetch_restart_points};
+use crate::table::{FileCounters, LastBlocks, Lookup, TableReader, prefetch_restart_points};
 
 /// Reads see all of a view: its tables are those of one version.
 const EVERYTHING: SeqNo = SeqNo::MAX;
@@ -156,6 +156,7 @@ impl View {
         key: &[u8],
         lost: OnLoss,
         options: ReadOptions,
+        last_blocks: Option<&LastBlocks>,
     ) -> Result<Option<Bytes>, Error> {
         if key.is_empty() {
             return Ok(None);
@@ -168,7 +169,9 @@ impl View {
             return self.get_after(loss, key);
         }
         let readers = self.runs.iter().filter_map(|run| table_for(run, key));
-        Ok(self.first_version(readers, key, options)?.into_value())
+        Ok(self
+            .first_version(readers, key, options, last_blocks)?
+            .into_value())
     }
 
     fn first_version<'a>(
@@ -176,11 +179,12 @@ impl View {
         readers: impl Iterator<Item = &'a TableReader>,
         key: &[u8],
         options: ReadOptions,
+        last_blocks: Option<&LastBlocks>,
     ) -> Result<Lookup, Error> {
         let hash = BloomBuilder::get_hash(key);
         for reader in readers {
             match reader
-                .get(key, hash, options)
+                .get(key, hash, options, last_blocks)
                 .map_err(|error| self.failed("read a value", error))?
             {
                 Lookup::Absent => {}
@@ -234,7 +238,7 @@ impl View {
                 let Some((run, (_, _, block))) =
                     place.and_then(|(run, block)| Some((run, blocks.get(block)?)))
                 else {
-                    out.push(self.get(key, lost, options)?);
+                    out.push(self.get(key, lost, options, None)?);
                     continue;
                 };
                 let newer = self
@@ -242,7 +246,7 @@ impl View {
                     .iter()
                     .take(run)
                     .filter_map(|run| table_for(run, key));
-                let found = match self.first_version(newer, key, options)? {
+                let found = match self.first_version(newer, key, options, None)? {
                     Lookup::Absent => Lookup::in_block(block, key)
                         .map_err(|error| self.failed("read a value", error))?,
                     found => found,

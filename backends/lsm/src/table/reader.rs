@@ -16,7 +16,7 @@ use super::block_index::BlockIndex;
 use super::bloom::Bloom;
 use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
-use super::last_blocks;
+use super::last_blocks::LastBlocks;
 use super::pin_budget::PinBudget;
 
 /// A block that is decoded for pinning grows to at most so many times its size.
@@ -139,6 +139,7 @@ impl TableReader {
         key: &[u8],
         hash: u64,
         options: ReadOptions,
+        last_blocks: Option<&LastBlocks>,
     ) -> lsm_tree::Result<Lookup> {
         if !self.is_partitioned() {
             return self.get_unpartitioned(key, hash);
@@ -146,10 +147,20 @@ impl TableReader {
         if self.uses_filter && !self.may_contain(key, hash, options)? {
             return Ok(Lookup::Absent);
         }
-        match self.find_block(key, options)? {
-            Some(handle) => Lookup::in_block(&self.data_block(&handle, key, options)?, key),
-            None => Ok(Lookup::Absent),
+        let Some(handle) = self.find_block(key, options)? else {
+            return Ok(Lookup::Absent);
+        };
+        let (table, offset) = (self.table.id(), *handle.offset());
+        if let Some(block) = last_blocks.and_then(|last| last.get(table, offset)) {
+            self.cache_counters.count(key, true);
+            return Lookup::in_block(&block, key);
         }
+        let block = self.data_block(&handle, key, options)?;
+        let found = Lookup::in_block(&block, key);
+        if let Some(last) = last_blocks {
+            last.put(table, offset, block);
+        }
+        found
     }
 
     pub(super) const fn is_partitioned(&self) -> bool {
@@ -326,18 +337,9 @@ impl TableReader {
         if let Some(block) = self.cached_block(handle, key) {
             return Ok(block);
         }
-        if options.bypass_cache
-            && let Some(block) = last_blocks::get(self.id, *handle.offset())
-        {
-            self.cache_counters.count(key, true);
-            return self.checked(Ok(block));
-        }
-        let block = self.read(handle, BlockType::Data, options)?.data.into();
+        let block = self.read(handle, BlockType::Data, options)?;
         self.cache_counters.count(key, false);
-        if options.bypass_cache {
-            last_blocks::put(self.id, *handle.offset(), &block);
-        }
-        Ok(block)
+        Ok(block.data.into())
     }
 
     fn pin_top<'a, T>(
