@@ -12,16 +12,18 @@ use std::path::{Path, PathBuf};
 
 use cql_protocol::{Consistency, OutgoingParameters};
 use messina_tests::node::Node;
+use messina_tests::program;
 
-use crate::{OPTIONS, post, request};
+use crate::cluster::{OPTIONS, post, request};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const POINTS: &str = "/v2/error_injection/injection";
 const KEYSPACE: &str = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
 
 async fn single(more: &[&str]) -> Node {
     let options = [&OPTIONS, more, &["--num-tokens", "4"]].concat();
-    Node::start_cluster(PROGRAM, &[2], &options).await.remove(0)
+    Node::start_cluster(program(), &[2], &options)
+        .await
+        .remove(0)
 }
 
 /// Runs a statement for each line, at ALL.

@@ -8,12 +8,15 @@ use cql_protocol::Consistency::{All, One, Quorum};
 use cql_protocol::{Event, EventType, TopologyChange};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
+use messina_tests::program;
 use rustix::process::Signal;
 use tokio::time::timeout;
 
-use crate::journal::Journal;
-use crate::migration::move_path;
-use crate::{OPTIONS, cluster, host_id, post, request, texts, until_all_are_up, until_log_says};
+use crate::cluster::journal::Journal;
+use crate::cluster::migration::move_path;
+use crate::cluster::{
+    OPTIONS, cluster, host_id, post, request, texts, until_all_are_up, until_log_says,
+};
 
 /// Fewer tokens make fewer tablets.
 const TOKENS: [&str; 2] = ["--num-tokens", "4"];
@@ -63,7 +66,7 @@ async fn until_one_is_down(nodes: &[Node]) {
 #[tokio::test]
 async fn one_node_grows_to_three_and_is_lost_and_replaced() {
     let options = [&OPTIONS[..], &TOKENS].concat();
-    let mut nodes = Node::start_cluster(env!("CARGO_BIN_EXE_messina-node"), &[2], &options).await;
+    let mut nodes = Node::start_cluster(program(), &[2], &options).await;
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}",
         "CREATE TABLE k.t (p int PRIMARY KEY)",

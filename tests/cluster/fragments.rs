@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::cluster;
-use crate::virtual_tables::select;
+use crate::cluster::cluster;
+use crate::cluster::virtual_tables::select;
 
 #[tokio::test]
 async fn fragments_do_not_depend_on_where_reads_and_pages_end() {

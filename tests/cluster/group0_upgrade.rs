@@ -6,12 +6,12 @@ use cql_protocol::Consistency;
 use messina_tests::node::Node;
 use tokio::time::{sleep, timeout};
 
-use crate::journal::Journal;
-use crate::recovery::{
+use crate::cluster::journal::Journal;
+use crate::cluster::recovery::{
     CREATE, LEAVE, POST_RAFT, assert_invalid, execute, inject, recover, restart, start,
     until_state, until_voters,
 };
-use crate::{cluster, until_all_are_up, until_log_says, until_rows};
+use crate::cluster::{cluster, until_all_are_up, until_log_says, until_rows};
 
 const OPTION: &str = "--consistent-cluster-management";
 const INJECTIONS: &str = "--error-injections-at-startup";

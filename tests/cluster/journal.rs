@@ -12,7 +12,7 @@ use scylla::client::session_builder::SessionBuilder;
 use scylla::statement::prepared::PreparedStatement;
 use tokio::time::{sleep, timeout};
 
-use crate::keys;
+use crate::cluster::keys;
 
 const CLIENTS: usize = 2;
 

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use messina_tests::node::Node;
 use tokio::time::sleep;
 
-use crate::journal::Journal;
-use crate::{cluster, host_id, inject, post, request, texts, until_all_are_up};
+use crate::cluster::journal::Journal;
+use crate::cluster::{cluster, host_id, inject, post, request, texts, until_all_are_up};
 
 /// That of the `int` 0.
 const TOKEN: i64 = -3_485_513_579_396_041_028;

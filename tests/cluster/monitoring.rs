@@ -10,7 +10,7 @@ use scylla::statement::batch::Batch;
 use scylla::statement::unprepared::Statement;
 use serde_json::{Value, json};
 
-use crate::cluster;
+use crate::cluster::cluster;
 
 async fn get(node: &Node, path: &str) -> Value {
     let (status, body) = node.api("GET", path).await.unwrap();

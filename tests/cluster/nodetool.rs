@@ -6,10 +6,11 @@ use std::path::Path;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
+use messina_tests::program;
 use serde_json::{Value, json};
 
-use crate::virtual_tables::select;
-use crate::{OPTIONS, cluster};
+use crate::cluster::virtual_tables::select;
+use crate::cluster::{OPTIONS, cluster};
 
 async fn run(node: &Node, line: &str) -> Result<String, String> {
     node.nodetool(&Vec::from_iter(line.split(' '))).await
@@ -180,7 +181,7 @@ async fn compactions_pause_until_writes_would_suffer_and_are_recorded() {
 #[tokio::test]
 async fn an_engine_with_its_own_threads_cannot_pause() {
     let options = [&OPTIONS[..], &["--backend=fjall"]].concat();
-    let node = Node::start(env!("CARGO_BIN_EXE_messina-node"), 1, &options).await;
+    let node = Node::start(program(), 1, &options).await;
     assert!(
         run(&node, "disableautocompaction")
             .await

@@ -4,12 +4,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use cql_protocol::{Consistency, ErrorCode};
+use messina_tests::client::cheap_hash;
 use messina_tests::client::{Connection, SUPERUSER};
-use messina_tests::machine::cheap_hash;
 use messina_tests::node::Node;
+use messina_tests::program;
 use tokio::time::{sleep, timeout};
 
-use crate::{cluster, keys, texts, until_log_says, until_rows};
+use crate::cluster::{cluster, keys, texts, until_log_says, until_rows};
 
 pub(crate) const POST_RAFT: &str = "use_post_raft_procedures";
 pub(crate) const CREATE: &str = "CREATE TABLE k.after (p int PRIMARY KEY)";
@@ -157,7 +158,11 @@ async fn a_node_that_joins_after_a_recovery_stops_a_former_member() {
     let (mut nodes, ids) = without_majority().await;
     recover(&nodes[3], &nodes[..2]).await.unwrap();
     // At the address of the node that it replaces, which the other former member knows.
-    let options = [&crate::OPTIONS[..], &["--replace-node-first-boot", &ids[1]]].concat();
+    let options = [
+        &crate::cluster::OPTIONS[..],
+        &["--replace-node-first-boot", &ids[1]],
+    ]
+    .concat();
     let mut later = nodes[2].new_peer(2, &options);
     assert_eq!(later.address(), nodes[1].address());
     start(&mut later, &[]).await;
@@ -355,7 +360,7 @@ async fn a_tablet_row_that_stops_the_start_is_repaired_offline() {
     execute(node, &["INSERT INTO k.t (p) VALUES (1)"]).await;
     let (workdir, id) = (node.workdir(), host_id(node).await);
     let local = |line: &str, expected: &str| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_messina-node"));
+        let mut command = Command::new(program());
         command
             .arg("local")
             .args(line.split(' '))

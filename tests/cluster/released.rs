@@ -9,11 +9,11 @@ use std::process::Command;
 use cql_protocol::{Consistency, OutgoingParameters};
 use messina::boot::VERSIONS;
 use messina_tests::node::Node;
+use messina_tests::program;
 use rstest::rstest;
 
-use crate::{OPTIONS, request, until_all_are_up, until_rows};
+use crate::cluster::{OPTIONS, request, until_all_are_up, until_rows};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/released");
 
 type Rows = Vec<Vec<Option<Vec<u8>>>>;
@@ -56,7 +56,7 @@ async fn content(node: &Node, level: Consistency) -> Vec<Rows> {
 
 async fn expected_content() -> Vec<Rows> {
     let options = [&OPTIONS[..], &["--commitlog-sync", "periodic"]].concat();
-    let node = Node::start(PROGRAM, 1, &options).await;
+    let node = Node::start(program(), 1, &options).await;
     let mut client = node.connect().await;
     for statement in ["flushed", "logged"].into_iter().flat_map(statements) {
         client
@@ -76,7 +76,7 @@ async fn expected_content() -> Vec<Rows> {
 async fn a_released_directory_opens_with_every_row(#[case] archive: &str, #[case] shards: &[u32]) {
     let expected = expected_content().await;
     let prepare = |node, workdir: &Path| unpack(archive, node, workdir);
-    let mut nodes = Node::start_cluster_on(prepare, PROGRAM, shards, &OPTIONS).await;
+    let mut nodes = Node::start_cluster_on(prepare, program(), shards, &OPTIONS).await;
     until_all_are_up(&nodes).await;
     for node in &nodes {
         assert_eq!(content(node, Consistency::One).await, expected);

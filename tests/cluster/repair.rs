@@ -7,8 +7,8 @@ use cql_protocol::Consistency::{self, All, One};
 use messina_tests::node::Node;
 use rstest::rstest;
 
-use crate::storage::{metric, until};
-use crate::{cluster, inject, post, request};
+use crate::cluster::storage::{metric, until};
+use crate::cluster::{cluster, inject, post, request};
 
 const ROWS: usize = 6_000;
 const SELECT: &str = "SELECT c FROM k.r WHERE v > '' ALLOW FILTERING";
@@ -154,7 +154,7 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     assert!(status.contains("lost with a damaged block"), "{status}");
     let kept = Vec::from_iter((0..2_000).step_by(8).map(|row| row.to_string()));
     // Without its deletion, an outdated row must not merge with a new write.
-    crate::until_all_are_up(&nodes).await;
+    crate::cluster::until_all_are_up(&nodes).await;
     for rows in Vec::from_iter(deleted.iter().step_by(2).chain(&kept).cloned()).chunks(50) {
         request(
             &nodes[0],

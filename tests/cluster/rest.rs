@@ -3,8 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use messina_tests::client::SUPERUSER;
-use messina_tests::machine::cheap_hash;
+use messina_tests::client::cheap_hash;
 use messina_tests::node::Node;
+use messina_tests::program;
 
 const TRACING: &str = "/storage_service/trace_probability?probability=0";
 
@@ -37,7 +38,7 @@ async fn protected_endpoints_need_a_superuser_or_the_token_and_are_audited() {
         "--log-level=debug",
         &hash,
     ];
-    let mut node = Node::start(env!("CARGO_BIN_EXE_messina-node"), 1, &options).await;
+    let mut node = Node::start(program(), 1, &options).await;
     let mut client = node.connect().await;
     let create = format!(
         "CREATE ROLE ann WITH HASHED PASSWORD = '{}' AND LOGIN = true",

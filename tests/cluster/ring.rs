@@ -6,8 +6,8 @@ use cql_protocol::Consistency::One;
 use messina_tests::node::Node;
 use serde_json::Value;
 
-use crate::elastic::settle;
-use crate::{OPTIONS, cluster, post, request, texts, until_rows};
+use crate::cluster::elastic::settle;
+use crate::cluster::{OPTIONS, cluster, post, request, texts, until_rows};
 
 async fn get(node: &Node, path: &str) -> Value {
     let (status, body) = node.api("GET", path).await.unwrap();

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
+use messina_tests::program;
 
-use crate::recovery::{ENTER, assert_invalid, execute, restart};
-use crate::{OPTIONS, cluster, texts, until_all_are_up, until_rows};
+use crate::cluster::recovery::{ENTER, assert_invalid, execute, restart};
+use crate::cluster::{OPTIONS, cluster, texts, until_all_are_up, until_rows};
 
 const LOGINS: [&str; 2] = [
     "--authenticator=PasswordAuthenticator",
@@ -66,7 +67,7 @@ async fn a_dump_of_cassandra_keeps_its_passwords_and_permissions() {
     let mut client = node.connect().await;
     // Or cqlsh's COPY fails.
     let select = "replication FROM system_schema.keyspaces WHERE keyspace_name = 'system_auth'";
-    let keyspace = crate::virtual_tables::select(&mut client, select, None).await;
+    let keyspace = crate::cluster::virtual_tables::select(&mut client, select, None).await;
     assert!(keyspace[0].to_string().contains("SimpleStrategy"));
     for (table, lines) in DUMP {
         for line in lines.lines() {
@@ -144,12 +145,8 @@ async fn a_dump_of_cassandra_keeps_its_passwords_and_permissions() {
 #[tokio::test]
 async fn the_upgrade_fails_in_time_without_a_quorum_and_ends_with_all_nodes() {
     let off = ["--consistent-cluster-management", "false"];
-    let mut nodes = Node::start_cluster(
-        env!("CARGO_BIN_EXE_messina-node"),
-        &[1, 1],
-        &[&OPTIONS[..], &LOGINS, &off].concat(),
-    )
-    .await;
+    let mut nodes =
+        Node::start_cluster(program(), &[1, 1], &[&OPTIONS[..], &LOGINS, &off].concat()).await;
     nodes[0]
         .connect()
         .await

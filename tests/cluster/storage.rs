@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use messina_tests::node::Node;
+use messina_tests::program;
 use tokio::time::{sleep, timeout};
 
-use crate::OPTIONS;
+use crate::cluster::OPTIONS;
 
 const PARTITIONS: &str = "SELECT partition_key, CAST(rows AS text) FROM system.large_partitions WHERE keyspace_name = 'k' AND table_name = 't'";
 const ROWS: &str = "SELECT partition_key, clustering_key FROM system.large_rows";
@@ -20,7 +21,7 @@ async fn start(backend: &str) -> Node {
         "--compaction-rows-count-warning-threshold=5",
     ];
     let options = [&OPTIONS[..], &options].concat();
-    let node = Node::start_cluster(env!("CARGO_BIN_EXE_messina-node"), &[2], &options)
+    let node = Node::start_cluster(program(), &[2], &options)
         .await
         .remove(0);
     execute(&node, "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}").await;

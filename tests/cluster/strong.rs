@@ -8,13 +8,14 @@ use std::time::Duration;
 use cql_protocol::Consistency::{One, Quorum};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
+use messina_tests::program;
 use rustix::process::Signal;
 use scylla::client::session::Session;
 use scylla::client::session_builder::SessionBuilder;
 
-use crate::disk::Disk;
-use crate::storage::{metric, until};
-use crate::{OPTIONS, cluster, keys, request, until_all_are_up};
+use crate::cluster::disk::Disk;
+use crate::cluster::storage::{metric, until};
+use crate::cluster::{OPTIONS, cluster, keys, request, until_all_are_up};
 
 const WRITERS: i32 = 8;
 
@@ -23,7 +24,7 @@ async fn strong_cluster(shards: &[u32]) -> Vec<Node> {
 }
 
 async fn strong_cluster_on(prepare: impl Fn(u8, &Path), shards: &[u32]) -> Vec<Node> {
-    let program = env!("CARGO_BIN_EXE_messina-node");
+    let program = program();
     let nodes = Node::start_cluster_on(prepare, program, shards, &OPTIONS).await;
     until_all_are_up(&nodes).await;
     for statement in [
@@ -135,7 +136,12 @@ async fn killing_one_node_and_all_loses_nothing_acknowledged() {
 async fn a_power_loss_of_all_nodes_loses_nothing_acknowledged() {
     let disks = match Result::<Vec<_>, _>::from_iter((0..3).map(|_| Disk::mount())) {
         Ok(disks) => disks,
-        Err(why) => return println!("skipped, cannot mount a loop device: {why}"),
+        Err(why) => {
+            return backend_trials::skip(
+                "power loss, three nodes",
+                &format!("cannot mount a loop device: {why}"),
+            );
+        }
     };
     let link = |number: u8, workdir: &Path| disks[usize::from(number - 1)].link(workdir);
     let (mut nodes, load) = (strong_cluster_on(link, &[2; 3]).await, Load::default());

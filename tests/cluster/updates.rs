@@ -3,7 +3,7 @@
 use cql_protocol::Consistency::{All, One};
 use messina_tests::node::Node;
 
-use crate::{cluster, request};
+use crate::cluster::{cluster, request};
 
 /// For longer than the default of the contention timeout, and shorter than that of counters.
 async fn delay(node: &Node, point: &str) {

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use cql_protocol::Consistency;
 use messina::boot::VERSIONS;
 use messina_tests::node::Node;
+use messina_tests::program;
 
-use crate::elastic::{assert_spread_over, grow};
-use crate::journal::Journal;
-use crate::{OPTIONS, post, request, until_all_are_up, until_rows};
+use crate::cluster::elastic::{assert_spread_over, grow};
+use crate::cluster::journal::Journal;
+use crate::cluster::{OPTIONS, post, request, until_all_are_up, until_rows};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const INJECTIONS: &str = "--error-injections-at-startup";
 
 async fn start_old_cluster() -> Vec<Node> {
@@ -24,8 +24,8 @@ async fn start_old_cluster() -> Vec<Node> {
         node_cluster::MIGRATION_FEATURE
     );
     let (program, more) = match std::env::var("MESSINA_UPGRADE_FROM") {
-        Ok(program) => (program, Vec::new()),
-        Err(_) => (PROGRAM.to_owned(), vec![INJECTIONS, &suppress]),
+        Ok(program) => (program.into(), Vec::new()),
+        Err(_) => (program().to_owned(), vec![INJECTIONS, &suppress]),
     };
     let nodes = Node::start_cluster(program, &[1, 2, 1], &[&OPTIONS[..], &more].concat()).await;
     until_all_are_up(&nodes).await;
@@ -78,7 +78,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
                 post(&nodes[other], "/raft/trigger_snapshot/0").await;
             }
             journal.some_steps().await;
-            nodes[upgraded].set_program(PROGRAM);
+            nodes[upgraded].set_program(program());
             nodes[upgraded].forget_option(INJECTIONS);
             nodes[upgraded].start_again(2).await;
             until_all_are_up(&nodes).await;
@@ -92,7 +92,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
                             .to_string()
                             .contains("older release")
                     };
-                    crate::monitoring::until(
+                    crate::cluster::monitoring::until(
                         &nodes[upgraded],
                         "/messina/cluster/overview",
                         is_explained,

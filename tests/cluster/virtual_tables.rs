@@ -7,7 +7,7 @@ use messina_tests::client::{Connection, one};
 use serde_json::{Value, json};
 use system_tables::{HomeKind, catalog};
 
-use crate::cluster;
+use crate::cluster::cluster;
 
 /// All pages of `SELECT JSON {rest}`.
 pub(crate) async fn select(

@@ -21,7 +21,7 @@ def mortal_cluster():
 def small_disks(tmp_path):
     mount = ["unshare", "--map-root-user", "--mount", "mount", "-t", "tmpfs", "tmpfs", tmp_path]
     if subprocess.run(mount, check=False).returncode != 0:
-        pytest.skip("this system does not let a user namespace mount a tmpfs")
+        pytest.skip("full disk: this system does not let a user namespace mount a tmpfs")
     with start(2, Path(__file__).with_name("small-disk")) as cluster:
         yield cluster
 

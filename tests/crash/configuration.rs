@@ -2,11 +2,10 @@
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
+use messina_tests::program;
 use messina_tests::render::{Outcome, render};
 use rustix::process::Signal;
 use tokio::net::TcpStream;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 
 #[tokio::test]
 async fn names_that_a_release_retyped_are_kept() {
@@ -19,7 +18,7 @@ async fn names_that_a_release_retyped_are_kept() {
     let write = |text: &str| std::fs::write(&file, text).unwrap();
     // What the releases made of the second file.
     write("cluster_name: '2024.1'\ndc: 'false'\nrack: '1'\n");
-    let mut node = Node::start(PROGRAM, 1, &["--options-file", file.to_str().unwrap()]).await;
+    let mut node = Node::start(program(), 1, &["--options-file", file.to_str().unwrap()]).await;
     node.kill();
     let names = "cluster_name: 2024.10\ndc: no\nrack: 01\n";
     write(names);
@@ -55,7 +54,7 @@ async fn clients_do_not_take_the_files_that_storage_needs() {
     let arguments = [
         "--commitlog-segment-size-in-mb=1",
         "--batch-size-fail-threshold-in-kb=256",
-        PROGRAM,
+        program(),
     ];
     let limited = concat!(env!("CARGO_MANIFEST_DIR"), "/crash/few-files");
     let mut node = Node::start(limited, 1, &arguments).await;

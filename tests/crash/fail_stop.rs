@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
+use messina_tests::program;
 use rustix::process::Signal;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 
 /// What the process ends with when a promise cannot be kept.
 const FAIL_STOP: Option<i32> = Some(3);
@@ -29,7 +28,7 @@ async fn inject(node: &Node, point: &str, action: &str) {
 
 #[tokio::test]
 async fn a_log_on_a_full_disk_costs_nothing_but_the_log() {
-    let mut node = Node::start_logging_to("/dev/full", PROGRAM, 1, &[]).await;
+    let mut node = Node::start_logging_to("/dev/full", program(), 1, &[]).await;
     let mut connection = node.connect().await;
     create_table(&mut connection).await;
     connection.query("DROP TABLE k.t").await.unwrap();
@@ -55,7 +54,7 @@ async fn a_hangup_makes_the_node_read_its_options_again() {
     };
     write(4_000);
     let arguments = ["--options-file", file.to_str().unwrap()];
-    let mut node = Node::start(PROGRAM, 1, &arguments).await;
+    let mut node = Node::start(program(), 1, &arguments).await;
     let option = "/v2/config/read_request_timeout_in_ms";
     assert_eq!(node.api("GET", option).await.unwrap().1, "4000");
     write(3_000);
@@ -71,7 +70,7 @@ async fn a_hangup_makes_the_node_read_its_options_again() {
 
 #[tokio::test]
 async fn a_second_signal_ends_a_node_that_does_not_stop() {
-    let mut node = Node::start(PROGRAM, 1, &[]).await;
+    let mut node = Node::start(program(), 1, &[]).await;
     inject(&node, "stop_begins", "await_message").await;
     node.signal(Signal::TERM);
     node.until_api_says("/storage_service/operation_mode", "\"DRAINING\"")
@@ -89,7 +88,7 @@ async fn a_second_signal_ends_a_node_that_does_not_stop() {
 
 #[tokio::test]
 async fn a_panic_ends_one_connection_or_the_whole_node() {
-    let mut node = Node::start(PROGRAM, 1, &[]).await;
+    let mut node = Node::start(program(), 1, &[]).await;
     let mut connection = node.connect().await;
     create_table(&mut connection).await;
     inject(&node, "connection_begins", "panic").await;
@@ -110,7 +109,7 @@ async fn a_panic_ends_one_connection_or_the_whole_node() {
 async fn points_are_enabled_from_the_start() {
     let points = "[{name: group0_keep_after, action: custom, rows: 7}]";
     let arguments = ["--error-injections-at-startup", points];
-    let mut node = Node::start(PROGRAM, 1, &arguments).await;
+    let mut node = Node::start(program(), 1, &arguments).await;
     let path = "/v2/error_injection/injection/group0_keep_after";
     let (_, state) = node.api("GET", path).await.unwrap();
     let expected = r#"[{"enabled":true,"parameters":[{"key":"rows","value":"7"}]}]"#;
@@ -123,7 +122,7 @@ async fn points_are_enabled_from_the_start() {
 
 #[tokio::test]
 async fn a_node_whose_directory_is_gone_still_stops() {
-    let mut node = Node::start(PROGRAM, 1, &[]).await;
+    let mut node = Node::start(program(), 1, &[]).await;
     create_table(&mut node.connect().await).await;
     // It fails when the engine makes a file meanwhile.
     while std::fs::remove_dir_all(node.workdir()).is_err() {}

@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use messina_tests::client::{ClientError, Connection};
 use messina_tests::node::Node;
+use messina_tests::program;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const TIMEOUT: Duration = Duration::from_secs(60);
 const CLIENTS: usize = 8;
 const VALUES: usize = 5;
@@ -60,7 +60,7 @@ async fn rows(connection: &mut Connection, select: &str) -> BTreeSet<Vec<Option<
 
 #[tokio::test]
 async fn indexes_and_views_survive_kill_9() {
-    let mut node = Node::start(PROGRAM, 2, &crate::ARGUMENTS).await;
+    let mut node = Node::start(program(), 2, &crate::crash::ARGUMENTS).await;
     let mut connection = node.connect().await;
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",

@@ -5,8 +5,7 @@ use std::process::Command;
 
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
+use messina_tests::program;
 
 /// The bytes of the last comment that could be carried out.
 const COMMENT: usize = 261_457;
@@ -47,7 +46,7 @@ async fn check(connection: &mut Connection) {
 /// Its group 0 log ends with a change that the version that wrote it could never carry out: it did not start any more.
 #[tokio::test]
 async fn a_directory_whose_node_did_not_start_any_more_opens_with_every_row() {
-    let mut node = Node::start_on(unpack("first"), PROGRAM, 3).await;
+    let mut node = Node::start_on(unpack("first"), program(), 3).await;
     let mut connection = node.connect().await;
     check(&mut connection).await;
     let text = "SELECT comment FROM system_schema.tables WHERE keyspace_name = 'shop' AND table_name = 'emptied'";
@@ -74,7 +73,7 @@ async fn a_directory_whose_node_did_not_start_any_more_opens_with_every_row() {
 /// It says that its engine is called fjall, which is another one since.
 #[tokio::test]
 async fn a_directory_of_the_engine_that_was_called_fjall_opens_with_every_row() {
-    let mut node = Node::start_on(unpack("second"), PROGRAM, 3).await;
+    let mut node = Node::start_on(unpack("second"), program(), 3).await;
     check(&mut node.connect().await).await;
     node.kill();
     node.start_again(1).await;

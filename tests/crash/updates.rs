@@ -6,11 +6,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use messina_tests::client::{ClientError, Connection};
 use messina_tests::node::Node;
+use messina_tests::program;
 use rstest::rstest;
 use tokio::sync::watch;
 use tokio::time::timeout;
-
-const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 
 /// The shards of each start.
 const SHARDS: [u32; 4] = [2, 1, 3, 2];
@@ -79,8 +78,8 @@ async fn count(
 #[case(Kind::Counter, "batch")]
 #[tokio::test]
 async fn updates_survive_kill_9(#[case] kind: Kind, #[case] sync: &str) {
-    let arguments = [&crate::ARGUMENTS[..], &["--commitlog-sync", sync]].concat();
-    let mut node = Node::start(PROGRAM, SHARDS[0], &arguments).await;
+    let arguments = [&crate::crash::ARGUMENTS[..], &["--commitlog-sync", sync]].concat();
+    let mut node = Node::start(program(), SHARDS[0], &arguments).await;
     let mut connection = node.connect().await;
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",

@@ -7,7 +7,7 @@ use cql_protocol::{ErrorCode, OutgoingValues};
 use cql_types::Bound;
 use messina_tests::client::{ClientError, Connection, one};
 
-use crate::model::{Columns, Register, Rng};
+use crate::crash::model::{Columns, Register, Rng};
 
 /// Rows of each writer of rows.
 const ROWS: i32 = 40;

@@ -1,10 +1,11 @@
 //! What clients leave in the log of a node at its usual level.
 
 use messina_tests::node::Node;
+use messina_tests::program;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::run::PASSWORD;
+use crate::golden::run::PASSWORD;
 
 #[tokio::test]
 async fn the_log_has_ddl_and_a_missing_authorizer_but_no_negotiation() {
@@ -13,7 +14,7 @@ async fn the_log_has_ddl_and_a_missing_authorizer_but_no_negotiation() {
         "--authorizer",
         "CassandraAuthorizer",
     ];
-    let mut node = Node::start(env!("CARGO_BIN_EXE_messina-node"), 1, &options).await;
+    let mut node = Node::start(program(), 1, &options).await;
     let mut newer = TcpStream::connect(node.address()).await.unwrap();
     newer.write_all(&[6, 0, 0, 0, 5, 0, 0, 0, 0]).await.unwrap();
     assert!(newer.read_to_end(&mut Vec::new()).await.unwrap() > 0);

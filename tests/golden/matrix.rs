@@ -7,7 +7,7 @@ use cql_protocol::ErrorCode;
 use cql_syntax::Permission;
 use messina_tests::client::SUPERUSER;
 
-use crate::run::{PASSWORD, log_in};
+use crate::golden::run::{PASSWORD, log_in};
 
 /// The words of the first column, the statement, and what undoes it.
 fn entries() -> impl Iterator<Item = (Vec<&'static str>, &'static str, Option<&'static str>)> {

@@ -14,7 +14,7 @@ use messina_tests::literal::Literals;
 use messina_tests::node::Node;
 use messina_tests::render::{Outcome, render};
 
-use crate::script::{Action, Request, Script, Step};
+use crate::golden::script::{Action, Request, Script, Step};
 
 /// More pages than this are a server that never ends.
 const PAGES_MAX: usize = 100;

@@ -1,9 +1,10 @@
 //! A node that writes down all that it can, and the search for passwords and hashes in what it has written.
 
 use messina_tests::node::Node;
+use messina_tests::program;
 
-use crate::run::{PASSWORD, log_in};
-use crate::script::Script;
+use crate::golden::run::{PASSWORD, log_in};
+use crate::golden::script::Script;
 
 pub(crate) const LOGINS: [&str; 2] = [
     "--authenticator=PasswordAuthenticator",
@@ -23,12 +24,7 @@ pub(crate) async fn verbose_node() -> Node {
         "--audit=log,table",
         "--audit-categories=AUTH,DCL,DDL,DML,QUERY,ADMIN,PREPARE,OTHER,ERROR",
     ];
-    let node = Node::start(
-        env!("CARGO_BIN_EXE_messina-node"),
-        2,
-        &[&LOGINS[..], &options].concat(),
-    )
-    .await;
+    let node = Node::start(program(), 2, &[&LOGINS[..], &options].concat()).await;
     node.until_api_says("/storage_service/native_transport", "true")
         .await;
     assert_eq!(

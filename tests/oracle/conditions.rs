@@ -2,9 +2,9 @@
 
 use cql_types::CqlType;
 
-use crate::table::{Column, Table, bindable, names, values};
-use crate::values::{Generator, commas};
-use crate::writes::{assignment, part, term};
+use crate::oracle::table::{Column, Table, bindable, names, values};
+use crate::oracle::values::{Generator, commas};
+use crate::oracle::writes::{assignment, part, term};
 
 pub(crate) fn write(table: &Table, generator: &mut Generator) -> String {
     let partition = Vec::from_iter(table.partition.iter().map(|column| column.usual(generator)));

@@ -1,7 +1,7 @@
 //! Updates and deletions of counters.
 
-use crate::table::{Table, bindable, names};
-use crate::values::{Generator, commas};
+use crate::oracle::table::{Table, bindable, names};
+use crate::oracle::values::{Generator, commas};
 
 /// The step of a program behind which it only deletes: in Cassandra, the result of an increment after a deletion is undefined.
 pub(crate) const LAST_INCREMENT: i64 = 35;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use cql_types::CqlType;
 
-use crate::table::{Table, names};
-use crate::values::Generator;
+use crate::oracle::table::{Table, names};
+use crate::oracle::values::Generator;
 
 /// The type of regular column `number`.
 pub(crate) fn regular_type(number: usize) -> CqlType {

@@ -2,8 +2,8 @@
 
 use cql_types::CqlType;
 
-use crate::table::{Column, Table, Workload, bindable, names, values};
-use crate::values::{Generator, commas, is_number};
+use crate::oracle::table::{Column, Table, Workload, bindable, names, values};
+use crate::oracle::values::{Generator, commas, is_number};
 
 pub(crate) fn select(table: &Table, generator: &mut Generator) -> String {
     let (columns, key) = (table.columns(), names(&table.partition));

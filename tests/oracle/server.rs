@@ -7,8 +7,8 @@ use cql_types::Bound;
 use messina_tests::client::{Connection, one};
 use messina_tests::render::{Outcome, comparable, render};
 
-use crate::table::{Table, Workload};
-use crate::values::serialized;
+use crate::oracle::table::{Table, Workload};
+use crate::oracle::values::serialized;
 
 /// A statement, and how it is asked.
 #[derive(Clone, Default)]

@@ -2,7 +2,7 @@
 
 use cql_types::CqlType;
 
-use crate::values::{Generator, commas};
+use crate::oracle::values::{Generator, commas};
 
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -103,7 +103,9 @@ impl Table {
             Vec::from_iter((0..count).map(|number| {
                 let ty = match depth {
                     Some(_) if workload == Workload::Indexed => CqlType::Int,
-                    None if workload == Workload::Indexed => crate::indexes::regular_type(number),
+                    None if workload == Workload::Indexed => {
+                        crate::oracle::indexes::regular_type(number)
+                    }
                     Some(depth) => generator.key_type(depth),
                     None if workload == Workload::Counters => CqlType::Counter,
                     None => generator.ty(2),

@@ -1,6 +1,6 @@
 //! What two answers to one statement say of the node.
 
-use crate::server::Step;
+use crate::oracle::server::Step;
 
 pub(crate) const SAME: &str = "the same answer";
 pub(crate) const SAME_ERROR: &str = "the same error";

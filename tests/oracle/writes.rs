@@ -2,8 +2,8 @@
 
 use cql_types::CqlType;
 
-use crate::table::{Column, Table, bindable, names, values};
-use crate::values::{Generator, commas};
+use crate::oracle::table::{Column, Table, bindable, names, values};
+use crate::oracle::values::{Generator, commas};
 
 pub(crate) fn write(table: &Table, generator: &mut Generator) -> String {
     if !generator.one_in(10) {

@@ -2,8 +2,8 @@
 
 use cql_protocol::{ErrorCode, OutgoingParameters, OutgoingValues};
 use cql_types::Bound;
+use messina_sim::machine::Client;
 use messina_tests::client::one;
-use messina_tests::machine::Client;
 use node_coordinator::LargeResponses;
 
 use crate::machine::{Machine, run};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use messina_tests::fault_injection::{EngineFault, FaultPlan};
+use messina_sim::fault_injection::{EngineFault, FaultPlan};
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 

@@ -2,7 +2,7 @@
 
 use std::future::Future;
 
-pub(crate) use messina_tests::machine::{Client, Machine, Node};
+pub(crate) use messina_sim::machine::{Client, Machine, Node};
 use node_env::simulation::runtime;
 
 /// Runs a scenario on the runtime of its seed.

@@ -26,9 +26,11 @@
 
 mod actor;
 mod amplification;
+mod backup_format;
 mod batches;
 mod clock;
 mod cluster;
+mod coordinator;
 mod corruption;
 mod engine_faults;
 mod expiry;
@@ -42,11 +44,13 @@ mod machine;
 mod model;
 mod paging;
 mod partition_model;
+mod query;
 mod reads;
 mod resharding;
 mod scenario;
 mod schema_changes;
 mod selects;
+mod server;
 mod snapshots;
 mod statements;
 mod syncs;
@@ -94,10 +98,14 @@ fn run_scenario_or_panic(config: ScenarioConfig) -> scenario::ScenarioResult {
     };
     run_scenario(config).unwrap_or_else(|why| {
         let seed = config.seed;
-        let scenario = if config.corrupts_logs { "logs_are_corrupted" } else { "crash_scenarios" };
+        let scenario = if config.corrupts_logs {
+            "logs_are_corrupted"
+        } else {
+            "crash_scenarios"
+        };
         panic!(
             "seed {seed}: {why}\n\nto reproduce:\n  \
-             MESSINA_SIM_SEED={seed} cargo test -p messina-tests --test sim {scenario} -- --nocapture"
+             MESSINA_SIM_SEED={seed} cargo test -p messina-sim {scenario} -- --nocapture"
         )
     })
 }

@@ -25,6 +25,14 @@ use tokio::net::TcpStream;
 /// Name and password of the first superuser.
 pub const SUPERUSER: &str = "cassandra";
 
+/// A hash of the least cost, for scenarios with many logins.
+#[must_use]
+pub fn cheap_hash(password: &str) -> String {
+    bcrypt::hash_with_salt(password, 4, [0; 16])
+        .unwrap_or_else(|error| panic!("bcrypt: {error}"))
+        .to_string()
+}
+
 /// Why a request has no result.
 #[derive(Debug)]
 pub enum ClientError {

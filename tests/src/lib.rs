@@ -1,23 +1,13 @@
-//! What spans crates: the tidy rules, golden scripts, simulation, real processes and drivers.
+//! What the black-box tests share: the program that ships, its processes, and a CQL client.
 //!
-//! The library holds what these tests share; the tests themselves are the folders beside `src`.
-//!
-//! ```text
-//!  node/query, node/server: scripts ────────► client ─► machine (a node in the test's thread)
-//!  golden/   scripts of statements and answers ─┐
-//!  crash/    writers, kill -9, an oracle ───────┼─► client ─► node (a real process)
-//!  drivers/  smoke tests of real drivers ───────┘
-//!  sim/      single nodes and clusters on simulated files, clock and network
-//!  bin/sim   clusters under all faults, as a program
-//!  fuzz/     any bytes from another node
-//!  tidy/     the tidy rules
-//! ```
+//! The tests are the modules of `main.rs`, beside `src`. The simulator and the benchmarks use the
+//! client too.
 
 pub mod client;
-pub mod fault_injection;
 pub mod literal;
-pub mod machine;
 pub mod node;
+mod program;
 pub mod render;
-pub mod tablets;
 pub mod tool;
+
+pub use program::program;

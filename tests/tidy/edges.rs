@@ -13,8 +13,11 @@ const EVERY_NODE_CRATE: &str = "Crates of `node/` above";
 /// The crates of `node/` to which that line does not apply.
 const LOWEST: &[&str] = &["node/env", "node/config"];
 
-/// What the tests of every crate may use.
-const FOR_TESTS: &[&str] = &["backend-memory", "backend-trials"];
+/// What the tests of every crate may use. They name `node-rpc` to turn on its `simulation` feature.
+const FOR_TESTS: &[&str] = &["backend-memory", "backend-trials", "node-rpc"];
+
+/// The manifest that `cargo hakari` writes.
+const GENERATED_MANIFEST: &str = "tests/workspace-hack/Cargo.toml";
 
 /// Libraries that are named in one place only, so that they can be replaced.
 const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
@@ -146,7 +149,7 @@ pub(crate) fn leaked_libraries(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
     for manifest in tree.manifests() {
         for dependency in dependencies(manifest) {
-            if dependency.dev || matches!(folder(manifest), "tests" | "benches") {
+            if dependency.dev || manifest.is_test() {
                 continue;
             }
             for (library, home) in WRAPPED_LIBRARIES {
@@ -165,6 +168,7 @@ pub(crate) fn leaked_libraries(tree: &Tree) -> Vec<String> {
 /// Versions written outside of the workspace's table.
 pub(crate) fn unshared_versions(tree: &Tree) -> Vec<String> {
     tree.manifests()
+        .filter(|manifest| manifest.path != GENERATED_MANIFEST)
         .flat_map(|manifest| {
             dependencies(manifest)
                 .into_iter()

@@ -7,6 +7,7 @@
     reason = "a test may stop at the first surprise"
 )]
 
+mod builds;
 mod cycles;
 mod edges;
 mod methods;
@@ -116,4 +117,19 @@ fn shipped_code_includes_only_files_of_its_crate() {
 #[test]
 fn no_test_is_switched_off() {
     check(source::ignored_tests);
+}
+
+#[test]
+fn the_production_profiles_optimise_every_crate() {
+    check(builds::weakened_profiles);
+}
+
+#[test]
+fn a_crate_has_one_integration_test_program() {
+    check(builds::separate_test_programs);
+}
+
+#[test]
+fn no_manifest_hides_a_test() {
+    check(builds::hidden_tests);
 }

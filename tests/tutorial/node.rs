@@ -1,5 +1,8 @@
 //! The tutorial of `docs/internals/backends.md`, as written: the page shows or links these files, and the node persists its rows.
 
+#[path = "tests/conformance.rs"]
+mod conformance;
+
 use messina_tests::node::Node;
 
 const PAGE: &str = include_str!("../../docs/internals/backends.md");

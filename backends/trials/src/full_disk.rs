@@ -9,12 +9,14 @@
 
 use backend::Factory;
 
+use crate::harness;
+
 /// The `main` of the trial.
 ///
 /// # Panics
 /// When the engine answers wrongly, or does not go on.
 pub fn main(factory: &dyn Factory) {
-    if std::env::args().any(|argument| argument == "--list") {
+    if !harness::should_run("full_disk") {
         return;
     }
     #[cfg(target_os = "linux")]
@@ -23,10 +25,13 @@ pub fn main(factory: &dyn Factory) {
             trial::fills_up_and_goes_on(factory, disk.path());
             println!("full disk: {} recovered", factory.name());
         }
-        Err(error) => println!("full disk: skipped, cannot mount a private file system: {error}"),
+        Err(error) => harness::skip(
+            &format!("full disk, {}", factory.name()),
+            &format!("cannot mount a private file system: {error}"),
+        ),
     }
     #[cfg(not(target_os = "linux"))]
-    println!("full disk: skipped, mounting needs Linux");
+    harness::skip("full disk", "mounting needs Linux");
 }
 
 /// An engine may make some files that are longer than what is in them.

@@ -16,4 +16,7 @@
 )]
 
 pub mod full_disk;
+mod harness;
 pub mod power_loss;
+
+pub use harness::skip;

@@ -15,6 +15,8 @@ mod workload;
 
 use backend::Factory;
 
+use crate::harness;
+
 /// The syncs that something is lost without. The trial ignores them, one kind after the other, and must see it: that shows
 /// that it can fail.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +33,9 @@ pub enum Needed {
 /// When something that was finished is lost, or an ingest is half there.
 #[cfg(not(target_os = "linux"))]
 pub fn main(_factory: &dyn Factory, _needed: Needed) {
-    println!("power loss: skipped, the recorder needs Linux");
+    if harness::should_run("power_loss") {
+        harness::skip("power loss", "the recorder needs Linux");
+    }
 }
 
 /// The `main` of the trial.
@@ -48,7 +52,7 @@ pub fn main(factory: &dyn Factory, needed: Needed) {
         workload::run(factory, std::path::Path::new(&directory));
         return;
     }
-    if std::env::args().any(|argument| argument == "--list") {
+    if !harness::should_run("power_loss") {
         return;
     }
     let folder = tempfile::TempDir::new()
@@ -56,7 +60,7 @@ pub fn main(factory: &dyn Factory, needed: Needed) {
     let recording = match recorder::record(folder.path()) {
         Ok(recording) => recording,
         Err(recorder::Unavailable(reason)) => {
-            println!("power loss: skipped, {reason}");
+            harness::skip(&format!("power loss, {}", factory.name()), &reason);
             return;
         }
     };

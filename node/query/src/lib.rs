@@ -82,3 +82,6 @@ pub fn schema_event(change: &cql_schema::SchemaChange) -> SchemaChange {
         },
     }
 }
+
+#[cfg(test)]
+mod tests;

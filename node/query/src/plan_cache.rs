@@ -68,33 +68,27 @@ impl PlanCache {
 
 #[cfg(test)]
 mod tests {
-    use messina_tests::machine::Machine;
-    use node_env::simulation::runtime;
-
     use super::*;
+    use crate::tests::empty_cluster;
 
     #[test]
     fn a_plan_is_kept_for_its_keyspace_and_within_the_limit() {
-        runtime(1).block_on(async {
-            let mut machine = Machine::new(1);
-            let node = machine.boot(1).await.unwrap();
-            let (state, cache) = (node.shared.published.load(), PlanCache::default());
-            let text = "SELECT key FROM local WHERE key = ?";
-            let first = cache.plan(&state, Some("system"), text).unwrap();
-            assert!(Rc::ptr_eq(
-                &first,
-                &cache.plan(&state, Some("system"), text).unwrap()
-            ));
-            assert!(cache.plan(&state, Some("system_schema"), text).is_err());
-            assert!(cache.plan(&state, None, text).is_err());
-            for limit in 1..1_000 {
-                cache
-                    .plan(&state, Some("system"), &format!("{text} LIMIT {limit}"))
-                    .unwrap();
-                let plans = cache.0.borrow();
-                let bytes: usize = plans.by_text.values().map(|(_, one)| one.bytes).sum();
-                assert!(bytes == plans.bytes && bytes <= CACHE_BYTES);
-            }
-        });
+        let (state, cache) = (empty_cluster(), PlanCache::default());
+        let text = "SELECT key FROM local WHERE key = ?";
+        let first = cache.plan(&state, Some("system"), text).unwrap();
+        assert!(Rc::ptr_eq(
+            &first,
+            &cache.plan(&state, Some("system"), text).unwrap()
+        ));
+        assert!(cache.plan(&state, Some("system_schema"), text).is_err());
+        assert!(cache.plan(&state, None, text).is_err());
+        for limit in 1..1_000 {
+            cache
+                .plan(&state, Some("system"), &format!("{text} LIMIT {limit}"))
+                .unwrap();
+            let plans = cache.0.borrow();
+            let bytes: usize = plans.by_text.values().map(|(_, one)| one.bytes).sum();
+            assert!(bytes == plans.bytes && bytes <= CACHE_BYTES);
+        }
     }
 }

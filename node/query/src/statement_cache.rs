@@ -184,10 +184,9 @@ impl StatementCache {
 #[cfg(test)]
 mod tests {
     use cql_protocol::ErrorKind;
-    use messina_tests::machine::Machine;
-    use node_env::simulation::runtime;
 
     use super::*;
+    use crate::tests::empty_cluster;
 
     /// The published "textcoll" pair: two blocks each with one MD5, which they keep with any text behind them.
     const KEYSPACES: [&str; 2] = [
@@ -198,40 +197,36 @@ mod tests {
 
     #[test]
     fn a_second_statement_with_one_md5_is_refused_also_after_an_eviction() {
-        runtime(1).block_on(async {
-            let mut machine = Machine::new(1);
-            let node = machine.boot(1).await.unwrap();
-            let (state, cache) = (node.shared.published.load(), StatementCache::new(1 << 20));
-            let prepare = |used, text| {
-                cache.prepare(
-                    &state,
-                    used,
-                    Prepare {
-                        text,
-                        keyspace: None,
-                    },
-                )
-            };
-            let [first, second] = KEYSPACES.map(Some);
-            let joined = [KEYSPACES[0], TEXT].concat();
+        let (state, cache) = (empty_cluster(), StatementCache::new(1 << 20));
+        let prepare = |used, text| {
+            cache.prepare(
+                &state,
+                used,
+                Prepare {
+                    text,
+                    keyspace: None,
+                },
+            )
+        };
+        let [first, second] = KEYSPACES.map(Some);
+        let joined = [KEYSPACES[0], TEXT].concat();
 
-            // What does not parse has the id as well, and neither takes it nor gets it.
-            assert_eq!(
-                prepare(None, &joined).unwrap_err().kind,
-                ErrorKind::SyntaxError
-            );
-            let (id, statement) = prepare(first, TEXT).unwrap();
-            assert_eq!(id, statement_id(second, TEXT));
-            cache.insert(id, statement);
-            assert_eq!(
-                prepare(None, &joined).unwrap_err().kind,
-                ErrorKind::SyntaxError
-            );
+        // What does not parse has the id as well, and neither takes it nor gets it.
+        assert_eq!(
+            prepare(None, &joined).unwrap_err().kind,
+            ErrorKind::SyntaxError
+        );
+        let (id, statement) = prepare(first, TEXT).unwrap();
+        assert_eq!(id, statement_id(second, TEXT));
+        cache.insert(id, statement);
+        assert_eq!(
+            prepare(None, &joined).unwrap_err().kind,
+            ErrorKind::SyntaxError
+        );
 
-            assert_eq!(prepare(second, TEXT).unwrap_err().kind, ErrorKind::Invalid);
-            cache.statements.invalidate(&id);
-            assert_eq!(prepare(second, TEXT).unwrap_err().kind, ErrorKind::Invalid);
-            assert_eq!(prepare(first, TEXT).unwrap().0, id);
-        });
+        assert_eq!(prepare(second, TEXT).unwrap_err().kind, ErrorKind::Invalid);
+        cache.statements.invalidate(&id);
+        assert_eq!(prepare(second, TEXT).unwrap_err().kind, ErrorKind::Invalid);
+        assert_eq!(prepare(first, TEXT).unwrap().0, id);
     }
 }

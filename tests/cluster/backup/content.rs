@@ -2,8 +2,8 @@
 
 use std::os::unix::fs::MetadataExt as _;
 
+use messina_tests::client::cheap_hash;
 use messina_tests::client::{Connection, SUPERUSER};
-use messina_tests::machine::cheap_hash;
 use messina_tests::node::Node;
 
 use super::{KEYSPACE, count, cql, files, location, messina, refused, single, with_rows};
@@ -150,7 +150,8 @@ async fn everything_comes_back_on_another_engine_and_under_other_names() {
         .query("SELECT p FROM k.t")
         .await
         .unwrap();
-    let history = crate::texts(&new, "SELECT description FROM system.group0_history").await;
+    let history =
+        crate::cluster::texts(&new, "SELECT description FROM system.group0_history").await;
     assert!(!(new.log() + &history.concat().concat()).contains(&hash));
 
     let open = single(&[]).await;

@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use cql_protocol::Consistency::{All, One};
 use messina_tests::node::Node;
+use messina_tests::program;
 use tokio::time::timeout;
 
-use super::{
-    POINTS, PROGRAM, count, cql, inject, location, messina, refused, single, until_hit, with_rows,
-};
-use crate::elastic::grow;
-use crate::journal::Journal;
-use crate::recovery::restart;
-use crate::{OPTIONS, cluster, keys, post, request, until_all_are_up, until_rows};
+use super::{POINTS, count, cql, inject, location, messina, refused, single, until_hit, with_rows};
+use crate::cluster::elastic::grow;
+use crate::cluster::journal::Journal;
+use crate::cluster::recovery::restart;
+use crate::cluster::{OPTIONS, cluster, keys, post, request, until_all_are_up, until_rows};
 
 const TOKENS: [&str; 2] = ["--num-tokens", "2"];
 const ONE_REPLICA: &str =
@@ -80,7 +79,7 @@ async fn three_nodes_under_load_are_restored_into_one_and_into_five() {
     assert!(restored.is_superset(&acknowledged) && restored.is_disjoint(&deleted));
     drop(one);
 
-    let mut five = Node::start_cluster(PROGRAM, &[1; 5], &[&OPTIONS[..], &TOKENS].concat()).await;
+    let mut five = Node::start_cluster(program(), &[1; 5], &[&OPTIONS[..], &TOKENS].concat()).await;
     with_kills(
         &mut five,
         &format!("restore {directory}"),

@@ -3,7 +3,7 @@
 use rstest::rstest;
 
 use super::{count, cql, files, messina, refused, with_rows};
-use crate::{post, until_rows};
+use crate::cluster::{post, until_rows};
 
 #[rstest]
 #[tokio::test]

@@ -7,7 +7,7 @@ use scylla::frame::types::Consistency;
 use scylla::statement::unprepared::Statement;
 use scylla::value::{CqlTimestamp, CqlValue, MaybeUnset};
 
-use crate::smoke_test::{KEYSPACE, SmokeTest, connect, rows, verdict};
+use crate::drivers::rust::smoke_test::{KEYSPACE, SmokeTest, connect, rows, verdict};
 
 pub(crate) async fn metadata(smoke_test: &SmokeTest) {
     let state = smoke_test.session.get_cluster_state();

@@ -9,7 +9,7 @@ use scylla::response::PagingState;
 use scylla::statement::unprepared::Statement;
 use tokio::task::JoinSet;
 
-use crate::smoke_test::{KEYSPACE, SmokeTest, connect, rows};
+use crate::drivers::rust::smoke_test::{KEYSPACE, SmokeTest, connect, rows};
 
 /// Requests in flight while a table is filled.
 const IN_FLIGHT: usize = 200;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use scylla::errors::DbError;
 use scylla::statement::batch::{Batch, BatchType};
 
-use crate::smoke_test::{SmokeTest, rows, verdict};
+use crate::drivers::rust::smoke_test::{SmokeTest, rows, verdict};
 
 pub(crate) async fn clustering_and_order(smoke_test: &SmokeTest) {
     smoke_test

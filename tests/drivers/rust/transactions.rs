@@ -5,7 +5,7 @@ use scylla::statement::batch::{Batch, BatchType};
 use scylla::statement::unprepared::Statement;
 use scylla::value::Counter;
 
-use crate::smoke_test::{SmokeTest, rows};
+use crate::drivers::rust::smoke_test::{SmokeTest, rows};
 
 pub(crate) async fn conditional_writes(smoke_test: &SmokeTest) {
     let session = &smoke_test.session;

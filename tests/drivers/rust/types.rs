@@ -8,7 +8,7 @@ use scylla::value::{
 };
 use scylla::{DeserializeValue, SerializeValue};
 
-use crate::smoke_test::{SmokeTest, rows};
+use crate::drivers::rust::smoke_test::{SmokeTest, rows};
 
 fn text(value: &str) -> CqlValue {
     CqlValue::Text(value.to_owned())
@@ -295,6 +295,6 @@ pub(crate) async fn user_types(smoke_test: &SmokeTest) {
     );
     smoke_test.session.refresh_metadata().await.unwrap();
     let state = smoke_test.session.get_cluster_state();
-    let keyspace = state.get_keyspace(crate::KEYSPACE).unwrap();
+    let keyspace = state.get_keyspace(crate::drivers::rust::KEYSPACE).unwrap();
     assert!(keyspace.user_defined_types.contains_key("address"));
 }

@@ -10,8 +10,8 @@ use cql_protocol::{
 };
 use cql_types::Consistency::{All, One};
 use futures_util::future::join_all;
+use messina_sim::machine::{Client, Machine};
 use messina_tests::client::{Connection, SUPERUSER};
-use messina_tests::machine::{Client, Machine};
 use node_env::files::Crash;
 use node_env::{Sampling, SeededRng};
 use node_query::{Audit, Policy, Selection};

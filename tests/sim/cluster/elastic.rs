@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use cql_types::Consistency::{self, All, One};
 use cql_types::{HostId, Uuid};
-use messina_tests::tablets::{self, check_tablets, migration, unfinished};
+use messina_sim::tablets::{self, check_tablets, migration, unfinished};
 use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::injection::Action;

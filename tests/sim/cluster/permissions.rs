@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::One;
-use messina_tests::machine::{Client, Machine};
+use messina_sim::machine::{Client, Machine};
 use node_config::Authorizer;
 use node_env::SeededRng;
 use node_rpc::simulation::SimNetwork;

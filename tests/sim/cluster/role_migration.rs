@@ -121,7 +121,7 @@ async fn use_every_statement(member: &Member, name: &str) {
         member,
         &statements
             .replace('$', name)
-            .replace('#', &messina_tests::machine::cheap_hash(name)),
+            .replace('#', &messina_tests::client::cheap_hash(name)),
     )
     .await;
     member.node.log_in(0, name).await.unwrap();

@@ -2,7 +2,7 @@
 
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{All, Any, One, Quorum, Serial};
-use messina_tests::tablets::token;
+use messina_sim::tablets::token;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use node_group0::NodeOperation;

@@ -1,7 +1,7 @@
 //! One tablet moves to another node, and something happens meanwhile.
 
 use cql_types::Consistency::{All, One, Quorum, Serial};
-use messina_tests::tablets::{replicas, tablet, token};
+use messina_sim::tablets::{replicas, tablet, token};
 use node_env::injection::Action;
 use rstest::rstest;
 use system_tables::types::TabletStage;

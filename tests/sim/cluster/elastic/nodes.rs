@@ -1,7 +1,7 @@
 //! Nodes join, leave, and are removed or replaced; what is refused, and why.
 
 use cql_types::Consistency::{All, Any, One, Quorum, Three};
-use messina_tests::tablets::tablets;
+use messina_sim::tablets::tablets;
 use node_env::injection::Action;
 use node_group0::NodeOperation;
 use rstest::rstest;

@@ -6,7 +6,7 @@ mod tombstones;
 
 use cql_types::Consistency::{All, One};
 use cql_types::{Seconds, Token};
-use messina_tests::tablets::tablets;
+use messina_sim::tablets::tablets;
 use node_api::{RepairRequest, RepairTablets};
 use node_env::injection::Action;
 use node_env::{InjectedBugs, Rng as _, SeededRng};

@@ -1,7 +1,7 @@
 //! Streams that are throttled, or that their receiver cannot store.
 
 use cql_types::Consistency::{All, One};
-use messina_tests::tablets::replicas;
+use messina_sim::tablets::replicas;
 use node_env::injection::Action;
 use node_env::metrics::{Reading, Value};
 use rstest::rstest;

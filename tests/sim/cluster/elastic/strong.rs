@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{Any, One, Quorum, Serial};
 use futures_util::future::join_all;
-use messina_tests::tablets::{self, migration};
+use messina_sim::tablets::{self, migration};
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;

@@ -66,7 +66,7 @@ fn a_counter_keeps_its_value_and_its_size_over_restarts() {
             let space = state
                 .space(
                     state.schema.table("k", "t").unwrap().id,
-                    messina_tests::tablets::token(&state, 1),
+                    messina_sim::tablets::token(&state, 1),
                 )
                 .unwrap();
             let (range, from) = (

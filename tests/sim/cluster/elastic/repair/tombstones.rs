@@ -131,7 +131,7 @@ fn a_failed_flush_of_hints_records_no_time() {
         }
         others[0].run(Any, DELETE).await;
         sleep(2 * SECOND).await;
-        let tablets = node_api::RepairTablets::Owning(vec![messina_tests::tablets::token(
+        let tablets = node_api::RepairTablets::Owning(vec![messina_sim::tablets::token(
             &others[0].state(),
             0,
         )]);
@@ -192,7 +192,7 @@ fn a_repair_writes_nothing_after_its_tablet_has_moved() {
         node.run_alone(&[INSERT]).await;
         node.inject("repair_before_write", HOLD);
         let tablets =
-            node_api::RepairTablets::Owning(vec![messina_tests::tablets::token(&node.state(), 0)]);
+            node_api::RepairTablets::Owning(vec![messina_sim::tablets::token(&node.state(), 0)]);
         let (outcome, ()) = tokio::join!(
             node.try_repair(RepairRequest { tablets, ..whole() }),
             async {

@@ -2,7 +2,7 @@
 
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::{All, One};
-use messina_tests::tablets::token;
+use messina_sim::tablets::token;
 use node_env::InjectedBugs;
 use node_env::injection::Action;
 use node_topology::TabletMove;

@@ -1,0 +1,114 @@
+#!/bin/bash
+# Sourced by `.ci/run` and `.ci/run full`, in the kept copy of the checkout.
+
+install_all_tools
+# A machine that has no record yet, such as a new CI worker, takes the last half day of commits for the change.
+track_changes "$ci/passed" "$(git rev-list -1 --first-parent --before="@$(($(git log -1 --format=%ct) - 12 * 3600))" HEAD)"
+
+# Debug information and incremental builds cost minutes that a run does not get back.
+export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
+# No other checkout may build here.
+export CARGO_TARGET_DIR=$ci/target
+target=$CARGO_TARGET_DIR
+programs=$scratch/programs
+if [[ $tier == full ]]; then profile=dist; else profile=dev; fi
+
+# Builds what the black-box tests start, without the flags of .cargo/config.toml, as `cargo install --git` does. The tests
+# get copies, because other builds replace the files in the target directory.
+build_programs() {
+  RUSTFLAGS='' cargo build --package messina --profile "$profile"
+  mkdir "$programs"
+  cp "$target/${profile/#dev/debug}"/{messina,schema-dsl} "$programs"
+  ln -s "$target/debug/examples" "$programs"
+}
+
+optimized() {
+  RUSTC_WORKSPACE_WRAPPER=$PWD/.ci/optimize-libraries "$@"
+}
+
+# Fails on links that lead nowhere. With the examples, dependencies have the features that clippy has checked them with.
+# With the variables that `cargo clippy` sets, our crates are not checked again either.
+documentation() {
+  RUSTC_WORKSPACE_WRAPPER=$(rustc --print sysroot)/bin/clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__ \
+    RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --lib --examples
+}
+
+packages() {
+  cargo package --workspace --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
+  RUSTFLAGS='' node/server/packaging/build "$profile"
+  tests/packages/run
+  # They lack profile-guided optimisation, so they are not for anyone to install.
+  rm -r "$target/packages"
+}
+
+# A fuzzer takes one processor.
+fuzzing() {
+  basename -s .hex tests/fuzz/corpus/*.hex |
+    FUZZ_SEED=1 xargs -P "$(nproc)" -I TARGET bash -o pipefail -c 'tests/fuzz/run TARGET 20000 30 2>&1 | tail -n 15'
+}
+
+# Runs the upgrade tests again, this time from the last release.
+rolling_upgrade() {
+  MESSINA_UPGRADE_FROM=$(tests/cluster/build-release "$release")
+  export MESSINA_UPGRADE_FROM
+  cargo test --package messina-tests --test black-box cluster::upgrade::
+}
+
+# cannot_run CHECK REASON
+cannot_run() {
+  if [[ $tier == full ]]; then echo "The full tier must run $1, but $2." && exit 1; fi
+  unset "fingerprints[$1]"
+  not_run "$1: $2"
+}
+
+step fetch cargo fetch --locked
+# Cargo does not notice that a wrapper has changed.
+if ! cmp -s .ci/optimize-libraries "$ci/optimize-libraries"; then
+  step clean cargo clean --quiet --workspace
+  cp .ci/optimize-libraries "$ci/"
+fi
+
+declare -A due
+if is_due rustdoc '*.rs' ':!tests' ':!*/tests/*'; then due[rustdoc]=1; fi
+if is_due packages node/server/{packaging,pyproject.toml,Cargo.toml,build.rs} Cargo.toml tests/packages; then due[packages]=1; fi
+if is_due fuzzing tests/fuzz '*/fuzz.rs' cql/{syntax,protocol,text}/src schema-dsl/src/{lex,parse}* node/{config,rpc}/src; then due[fuzzing]=1; fi
+if is_due console tests/console node/api node/server/packaging/{monitoring,python} 'node/server/src/'{admin,health,metrics,monitor}'*'; then due[console]=1; fi
+if is_due s3 tests/s3 node/backup node/snapshot; then
+  if has micromamba || has weed; then due[s3]=1; else cannot_run s3 'neither micromamba nor SeaweedFS is installed'; fi
+fi
+if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e "$release^{commit}"; then
+  cannot_run rolling-upgrade 'this clone lacks the commit of the last release'
+  release=
+fi
+[[ $tier == full ]] || not_run 'dist: only the full tier builds it'
+
+# One after the other, since they may need apt.
+start installation nice sh -c "tests/drivers/run --install && tests/tools/run --install ${due[console]:+&& tests/console/run --install}"
+[[ -z $release ]] || start last-release nice tests/cluster/build-release "$release"
+[[ ! -v due[fuzzing] ]] || start fuzz-build nice -n 19 tests/fuzz/run --build
+
+lints
+step console-lints tests/console/lint
+step licenses cargo deny check licenses bans sources
+[[ ! -v due[rustdoc] ]] || step rustdoc documentation
+step program build_programs
+export NODE_BINARY=$programs/messina
+[[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --against "$release" system-tables/tables
+step test-build optimized cargo test --workspace --no-run
+
+# These mostly wait, so they run beside the cargo tests.
+await installation
+start drivers optimized tests/drivers/run --binary "$NODE_BINARY"
+start tools with_pytest_skips tests/tools/run --binary "$NODE_BINARY"
+[[ ! -v due[console] ]] || start console with_pytest_skips tests/console/run --binary "$NODE_BINARY"
+step cargo-tests optimized cargo test --workspace --no-fail-fast
+await last-release
+[[ -z $release ]] || step rolling-upgrade optimized rolling_upgrade
+[[ ! -v due[s3] ]] || step s3 tests/s3/run "$NODE_BINARY"
+[[ ! -v due[packages] ]] || step packages packages
+await fuzz-build
+[[ ! -v due[fuzzing] ]] || step fuzzing fuzzing
+await drivers
+await tools
+await console
+[[ $tier != full ]] || step disk-faults-were-tested disk_faults_were_tested

@@ -1,0 +1,39 @@
+#!/bin/bash
+# Sourced by .ci/run: tells whether the files of a check have changed since it last passed.
+
+# The fingerprints that `has_changed` has computed, by check.
+declare -A fingerprints
+
+# track_changes RECORDS BASE: notes the files as they are now, committed or not. RECORDS is the folder that remembers
+# what has passed. A check that it does not know is compared with the commit BASE; if that is empty, the check runs.
+track_changes() {
+  records=$1 base=$2
+  mkdir -p "$records"
+  local index
+  index=$(mktemp)
+  cp -p "$(git rev-parse --git-path index)" "$index"
+  GIT_INDEX_FILE=$index git add --all
+  work_tree=$(GIT_INDEX_FILE=$index git write-tree)
+  rm "$index"
+}
+
+# fingerprint TREE PATHSPEC...
+fingerprint() {
+  git diff-tree -r "$(git hash-object -t tree /dev/null)" "$1" -- "${@:2}" | sha256sum
+}
+
+# has_changed CHECK PATHSPEC...
+has_changed() {
+  fingerprints[$1]=$(fingerprint "$work_tree" "${@:2}")
+  if [[ ! -e $records/$1 ]]; then
+    # The record keeps the base, so that a check which fails stays due when the base moves on.
+    if [[ -n $base ]]; then fingerprint "$base" "${@:2}"; fi >"$records/$1"
+  fi
+  [[ ${fingerprints[$1]} != "$(<"$records/$1")" ]]
+}
+
+# Records that every check which `has_changed` was asked about has passed with the files of the start of the run.
+record_passes() {
+  local check
+  for check in "${!fingerprints[@]}"; do echo "${fingerprints[$check]}" >"$records/$check"; done
+}

@@ -1,0 +1,89 @@
+#!/bin/bash
+# Sourced by .ci/run: runs steps, also in the background, and ends with their times and with what was left out.
+
+scratch=$(mktemp -d)
+: >"$scratch/times"
+: >"$scratch/not-run"
+# Tests that this machine cannot run add a line here; see `backend_trials::skip`.
+export SKIPPED_TESTS_FILE=$scratch/skipped
+: >"$SKIPPED_TESTS_FILE"
+
+# step NAME COMMAND...
+step() {
+  printf '\n=== %s\n' "$1"
+  local TIMEFORMAT='%0R %0U %0S' timing wall user system status
+  timing=$(mktemp -p "$scratch")
+  # Not `command || status=$?`, which would switch off `set -e` in the functions that the step calls.
+  set +e
+  { time (set -e && "${@:2}" 2>&1); } 2>"$timing"
+  status=$?
+  set -e
+  read -r wall user system < <(tail -n 1 "$timing")
+  printf '%6d %6d  %s%s\n' "$wall" $((user + system)) "$1" "$( ((status == 0)) || echo ': FAILED')" >>"$scratch/times"
+  return "$status"
+}
+
+# The process groups of the background steps, by name, so that all of a step ends when another one fails.
+declare -A background
+
+# start NAME COMMAND...: a step in the background.
+start() {
+  set -m
+  step "$@" >"$scratch/$1.log" 2>&1 </dev/null &
+  background[$1]=$!
+  set +m
+}
+
+# await NAME: prints the output of a background step, and fails if it has failed. A step that was not started passes.
+await() {
+  [[ -v background[$1] ]] || return 0
+  local status=0
+  wait "${background[$1]}" || status=$?
+  unset "background[$1]"
+  grep -vE '^ +(Compiling|Download|Blocking)' "$scratch/$1.log"
+  return "$status"
+}
+
+# not_run TEXT: notes a check that this run leaves out, and why.
+not_run() {
+  echo "$1" >>"$scratch/not-run"
+}
+
+# with_pytest_skips COMMAND...: adds the tests that pytest skips to those of cargo.
+with_pytest_skips() {
+  local output
+  output=$(mktemp -p "$scratch")
+  PYTEST_ADDOPTS=-rfEs "$@" | tee "$output"
+  sed -n 's/^SKIPPED //p' "$output" >>"$SKIPPED_TESTS_FILE"
+}
+
+# A promise of durability must not rest on a test that did not run.
+disk_faults_were_tested() {
+  if grep -E 'power loss|full disk' "$SKIPPED_TESTS_FILE"; then
+    echo 'These tests must run. They need root, loop devices, ptrace and user namespaces.'
+    return 1
+  fi
+}
+
+# list TITLE FILE
+list() {
+  printf '\n=== %s\n' "$1"
+  if [[ -s $2 ]]; then cat "$2"; else echo none; fi
+}
+
+finish() {
+  local status=$? group
+  for group in "${background[@]}"; do kill -- "-$group" 2>/dev/null || true; done
+  list 'Seconds of each step: elapsed, CPU. Some steps overlap.' "$scratch/times"
+  list 'Checks that were not run' "$scratch/not-run"
+  list 'Skipped tests' "$SKIPPED_TESTS_FILE"
+  rm -rf "$scratch"
+  if ((status == 0)); then
+    printf '\nPassed in %d min %d s.\n' $((SECONDS / 60)) $((SECONDS % 60))
+  else
+    printf '\nFAILED after %d min %d s.\n' $((SECONDS / 60)) $((SECONDS % 60))
+  fi
+}
+trap finish EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM

@@ -1,0 +1,8 @@
+//! The integration tests of this crate, as one program, so that they are linked once.
+
+mod conformance;
+mod damage;
+mod directory;
+mod levels;
+mod read_options;
+mod space_amplification;

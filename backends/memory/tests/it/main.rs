@@ -1,0 +1,5 @@
+//! The integration tests of this crate, as one program, so that they are linked once.
+
+mod conformance;
+mod disk;
+mod suite_can_fail;

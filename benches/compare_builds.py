@@ -1,0 +1,199 @@
+#!/usr/bin/env python3
+"""Server CPU per request of one build of messina, relative to that of another.
+
+Both builds run at once and get their requests in turn, so that a noisy machine slows both alike.
+Each node has one shard and a periodic commit log. The nodes use the addresses 127.0.47.x.
+"""
+
+import argparse
+import contextlib
+import os
+import random
+import socket
+import ssl
+import struct
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness import machine, markdown
+from harness.process import BenchmarkError, Child, exit_with, progress, run, spawn
+from versus import procfs
+from versus.cql import ERROR, HEADER, QUERY, QUORUM, STARTUP
+
+PREPARE, EXECUTE = 0x09, 0x0A
+VALUES_AND_SKIP_METADATA = 0x03
+IN_FLIGHT = 256
+KEYS = 100_000
+TIMEOUT_S = 60
+TESTDATA = Path(__file__).resolve().parent / "testdata"
+TLS = f"{{enabled: true, certificate: '{TESTDATA}/node.pem', keyfile: '{TESTDATA}/node.key'}}"
+
+
+@dataclass(frozen=True)
+class Case:
+    name: str
+    nodes: int = 1
+    flags: Sequence[str] = ()
+    keyspace_options: str = ""
+    has_tls: bool = False
+    is_flushed: bool = False
+
+
+CASES = [
+    Case("plain"),
+    Case("TLS", flags=["--client-encryption-options", TLS], has_tls=True),
+    Case("strongly consistent", nodes=3, keyspace_options=" AND consistency = 'global'"),
+    # Little memory and a flush before the reads, so that the engine does its part.
+    Case("fjall", flags=["--backend=fjall", "--memory=128MB"], is_flushed=True),
+]
+
+
+class Connection:
+    """Protocol v4, with many requests in flight."""
+
+    def __init__(self, address: str, has_tls: bool) -> None:
+        self.socket = socket.create_connection((address, 9042), TIMEOUT_S)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if has_tls:
+            context = ssl.create_default_context(cafile=TESTDATA / "authority.pem")
+            context.check_hostname = False
+            self.socket = context.wrap_socket(self.socket)
+        self.responses = self.socket.makefile("rb", 1 << 20)
+        self.call(STARTUP, [b"\0\x01\0\x0bCQL_VERSION\0\x053.0.0"])
+
+    def call(self, opcode: int, bodies: Sequence[bytes]) -> bytes:
+        """Sends all requests at once, and returns the body of the last response."""
+        frames = (HEADER.pack(4, 0, at, opcode, len(one)) + one for at, one in enumerate(bodies))
+        self.socket.sendall(b"".join(frames))
+        for _ in bodies:
+            header = self.responses.read(HEADER.size)
+            if len(header) < HEADER.size:
+                raise BenchmarkError("a node has closed its connection")
+            *_, received, length = HEADER.unpack(header)
+            body = self.responses.read(length)
+            if received == ERROR:
+                raise BenchmarkError(f"a request failed: {body[6:].decode(errors='replace')}")
+        return body
+
+    def query(self, text: str) -> None:
+        self.call(QUERY, [sized(text.encode()) + struct.pack(">HB", QUORUM, 0)])
+
+    def prepare(self, text: str) -> bytes:
+        """Returns the start of the body of an EXECUTE request, which the values follow."""
+        statement_id = self.call(PREPARE, [sized(text.encode())])[4:22]
+        return statement_id + struct.pack(">HBH", QUORUM, VALUES_AND_SKIP_METADATA, text.count("?"))
+
+
+def sized(value: bytes) -> bytes:
+    return struct.pack(">I", len(value)) + value
+
+
+@dataclass(frozen=True)
+class Cluster:
+    binary: Path
+    addresses: list[str]
+    nodes: list[Child]
+    connection: Connection
+
+    def cpu_s(self) -> float:
+        return procfs.usage([node.process.pid for node in self.nodes]).cpu_s
+
+
+def nodetool(binary: Path, address: str, command: str) -> str:
+    return run("nodetool", [binary, "nodetool", "--host", address, command], Path(), TIMEOUT_S)
+
+
+@contextlib.contextmanager
+def start(binary: Path, case: Case, first: int) -> Iterator[Cluster]:
+    addresses = [f"127.0.47.{first + node}" for node in range(case.nodes)]
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="messina-bench-")))
+        nodes = []
+        for address in addresses:
+            command: list[str | Path] = [binary, "--smp=1", "--commitlog-sync=periodic", *case.flags]
+            command += [f"--{role}-address={address}" for role in ("listen", "rpc", "api")]
+            command += [f"--workdir={address}", f"--seeds={addresses[0]}", "--prometheus-port=0"]
+            nodes.append(stack.enter_context(spawn("messina", command, folder)))
+        deadline = time.monotonic() + TIMEOUT_S
+        while not all(is_ready(binary, address, case.nodes) for address in addresses):
+            for node in nodes:
+                node.check_alive()
+            if time.monotonic() > deadline:
+                raise nodes[0].error(f"was not ready within {TIMEOUT_S} s")
+            time.sleep(0.1)
+        connection = Connection(addresses[0], case.has_tls)
+        connection.query(
+            "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', "
+            f"'replication_factor': {case.nodes}}}{case.keyspace_options}"
+        )
+        connection.query(
+            "CREATE TABLE k.t (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)"
+        )
+        yield Cluster(binary, addresses, nodes, connection)
+
+
+def is_ready(binary: Path, address: str, nodes: int) -> bool:
+    try:
+        nodetool(binary, address, "ready")
+        return nodetool(binary, address, "status").count("\nUN") == nodes
+    except BenchmarkError:
+        return False
+
+
+def measure(clusters: Sequence[Cluster], text: str, requests: int) -> list[float]:
+    """Returns the µs of CPU that each cluster takes for a request."""
+    rng = random.Random(1)
+    statements = [cluster.connection.prepare(text) for cluster in clusters]
+    keys = rng.sample(range(KEYS), KEYS)
+    batches = max(1, requests // IN_FLIGHT)
+    before = [cluster.cpu_s() for cluster in clusters]
+    for batch in range(batches):
+        values = [
+            sized(keys[number % KEYS].to_bytes(16))
+            + b"".join(sized(rng.randbytes(34)) for _ in range(text.count("?") - 1))
+            for number in range(batch * IN_FLIGHT, (batch + 1) * IN_FLIGHT)
+        ]
+        # The build that goes first finds the CPU caches colder.
+        for at in rng.sample(range(len(clusters)), len(clusters)):
+            clusters[at].connection.call(EXECUTE, [statements[at] + one for one in values])
+    spent = (cluster.cpu_s() - cpu_s for cluster, cpu_s in zip(clusters, before, strict=True))
+    return [cpu_s / (batches * IN_FLIGHT) * 1e6 for cpu_s in spent]
+
+
+def compare(case: Case, baseline: Path, binary: Path, requests: int) -> list[str]:
+    progress(f"measuring: {case.name}")
+    with start(baseline, case, 1) as first, start(binary, case, 11) as second:
+        clusters, requests = [first, second], requests // case.nodes**2
+        insert = "INSERT INTO k.t (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)"
+        writes = measure(clusters, insert, requests)
+        if case.is_flushed:
+            for cluster in clusters:
+                nodetool(cluster.binary, cluster.addresses[0], "flush")
+        reads = measure(clusters, "SELECT * FROM k.t WHERE key = ?", requests)
+    return [case.name, *(f"{new:.2f} / {old:.2f}: {new / old:.2f}" for old, new in (writes, reads))]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path, help="such as target/release/messina")
+    parser.add_argument("baseline", type=Path, help="such as target/dist/messina")
+    text = "writes and reads in each case; three nodes get a ninth (%(default)s)"
+    parser.add_argument("--requests", type=int, default=1_000_000, help=text)
+    options = parser.parse_args()
+    if options.requests < KEYS:
+        parser.error(f"--requests must be at least {KEYS}, or the CPU time is too short to measure")
+    for path in (options.binary, options.baseline):
+        if not os.access(path, os.X_OK):
+            parser.error(f"{path} is not a program; build it with cargo first")
+    binaries = options.baseline.resolve(), options.binary.resolve()
+    rows = [compare(case, *binaries, options.requests) for case in CASES]
+    print(machine.hardware(), end="\n\n")
+    print(markdown.table(["case", "write, µs: ratio", "read, µs: ratio"], rows))
+    return 0
+
+
+if __name__ == "__main__":
+    exit_with(main)

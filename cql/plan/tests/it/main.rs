@@ -1,0 +1,8 @@
+//! The integration tests of this crate, as one program, so that they are linked once.
+
+mod golden;
+mod literals;
+mod names;
+mod properties;
+mod rows;
+mod support;

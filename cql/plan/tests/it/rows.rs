@@ -1,0 +1,296 @@
+//! From written rows to result rows: `testscripts/rows` says what a SELECT gives back of what was written.
+//!
+//! A statement is written one microsecond after the one before; all of them happen in second 100.
+//! `[fixed_shard]> t` gives table `t` the partitioner of that name.
+
+#![expect(clippy::unwrap_used, reason = "tests")]
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::ops::RangeBounds as _;
+
+use cql_mutation::{
+    Mutation, Order, PartitionHead, PartitionUpdate, Partitions, Progress, ReadCommand, ReadResult,
+    Reconciler,
+};
+use cql_plan::{BindContext, Paging, PreparedKind, ResultColumn, RowSink, Writes};
+use cql_schema::Table;
+use cql_types::{Bound, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime, to_literal};
+use goldenscript::{Command, Context, Runner};
+
+use crate::support::{Outcome, Session};
+
+type Store = BTreeMap<(TableId, Token, Vec<u8>), PartitionUpdate>;
+
+/// Result rows as text.
+struct Text<'c> {
+    columns: &'c [ResultColumn],
+    rows: Vec<Vec<String>>,
+}
+
+impl RowSink for Text<'_> {
+    fn begin_row(&mut self) {
+        self.rows.push(Vec::new());
+    }
+
+    fn cell(&mut self, value: Option<&[u8]>) {
+        let row = self.rows.last_mut().unwrap();
+        let column = self.columns.get(row.len()).unwrap();
+        row.push(value.map_or_else(|| "null".to_owned(), |bytes| to_literal(&column.ty, bytes)));
+    }
+}
+
+fn write(store: &mut Store, mutations: Vec<Mutation>) {
+    for mutation in mutations {
+        let place = (
+            mutation.table,
+            mutation.token,
+            mutation.key.as_bytes().to_vec(),
+        );
+        let before = store.remove(&place).unwrap_or_default();
+        store.insert(place, before.merge(mutation.update));
+    }
+}
+
+fn read(store: &Store, table: &Table, command: &ReadCommand) -> ReadResult {
+    let mut reconciler = Reconciler::new(command, table);
+    for ((id, token, key), update) in store {
+        let key = PartitionKey::from_bytes(key.clone().into()).unwrap();
+        let wanted = match &command.partitions {
+            Partitions::Keys(keys) => keys.contains(&key),
+            Partitions::Range { start, end } => (*start, *end).contains(token),
+        };
+        if !wanted || *id != command.table {
+            continue;
+        }
+        let mut head = PartitionHead::default();
+        head.add(
+            update.deletion,
+            update.static_row.as_ref().map(|row| row.as_ref()),
+        );
+        head.tombstones = update.tombstones.clone().into();
+        reconciler.begin_partition(Cow::Owned(key), *token, head);
+        let mut rows: Vec<_> = update.rows.iter().collect();
+        if command.order == Order::Reverse {
+            rows.reverse();
+        }
+        for (key, row) in rows {
+            let slices = command.slices.as_slice();
+            let wanted = slices.iter().any(|slice| slice.contains(key));
+            if wanted && reconciler.offer(key, row.as_ref()) != Progress::Budget {
+                break;
+            }
+        }
+        reconciler.close_partition();
+    }
+    reconciler.finish()
+}
+
+/// The rows that a statement gives, a line each.
+fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) -> String {
+    let prepared = match session.run(text) {
+        Outcome::Prepared(prepared) => prepared,
+        Outcome::Changed(_) => return String::new(),
+        Outcome::Forbidden(code, error) => return format!("{code}: {error}\n"),
+    };
+    let none: &[Bound<&[u8]>] = &[];
+    let mut writes = Writes::default();
+    match &prepared.kind {
+        PreparedKind::Write(plan) => plan.bind(none, ctx, &mut writes).unwrap(),
+        PreparedKind::Batch(plan) => plan.bind(none, ctx, &mut writes).unwrap(),
+        PreparedKind::Read(plan) => {
+            let paging = Paging {
+                rows: None,
+                state: None,
+                bytes: u64::MAX,
+                tombstones: u64::MAX,
+            };
+            let command = plan.bind(none, ctx, &paging).unwrap();
+            let mut result = read(store, plan.table(), &command);
+            if let Some(cross_partition_order) = plan.cross_partition_order(none, ctx).unwrap() {
+                result = result.sort_across_partitions(plan.table(), cross_partition_order);
+            }
+            let mut sink = Text {
+                columns: prepared.columns.as_ref().unwrap(),
+                rows: Vec::new(),
+            };
+            let (projection, table) = (plan.projection(), plan.table());
+            let mut groups = plan.groups(none, ctx, &paging).unwrap();
+            let ctx = &plan.row_context(none, ctx);
+            let done = if plan.is_aggregate() {
+                groups
+                    .add(plan, &result, ctx)
+                    .and_then(|()| groups.finish(plan, ctx))
+                    .map(|_| groups.write(&mut sink))
+            } else {
+                projection.rows(table, &result, ctx, &mut sink)
+            };
+            if let Err(error) = done {
+                return format!("refused: {}\n", error.render(text));
+            }
+            let lines: Vec<String> = sink.rows.iter().map(|row| row.join(" | ")).collect();
+            return if lines.is_empty() {
+                "no rows\n".to_owned()
+            } else {
+                lines.join("\n") + "\n"
+            };
+        }
+        PreparedKind::Schema(_)
+        | PreparedKind::PruneView(_)
+        | PreparedKind::Use(_)
+        | PreparedKind::Truncate(_)
+        | PreparedKind::Nothing
+        | PreparedKind::Access
+        | PreparedKind::Describe(_)
+        | PreparedKind::Explain(_) => {}
+    }
+    let Writes {
+        mut mutations,
+        read_before_writes,
+        ..
+    } = writes;
+    for pending in read_before_writes {
+        let found = read(store, pending.table(), pending.command());
+        if let Err(error) = pending.finish(&found, &mut mutations) {
+            return format!("refused: {}\n", error.render(text));
+        }
+    }
+    write(store, mutations);
+    String::new()
+}
+
+#[test]
+fn rows_come_back_as_written() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/rows");
+    let mut written = Written {
+        session: Session::new(),
+        store: Store::new(),
+        time: 1_000,
+    };
+    goldenscript::run(&mut written, path).unwrap();
+}
+
+struct Written {
+    session: Session,
+    store: Store,
+    time: i64,
+}
+
+impl Runner for Written {
+    type Command = Command;
+
+    fn run(&mut self, command: &Command, context: &Context) -> Result<String, Box<dyn Error>> {
+        if context.tags.first().map(String::as_str) == Some("fixed_shard") {
+            let partitioner = Partitioner::FixedShard;
+            self.session.repartition(&command.name, partitioner);
+            return Ok(String::new());
+        }
+        self.time += 1;
+        let ctx = BindContext {
+            timestamp: WriteTime(self.time),
+            node_time: self.time,
+            now: Seconds(100),
+            unique: u64::try_from(self.time)?,
+            statement: 0,
+            key_limits: cql_plan::KeyLimits::DEFAULT,
+        };
+        Ok(run(&mut self.session, &mut self.store, &command.name, &ctx))
+    }
+}
+
+#[test]
+fn changes_of_lists_by_index_are_bounded() {
+    let mut session = Session::new();
+    session.run("CREATE TABLE t (id int PRIMARY KEY, l list<int>)");
+    let update = |count: usize| {
+        let changes = vec!["l[0] = 1"; count];
+        format!("UPDATE t SET {} WHERE id = 1", changes.join(", "))
+    };
+    assert!(matches!(session.run(&update(100)), Outcome::Prepared(_)));
+    let Outcome::Forbidden(code, text) = session.run(&update(101)) else {
+        panic!("too many changes were planned");
+    };
+    assert_eq!(code, "INVALID");
+    assert!(text.contains("at most 100 are allowed"), "{text}");
+}
+
+#[test]
+fn expired_elements_have_no_index() {
+    let mut session = Session::new();
+    let mut store = Store::new();
+    let mut at = |now: i64, text: &str| {
+        let ctx = BindContext {
+            timestamp: WriteTime(now * 1_000_000),
+            node_time: now * 1_000_000,
+            now: Seconds(now),
+            unique: 1,
+            statement: 0,
+            key_limits: cql_plan::KeyLimits::DEFAULT,
+        };
+        run(&mut session, &mut store, text, &ctx)
+    };
+    at(
+        1,
+        "CREATE TABLE t (id int PRIMARY KEY, n int, l list<text>)",
+    );
+    at(1, "INSERT INTO t (id, n, l) VALUES (1, 1, ['a', 'b', 'c'])");
+    at(2, "UPDATE t USING TTL 10 SET l[1] = 'short' WHERE id = 1");
+    let select = "SELECT l FROM t WHERE id = 1";
+    assert_eq!(at(11, select), "['a', 'short', 'c']\n");
+    assert_eq!(at(12, select), "['a', 'c']\n");
+    at(13, "UPDATE t SET l[1] = 'last' WHERE id = 1");
+    assert_eq!(at(13, select), "['a', 'last']\n");
+    let refused = at(13, "DELETE l[2] FROM t WHERE id = 1");
+    assert!(refused.contains("list has size 2"), "{refused}");
+    // A deletion hides the elements whatever their own times are.
+    at(14, "UPDATE t SET l = null WHERE id = 1");
+    let refused = at(15, "UPDATE t SET l[0] = 'x' WHERE id = 1");
+    assert!(refused.contains("which is null"), "{refused}");
+}
+
+#[test]
+fn long_numbers_are_stored_and_not_calculated_with() {
+    let mut session = Session::new();
+    let mut store = Store::new();
+    let ctx = BindContext {
+        timestamp: WriteTime(1),
+        node_time: 1,
+        now: Seconds(1),
+        unique: 1,
+        statement: 0,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
+    };
+    let mut run = |text: &str| run(&mut session, &mut store, text, &ctx);
+    run("CREATE TABLE t (id int PRIMARY KEY, v varint, d decimal)");
+    let digits = "7f".repeat(10_000);
+    run(&format!(
+        "INSERT INTO t (id, v, d) VALUES (1, blob_as_varint(0x{digits}), blob_as_decimal(0x00000005{digits}))"
+    ));
+    assert_eq!(
+        run("SELECT varint_as_blob(v), decimal_as_blob(d), varint_as_blob(max(v)) FROM t"),
+        format!("0x{digits} | 0x00000005{digits} | 0x{digits}\n")
+    );
+    for term in [
+        "v + 1",
+        "v * v",
+        "v % 7",
+        "-d",
+        "d / 7",
+        "1 / d",
+        "CAST(v AS decimal)",
+        "CAST(v AS text)",
+        "CAST(d AS text)",
+        "CAST(d AS double)",
+        "round(d)",
+        "exp(d)",
+        "sum(v)",
+        "avg(d)",
+    ] {
+        let answer = run(&format!("SELECT {term} FROM t"));
+        assert!(
+            answer.contains("limited to 20000 digits"),
+            "{term}: {answer}"
+        );
+    }
+}

@@ -1,0 +1,12 @@
+//! The integration tests of this crate, as one program, so that they are linked once.
+
+#[cfg(feature = "cli")]
+mod command_line;
+mod driver;
+#[cfg(feature = "cli")]
+mod git;
+mod golden;
+#[cfg(feature = "cli")]
+mod lsp;
+mod plan;
+mod tutorial;

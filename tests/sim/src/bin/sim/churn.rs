@@ -1,0 +1,556 @@
+//! An operator who adds, decommissions, removes and replaces nodes, moves and resizes tablets and changes the factor, while
+//! faults aim at the transitions.
+//!
+//! A round is one or two operations beside some faults. Then the network is healed, and the operations must end.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_protocol::ErrorCode;
+use cql_types::Consistency::One;
+use cql_types::Uuid;
+use futures_util::future::join_all;
+use messina::boot::NodeShared;
+use messina_sim::machine::Machine;
+use messina_sim::tablets::{migration, replicas, tablets, unfinished};
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{Clock as _, Deadline, Rng as _, SeededRng, TaskGroup};
+use node_group0::{Group0Error, NodeOperation};
+use node_rpc::verb;
+use system_tables::system::raft_snapshot_config;
+use system_tables::types::{NodeRequest, NodeState, TabletStage};
+use tokio::time::{sleep, timeout};
+
+use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
+use crate::{faults, strong, update};
+
+const ROUNDS: usize = 4;
+const FAULTS_PER_ROUND: usize = 3;
+const NODES_MAX: usize = 7;
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// A node that is killed never responds.
+const CALL_TIMEOUT: Duration = Duration::from_secs(7);
+
+pub(crate) const STAGES: [TabletStage; 7] = [
+    TabletStage::AllowWriteBothReadOld,
+    TabletStage::WriteBothReadOld,
+    TabletStage::Streaming,
+    TabletStage::Streaming,
+    TabletStage::WriteBothReadNew,
+    TabletStage::UseNew,
+    TabletStage::Cleanup,
+];
+
+/// The variant of a workload, for a cluster that begins with so many nodes.
+pub(crate) fn variant(of_workload: Variant, nodes: u8, seed: u64) -> Variant {
+    let mut rng = SeededRng::new(seed).fork("churn variant");
+    let factor = [1, 2, 3, 3, 3][rng.index(5)];
+    Variant {
+        replication_factor: of_workload.replication_factor.min(factor).min(nodes),
+        loses_nodes: !rng.one_in(3),
+        ..of_workload
+    }
+}
+
+/// In a third of the scenarios the few rows of a workload are enough to split tablets.
+pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
+    let balancing = &mut machine.options.balancing;
+    balancing.load_interval = Duration::from_secs(2);
+    if seed.is_multiple_of(3) {
+        balancing.target_tablet_bytes = 1 << 10;
+    }
+}
+
+pub(crate) fn keyspace_options(seed: u64) -> &'static str {
+    if seed % 7 == 6 {
+        " AND tablets = {'enabled': false}"
+    } else {
+        " AND tablets = {'initial': 1}"
+    }
+}
+
+/// Never asks for what would lose acknowledged writes, or the quorum of group 0.
+pub(crate) struct Operator<'a> {
+    world: &'a Rc<World>,
+    tasks: &'a TaskGroup,
+    set_up: &'a dyn Fn(Machine) -> Machine,
+    last_number: Cell<u8>,
+    factor: Cell<usize>,
+    /// While the factor changes, or is about to be undercut, no node may be lost; nor a second one.
+    is_fragile: Cell<bool>,
+    has_many_tablets: Cell<bool>,
+}
+
+impl<'a> Operator<'a> {
+    pub(crate) fn new(
+        world: &'a Rc<World>,
+        tasks: &'a TaskGroup,
+        set_up: &'a dyn Fn(Machine) -> Machine,
+    ) -> Self {
+        Self {
+            world,
+            tasks,
+            set_up,
+            last_number: Cell::new(world.hosts().len().try_into().unwrap()),
+            factor: Cell::new(world.variant.replication_factor.into()),
+            is_fragile: Cell::new(false),
+            has_many_tablets: Cell::new(false),
+        }
+    }
+
+    pub(crate) async fn run(
+        &self,
+        name: &str,
+        inject_fault: impl AsyncFn(&str, &mut SeededRng),
+        kinds: &[String],
+        rng: &SeededRng,
+    ) {
+        // Or all workloads would see the same operations.
+        let rng = rng.fork(name);
+        for round in 0..ROUNDS {
+            let mut rng = rng.fork(&format!("round {round}"));
+            let count = 1 + u64::from(rng.one_in(2));
+            let operations = (0..count).map(|_| self.operate(SeededRng::new(rng.next_u64())));
+            let operations = join_all(Vec::from_iter(operations));
+            let faults = async {
+                for _ in 0..FAULTS_PER_ROUND {
+                    let kind = &kinds[rng.index(kinds.len())];
+                    if kind == "all" && !rng.one_in(3) {
+                        disturb_transition(self.world, &mut rng).await;
+                    } else {
+                        inject_fault(kind, &mut rng).await;
+                    }
+                    sleep(random_duration(&mut rng, 1_000)).await;
+                }
+                self.world.network.heal();
+            };
+            tokio::join!(operations, faults);
+        }
+    }
+
+    /// Adds the nodes that the factor needs, and waits until all tablets are at rest on all nodes.
+    pub(crate) async fn finish(&self, rng: &mut SeededRng) {
+        while self.world.hosts().len() < self.factor.get() {
+            self.join(None, rng).await;
+        }
+        let deadline = Deadline::after(TIMEOUT);
+        loop {
+            let before = self.world.state();
+            sleep(Duration::from_secs(3)).await;
+            let state = self.world.state();
+            let work = unfinished(&state, self.world.hosts().len(), self.factor.get());
+            if work.is_none() && tablets(&state) == tablets(&before) {
+                return;
+            }
+            let work = work.unwrap_or_else(|| "tablets keep changing".to_owned());
+            assert!(
+                !deadline.has_passed(),
+                "the cluster does not come to rest: {work}{}",
+                self.obstacles()
+            );
+        }
+    }
+
+    fn obstacles(&self) -> String {
+        let leader = self
+            .world
+            .leader()
+            .and_then(|node| self.world.host(node).shared());
+        leader.map_or("; there is no leader".to_owned(), |node| {
+            format!("; obstacles: {:?}", node.group0.reports().obstacles.load())
+        })
+    }
+
+    async fn wait(&self, what: &str, mut holds: impl AsyncFnMut() -> bool) {
+        let deadline = Deadline::after(TIMEOUT);
+        while !holds().await {
+            assert!(
+                !deadline.has_passed(),
+                "timed out waiting until {what}{}",
+                self.obstacles()
+            );
+            sleep(POLL).await;
+        }
+    }
+
+    /// The nodes that have joined, and were not asked to leave.
+    fn staying(&self) -> Vec<Rc<Host>> {
+        let mut hosts = self.world.hosts();
+        hosts.retain(|host| host.id.get().is_some() && !host.is_leaving.get());
+        hosts
+    }
+
+    /// One operation that the cluster can bear now.
+    async fn operate(&self, mut rng: SeededRng) {
+        sleep(random_duration(&mut rng, 600)).await;
+        loop {
+            let (staying, is_fragile) = (self.staying(), self.is_fragile.get());
+            let host = &staying[rng.index(staying.len())];
+            let is_needed = staying.len() <= self.factor.get();
+            match rng.below(12) {
+                0 | 1 if self.world.hosts().len() < NODES_MAX => self.join(None, &mut rng).await,
+                2 | 3 if !is_fragile && staying.len() > 2 && !is_needed => {
+                    self.decommission(host, false, &mut rng).await
+                }
+                2 if !is_fragile && staying.len() > 2 => {
+                    self.alone(self.decommission(host, true, &mut rng)).await
+                }
+                3 if is_fragile && staying.len() > self.factor.get().max(3) => {
+                    self.decommission(host, false, &mut rng).await
+                }
+                4 | 5 if self.can_lose() => self.alone(self.replace(host, &mut rng)).await,
+                6 | 7 if self.can_lose() => {
+                    self.alone(self.remove(host, is_needed, &mut rng)).await
+                }
+                8 | 9 if !is_fragile => self.alone(self.change_factor(&mut rng)).await,
+                10 => self.move_tablets(&mut rng).await,
+                11 => self.resize(&mut rng).await,
+                _ => continue,
+            }
+            return;
+        }
+    }
+
+    async fn alone(&self, operation: impl Future<Output = ()>) {
+        self.is_fragile.set(true);
+        operation.await;
+        self.is_fragile.set(false);
+    }
+
+    fn can_lose(&self) -> bool {
+        let (state, factor, staying) =
+            (self.world.state(), self.factor.get(), self.staying().len());
+        let groups = raft_snapshot_config::scan(&*state.system_cache).unwrap();
+        let members = groups.into_iter().flat_map(|group| group.rows);
+        let voters = BTreeSet::from_iter(
+            members
+                .filter(|member| member.can_vote)
+                .map(|member| member.server_id),
+        );
+        let is_one_leaving = self.world.hosts().iter().any(|host| host.is_leaving.get());
+        self.world.variant.loses_nodes
+            && !self.is_fragile.get()
+            // A Raft group needs its majority.
+            && factor > 1 + usize::from(self.world.variant.is_strong)
+            && voters.len() >= 3
+            && staying >= if is_one_leaving { factor.max(3) + 1 } else { 3 }
+            && tablets(&state)
+                .iter()
+                .all(|tablet| tablet.replicas.len() == factor)
+            // A cancelled forced decommission may still be taking a voter away.
+            && (!self.world.variant.is_strong
+                || (state.tablets.transitions())
+                    .all(|(.., transition)| transition.new_replicas.len() >= factor))
+    }
+
+    /// The clock of a new node is up to two seconds behind.
+    pub(crate) async fn join(&self, replaced: Option<&Host>, rng: &mut SeededRng) {
+        self.last_number.update(|number| number + 1);
+        let mut machine =
+            Machine::in_network(&self.world.network, self.last_number.get(), rng.next_u64());
+        if let Some(dead) = replaced {
+            if rng.one_in(2) {
+                let std::net::IpAddr::V4(address) = dead.address else {
+                    unreachable!()
+                };
+                machine =
+                    Machine::in_network(&self.world.network, address.octets()[3], rng.next_u64());
+            }
+            machine.set_replaced(dead.id.get().unwrap());
+        }
+        let members = self.staying();
+        let time = members[0].clock.wall_micros() - rng.below(2_000_000).cast_signed();
+        let machine = (self.set_up)(machine.joining(members.iter().map(|host| host.address), time));
+        let host = self
+            .world
+            .add(machine, SeededRng::new(rng.next_u64()), self.tasks);
+        tracing::info!(node = %host.address, "operator: join");
+        self.wait("a node has joined", async || host.id.get().is_some())
+            .await;
+        self.world.count(if replaced.is_some() {
+            "replacements"
+        } else {
+            "joins"
+        });
+    }
+
+    /// Repeats a request until it is recorded or refused, or is no longer needed.
+    async fn submit(
+        &self,
+        mut attempt: impl FnMut() -> Option<(NodeShared, NodeOperation)>,
+        is_moot: impl Fn() -> bool,
+    ) -> Result<Option<Uuid>, String> {
+        let mut outcome = Ok(None);
+        self.wait("a request is recorded", async || {
+            let Some((node, operation)) = attempt().filter(|_| !is_moot()) else {
+                return is_moot();
+            };
+            let response = timeout(CALL_TIMEOUT, node.group0.operate(operation.clone())).await;
+            tracing::info!(?operation, ?response, "operator: request");
+            match response {
+                Ok(Ok(accepted)) => outcome = Ok(accepted.pending),
+                Ok(Err(Group0Error::InvalidOperation(refusal))) if !is_moot() => {
+                    outcome = Err(refusal.to_string())
+                }
+                Ok(Err(_)) | Err(_) => return false,
+            }
+            true
+        })
+        .await;
+        outcome
+    }
+
+    async fn decommission(&self, host: &Host, force: bool, rng: &mut SeededRng) {
+        tracing::info!(node = %host.address, force, "operator: decommission");
+        host.is_leaving.set(true);
+        let attempt = || Some((host.shared()?, NodeOperation::Decommission { force }));
+        let mut outcome = self.submit(attempt, || !self.world.has(host)).await;
+        if let Ok(Some(id)) = outcome {
+            if rng.one_in(6) {
+                sleep(random_duration(rng, 100)).await;
+                let attempt = || Some((self.any_node(rng)?, NodeOperation::Cancel(id)));
+                let _maybe_too_late = self.submit(attempt, || false).await;
+            }
+            let ended = || {
+                self.world
+                    .state()
+                    .request(id)
+                    .and_then(|request| request.outcome)
+            };
+            self.wait("a decommission has ended", async || ended().is_some())
+                .await;
+            outcome = ended().unwrap().map(|()| None);
+        }
+        tracing::info!(node = %host.address, ?outcome, "operator: decommission has ended");
+        if outcome.is_err() {
+            host.is_leaving.set(false);
+            return self.world.count("failed decommissions");
+        }
+        self.wait("a node knows that it has left", async || {
+            !self.world.has(host)
+        })
+        .await;
+        self.world.count("decommissions");
+    }
+
+    fn any_node(&self, rng: &mut SeededRng) -> Option<NodeShared> {
+        let staying = self.staying();
+        staying[rng.index(staying.len())].shared()
+    }
+
+    async fn lose(&self, host: &Host, rng: &mut SeededRng) {
+        tracing::info!(node = %host.address, "operator: a node dies for good");
+        self.world.lose(host);
+        sleep(random_duration(rng, 3_000)).await;
+    }
+
+    async fn wait_until_rebuilt(&self, host: &Host) {
+        let id = host.id.get().unwrap();
+        self.wait(
+            "a dead node is gone, and its replicas are rebuilt",
+            async || {
+                let state = self.world.state();
+                !state.topology.is_member(id) && state.tablets_naming(id) == 0
+            },
+        )
+        .await;
+    }
+
+    async fn replace(&self, host: &Host, rng: &mut SeededRng) {
+        self.lose(host, rng).await;
+        self.join(Some(host), rng).await;
+        self.wait_until_rebuilt(host).await;
+    }
+
+    pub(crate) async fn remove(&self, host: &Host, force: bool, rng: &mut SeededRng) {
+        self.lose(host, rng).await;
+        let id = host.id.get().unwrap();
+        let attempt = || {
+            let node = self.any_node(rng)?;
+            let (down, ignore) = (BTreeSet::clone(&node.down.load()), BTreeSet::new());
+            down.contains(&id).then_some((
+                node,
+                NodeOperation::Remove {
+                    host: id,
+                    ignore,
+                    force,
+                    down,
+                },
+            ))
+        };
+        let is_recorded = || {
+            let node = &self.world.state().topology.nodes[&id];
+            node.state == NodeState::Left || node.request == Some(NodeRequest::Remove)
+        };
+        self.submit(attempt, is_recorded).await.unwrap();
+        self.wait_until_rebuilt(host).await;
+        self.world.count("removals");
+    }
+
+    /// Repeats a statement until it has succeeded; gives whether it has, or was refused.
+    async fn alter(&self, statement: &str, rng: &mut SeededRng) -> bool {
+        let mut is_done = false;
+        self.wait(&format!("{statement} has succeeded"), async || {
+            let response = self
+                .world
+                .request(rng.index(self.world.hosts().len()), One, statement)
+                .await;
+            is_done = response.is_ok();
+            response.err().is_none_or(|error| {
+                matches!(
+                    error.code(),
+                    Some(ErrorCode::ConfigError | ErrorCode::SyntaxError)
+                )
+            })
+        })
+        .await;
+        is_done
+    }
+
+    async fn change_factor(&self, rng: &mut SeededRng) {
+        let (old, most) = (self.factor.get(), self.staying().len().min(4));
+        let mut factors = Vec::from_iter((1..=most).filter(|factor| *factor != old));
+        let factor = factors.swap_remove(rng.index(factors.len()));
+        self.world
+            .least_factor
+            .update(|least| least.min(factor.try_into().unwrap()));
+        self.factor.set(factor.max(old));
+        let alter = format!(
+            "ALTER KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'datacenter1': {factor}}}"
+        );
+        assert!(self.alter(&alter, rng).await, "{alter} was refused");
+        self.factor.set(factor);
+        self.world.count("factor changes");
+    }
+
+    /// Splits the tablets, or lets them merge again.
+    async fn resize(&self, rng: &mut SeededRng) {
+        let count = if self.has_many_tablets.replace(!self.has_many_tablets.get()) {
+            1
+        } else {
+            8
+        };
+        self.alter(
+            &format!("ALTER TABLE k.t WITH tablets = {{'min_tablet_count': {count}}}"),
+            rng,
+        )
+        .await;
+    }
+
+    /// Moves the tablets of the partitions that most workloads use. The balancer may move them back.
+    async fn move_tablets(&self, rng: &mut SeededRng) {
+        for key in 0..3 {
+            let Some(node) = self.any_node(rng) else {
+                continue;
+            };
+            let state = node.published.load();
+            let replicas = replicas(&state, key);
+            let others = state.topology.present().map(|(host, _)| host);
+            let others = Vec::from_iter(others.filter(|host| !replicas.contains(host)));
+            if others.is_empty() {
+                return;
+            }
+            let wanted = migration(
+                &state,
+                key,
+                replicas[rng.index(replicas.len())],
+                others[rng.index(others.len())],
+            );
+            let moved = timeout(
+                CALL_TIMEOUT,
+                node.group0.move_tablet(wanted, "move by hand"),
+            )
+            .await;
+            tracing::info!(?wanted, ?moved, "operator: move");
+            if matches!(moved, Ok(Ok(_))) {
+                self.world.count("moves by hand");
+            }
+            sleep(random_duration(rng, 600)).await;
+        }
+    }
+}
+
+/// Delays or fails streams or requests, or strikes the leader or a replica when a tablet reaches some stage.
+async fn disturb_transition(world: &World, rng: &mut SeededRng) {
+    if world.variant.is_strong && rng.one_in(4) {
+        return strong::die_before_applying_members(world, rng).await;
+    }
+    match rng.below(8) {
+        0 | 1 => {
+            let point = ["stream_before_fetch", "stream_before_import"][rng.index(2)];
+            let action = if rng.one_in(3) {
+                Action::Fail
+            } else {
+                Action::Delay(random_duration(rng, 2_500))
+            };
+            tracing::info!(point, ?action, "disturbing streams");
+            for node in world.serving() {
+                let times = Times::Once { skip: rng.below(2) };
+                node.env
+                    .injections
+                    .enable(point, action, times, Parameters::new())
+                    .unwrap();
+            }
+        }
+        2 => {
+            let verbs = [&verb::STREAM, &verb::WRITE, &verb::HINTS, &verb::GROUP0];
+            update::disturb_verb(world, verbs[rng.index(verbs.len())], rng).await;
+        }
+        3 => world.host(rng.index(world.hosts().len())).purge().await,
+        _ => {
+            let stage = STAGES[rng.index(STAGES.len())];
+            let Ok(involved) =
+                timeout(Duration::from_secs(2), replicas_in_stage(world, stage)).await
+            else {
+                return;
+            };
+            let replica = involved[rng.index(involved.len())];
+            let replica = world
+                .hosts()
+                .iter()
+                .position(|host| host.id.get() == Some(replica));
+            let victim = if rng.one_in(3) {
+                world.leader()
+            } else {
+                replica
+            };
+            let Some(victim) = victim else {
+                return;
+            };
+            tracing::info!(?stage, "a tablet has reached the stage");
+            match rng.below(6) {
+                0 | 1 => world.host(victim).kill(),
+                form => {
+                    faults::inject_at(
+                        victim,
+                        ["partition", "one-way", "pause", "delay"]
+                            [usize::try_from(form).unwrap() - 2],
+                        world,
+                        false,
+                        rng,
+                    )
+                    .await
+                }
+            }
+        }
+    }
+}
+
+/// Waits until a tablet is in a stage; gives its old and new replicas.
+pub(crate) async fn replicas_in_stage(world: &World, stage: TabletStage) -> Vec<cql_types::HostId> {
+    loop {
+        let state = world.state();
+        if let Some((_, _, tablet, _)) = state
+            .tablets
+            .transitions()
+            .find(|(.., transition)| transition.stage == stage)
+        {
+            return tablet.all_replicas().map(|replica| replica.host).collect();
+        }
+        world.has_advanced.notified().await;
+    }
+}

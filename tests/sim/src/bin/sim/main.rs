@@ -1,0 +1,475 @@
+//! Whole clusters under faults: real nodes in one thread, on simulated disks, clocks and links, from a seed.
+//!
+//! ```text
+//!  faults ─► world: machines that die and come back, and what must hold of every state ◄─ clients of a workload
+//!            then everything is healed, and the workload looks at what is left
+//! ```
+//!
+//! `cargo run -p messina-sim -- --help` says how to choose scenarios. `RUST_LOG=sim=info` prints faults, statements
+//! and answers, and `RUST_LOG=debug` what the nodes say, too.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a scenario stops at the first violation, and the program prints its results"
+)]
+
+mod batch;
+mod cas;
+mod cas_list;
+mod churn;
+mod counter;
+mod ddl;
+mod faults;
+mod hints;
+mod index;
+mod list;
+mod purge;
+mod recovery;
+mod register;
+mod repair;
+mod roles;
+mod scenario;
+mod strong;
+mod survivors;
+mod truncate;
+mod update;
+mod voters;
+mod world;
+
+use std::process::ExitCode;
+
+use clap::{Command, arg, value_parser};
+use node_env::{InjectedBug, InjectedBugs};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
+
+use recovery::Loss;
+use scenario::{ScenarioConfig, run_scenario};
+use world::Counts;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const WORKLOADS: [&str; 15] = [
+    "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
+    "cas-list", "counter", "index", "view", "repair",
+];
+
+/// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
+const CHURN_WORKLOADS: [&str; 12] = [
+    "churn-register",
+    "churn-list",
+    "churn-batch",
+    "churn-hints",
+    "churn-truncate",
+    "churn-purge",
+    "churn-cas",
+    "churn-cas-list",
+    "churn-counter",
+    "churn-index",
+    "churn-view",
+    "churn-repair",
+];
+
+const CHURN: &str = "churn";
+
+/// Workloads in which most voters die. [`RECOVERY`] stands for all of them.
+const RECOVERY_WORKLOADS: [&str; 16] = [
+    "recovery-survivors",
+    "recovery-ddl",
+    "recovery-roles",
+    "recovery-batch",
+    "recovery-hints",
+    "recovery-repair",
+    "recovery-register",
+    "recovery-list",
+    "recovery-truncate",
+    "recovery-purge",
+    "recovery-cas",
+    "recovery-cas-list",
+    "recovery-counter",
+    "recovery-index",
+    "recovery-view",
+    "recovery-strong-cas",
+];
+
+const RECOVERY: &str = "recovery";
+
+/// Workloads on a strongly consistent table. [`STRONG`] stands for all of them.
+const STRONG_WORKLOADS: [&str; 10] = [
+    "strong-cas",
+    "strong-cas-list",
+    "strong-counter",
+    "strong-batch",
+    "strong-truncate",
+    "churn-strong-cas",
+    "churn-strong-cas-list",
+    "churn-strong-counter",
+    "churn-strong-batch",
+    "churn-strong-truncate",
+];
+
+const STRONG: &str = "strong";
+
+/// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
+const RULES: [(InjectedBug, &str); 23] = [
+    (InjectedBug::ForgetMembers, "ddl"),
+    (InjectedBug::ForgetCommitIndex, "voters"),
+    (InjectedBug::RespondBeforeCommit, "ddl"),
+    (InjectedBug::WriteOutsideRaftLog, "ddl"),
+    (InjectedBug::SkipStateIdCheck, "ddl"),
+    (InjectedBug::SkipCommandSizeCheck, "ddl"),
+    (InjectedBug::KeepRowsMissingInSnapshot, "ddl"),
+    (InjectedBug::SkipPartialSnapshotMark, "ddl"),
+    (InjectedBug::AdoptRemoteClock, "ddl"),
+    (InjectedBug::InstallOlderTables, "recovery-survivors"),
+    (InjectedBug::AcceptFormerGroup, "recovery-survivors"),
+    (InjectedBug::ReconcileWithoutTombstones, "register"),
+    (InjectedBug::SkipReadRepair, "list"),
+    (InjectedBug::CountAckTwice, "register"),
+    (InjectedBug::CountNonReplica, "register"),
+    (InjectedBug::SkipWriteFence, "truncate"),
+    (InjectedBug::ReplayTruncatedHints, "truncate"),
+    (InjectedBug::KeepStalePermissions, "roles"),
+    (InjectedBug::IgnoreRepairTime, "repair"),
+    (InjectedBug::SkipPaxosSync, "cas-list"),
+    (InjectedBug::SkipPaxosRecoveryOnRead, "cas"),
+    (InjectedBug::UnlockBeforeAppend, "counter"),
+    (InjectedBug::ReuseCounterWriterId, "counter"),
+];
+
+/// Rules of transitions. These and the others also have scenarios of their own, which are cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
+const CHURN_RULES: [(InjectedBug, &str); 8] = [
+    (InjectedBug::ExportWithoutFlush, "churn-purge"),
+    (InjectedBug::OneReplicaSetVotes, "churn-cas"),
+    (InjectedBug::SkipTabletBarrier, "churn-purge"),
+    (InjectedBug::SkipPaxosStream, "churn-cas-list"),
+    (InjectedBug::RebuildFromOneSource, "churn-list"),
+    (InjectedBug::DropWithoutStreaming, "churn-counter"),
+    (InjectedBug::PurgePendingSpace, "churn-purge"),
+    (InjectedBug::SkipReadFence, "churn-purge"),
+];
+
+/// Rules of the Raft groups of tablets. Those that need rare timing have scenarios in `tests/sim/cluster/elastic/strong.rs`.
+const STRONG_RULES: [(InjectedBug, &str); 5] = [
+    (InjectedBug::ForgetTabletVote, "strong-cas"),
+    (InjectedBug::AcknowledgeEntryBeforeSync, "strong-cas-list"),
+    (InjectedBug::ReuseMemberId, "churn-strong-cas"),
+    (InjectedBug::EvaluateBesideUnapplied, "strong-counter"),
+    (InjectedBug::SkipTabletReadBarrier, "strong-cas"),
+];
+
+/// Seeds that are tried to find a bug, unless more or fewer are asked for.
+const RULE_SEEDS: u64 = 1_000;
+
+/// The scenario of a seed. One with churn begins with two to five nodes.
+fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
+    let mut config = ScenarioConfig::new(seed);
+    config.is_strong = workload.contains(STRONG);
+    if workload.starts_with(CHURN) {
+        (config.has_churn, config.nodes) =
+            (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
+    } else if workload == "recovery-survivors" {
+        config.loss = Some(Loss::MostReplicas);
+    } else if ["recovery-ddl", "recovery-roles"].contains(&workload) {
+        (config.loss, config.nodes) = (Some(Loss::MostReplicas), 5);
+    } else if workload.starts_with(RECOVERY) {
+        (config.loss, config.nodes) = (Some(Loss::OneReplica), 5);
+    }
+    config
+}
+
+/// Gives what has happened, or what went wrong and how to see it again.
+fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
+    let scenario_result = match workload
+        .trim_start_matches("churn-")
+        .trim_start_matches("recovery-")
+        .trim_start_matches("strong-")
+    {
+        "survivors" => run_scenario::<survivors::Survivors>(config),
+        "purge" => run_scenario::<purge::Purges>(config),
+        "repair" => run_scenario::<repair::Repairs>(config),
+        "ddl" => run_scenario::<ddl::Ddl>(config),
+        "register" => run_scenario::<register::Registers>(config),
+        "list" => run_scenario::<list::Lists>(config),
+        "batch" => run_scenario::<batch::Batches>(config),
+        "hints" => run_scenario::<hints::Hints>(config),
+        "truncate" => run_scenario::<truncate::Truncations>(config),
+        "roles" => run_scenario::<roles::Permissions>(config),
+        "voters" => run_scenario::<voters::Voters>(config),
+        "cas" => run_scenario::<cas::CasRegisters>(config),
+        "cas-list" => run_scenario::<cas_list::CasLists>(config),
+        "counter" => run_scenario::<counter::Counters>(config),
+        "index" => run_scenario::<index::Indexes<false>>(config),
+        "view" => run_scenario::<index::Indexes<true>>(config),
+        "join" => run_scenario::<scenario::Idle<4>>(config),
+        _ => run_scenario::<scenario::Idle<0>>(config),
+    };
+    let ScenarioConfig {
+        seed,
+        nodes,
+        faults,
+        ..
+    } = config;
+    scenario_result.map_err(|why| format!("{why}\n  cargo run -p messina-sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
+}
+
+fn add(counts: &mut Counts, more: Counts) {
+    for (what, count) in more {
+        *counts.entry(what).or_default() += count;
+    }
+}
+
+/// The first seed that misses a rule.
+fn first_failing_seed(rule: InjectedBug, workload: &str, seeds: u64) -> Option<u64> {
+    let seed = (0..seeds).find(|seed| {
+        run(
+            workload,
+            &ScenarioConfig {
+                bugs: InjectedBugs::only(rule),
+                ..config_of(workload, *seed)
+            },
+        )
+        .is_err()
+    })?;
+    run(workload, &config_of(workload, seed))
+        .is_ok()
+        .then_some(seed)
+}
+
+fn main() -> ExitCode {
+    let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
+        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
+        arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG]].concat()),
+        arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
+        arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
+    ]).get_matches();
+    let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false);
+    tracing_subscriber::registry()
+        .with(filter.parse::<Targets>().unwrap())
+        .with(lines.without_time())
+        .init();
+
+    let mut violations = 0;
+    let names = arguments.get_many::<String>("workload").unwrap();
+    let expand = |name| {
+        if name == CHURN {
+            CHURN_WORKLOADS.to_vec()
+        } else if name == RECOVERY {
+            RECOVERY_WORKLOADS.to_vec()
+        } else if name == STRONG {
+            STRONG_WORKLOADS.to_vec()
+        } else {
+            vec![name]
+        }
+    };
+    let workloads = Vec::from_iter(names.map(String::as_str).flat_map(expand));
+    let seeds = arguments.get_one::<u64>("seeds").copied();
+    if arguments.get_flag("rules") {
+        for (rule, workload) in RULES
+            .into_iter()
+            .chain(CHURN_RULES)
+            .chain(STRONG_RULES)
+            .filter(|(_, name)| workloads.contains(name))
+        {
+            let found = first_failing_seed(rule, workload, seeds.unwrap_or(RULE_SEEDS));
+            violations += u64::from(found.is_none());
+            println!(
+                "| `{rule:?}` | {workload} | {} |",
+                found.map_or("not detected".to_owned(), |seed| (seed + 1).to_string())
+            );
+        }
+    } else {
+        let (first, count) = (
+            *arguments.get_one::<u64>("seed").unwrap(),
+            seeds.unwrap_or(1),
+        );
+        for workload in workloads {
+            let mut counts = Counts::new();
+            for seed in first..first + count {
+                let mut config = config_of(workload, seed);
+                config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
+                config.faults = arguments.get_many("faults").unwrap().cloned().collect();
+                match run(workload, &config) {
+                    Ok(more) => add(&mut counts, more),
+                    Err(why) => {
+                        violations += 1;
+                        println!("{why}");
+                    }
+                }
+            }
+            println!("{workload}: {count} seeds, {counts:?}");
+        }
+    }
+    println!("{violations} violations");
+    ExitCode::from(u8::from(violations > 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+    use crate::world::STATEMENTS;
+
+    /// With seven workloads, some 240 scenarios.
+    const SEEDS: u64 = 34;
+
+    #[rstest]
+    fn no_invariant_is_violated(
+        #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")] workload: &str,
+    ) {
+        let responses = (0..SEEDS).map(|seed| {
+            run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"))
+                [STATEMENTS]
+        });
+        assert!(
+            responses.sum::<u64>() > 15 * SEEDS,
+            "too few statements succeeded"
+        );
+    }
+
+    #[rstest]
+    fn updates_keep_their_guarantees(
+        #[values("cas", "cas-list", "counter", "index", "view")] workload: &str,
+    ) {
+        const SEEDS: u64 = 12;
+        let responses = (0..SEEDS).map(|seed| {
+            run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"))
+                [STATEMENTS]
+        });
+        assert!(
+            responses.sum::<u64>() > 100 * SEEDS,
+            "too few statements succeeded"
+        );
+    }
+
+    #[test]
+    fn workloads_keep_their_guarantees_while_nodes_come_and_go() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..).zip(CHURN_WORKLOADS) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [
+            "joins",
+            "decommissions",
+            "factor changes",
+            "replicas moved",
+            "splits",
+            STATEMENTS,
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
+    fn strongly_consistent_tables_keep_their_guarantees() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..).zip(STRONG_WORKLOADS) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [
+            "replicas moved",
+            "splits",
+            "tablets copied",
+            "crashes before applying members",
+            STATEMENTS,
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
+    fn replicas_become_equal_and_no_deleted_row_returns() {
+        let mut counts = Counts::new();
+        for seed in 0..4 {
+            add(
+                &mut counts,
+                run("repair", &config_of("repair", seed)).unwrap_or_else(|why| panic!("{why}")),
+            );
+        }
+        assert!(counts.contains_key("purges"), "{counts:?}");
+    }
+
+    #[test]
+    fn workloads_go_on_after_the_majority_is_lost() {
+        let mut counts = Counts::new();
+        for (seed, workload) in [
+            (2, "recovery-survivors"),
+            (0, "recovery-register"),
+            (0, "recovery-cas"),
+            (0, "recovery-strong-cas"),
+        ] {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        assert!(
+            counts.contains_key("majorities lost during moves"),
+            "{counts:?}"
+        );
+    }
+
+    #[test]
+    fn nodes_join_under_faults() {
+        for seed in 0..SEEDS {
+            run("join", &ScenarioConfig::new(seed)).unwrap();
+        }
+    }
+
+    #[test]
+    fn voters_change_under_faults() {
+        for seed in 0..SEEDS / 4 {
+            run("voters", &ScenarioConfig::new(seed)).unwrap();
+        }
+    }
+
+    /// Seeds that found a bug, in order: a former replica refused a write and did not call it stale; a counter update was
+    /// retried with too few replicas; a late counter total was added to a folded one; a sole replica took the addition of a
+    /// learner for a recovery; a read of two moving tablets was routed again for ever; a member that was behind rejected a
+    /// replacement; a node served without tables after a crash during a snapshot install; a snapshot
+    /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
+    /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster;
+    /// a node that had missed a DROP INDEX read from that index.
+    #[rstest]
+    #[case("cas", 456)]
+    #[case("churn-counter", 7)]
+    #[case("churn-counter", 95)]
+    #[case("churn-strong-cas", 133)]
+    #[case("churn-strong-truncate", 91)]
+    #[case("churn-list", 66)]
+    #[case("churn-view", 406)]
+    #[case("ddl", 55)]
+    #[case("ddl", 67)]
+    #[case("ddl", 658)]
+    #[case("hints", 1114)]
+    #[case("join", 161)]
+    #[case("join", 1063)]
+    fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
+        run(workload, &config_of(workload, seed)).unwrap();
+    }
+
+    #[test]
+    fn every_injected_bug_is_detected() {
+        for (rule, workload) in RULES.into_iter().chain(STRONG_RULES) {
+            assert!(
+                first_failing_seed(rule, workload, RULE_SEEDS).is_some(),
+                "{rule:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_same_seed_gives_the_same_result() {
+        assert_eq!(
+            run("register", &ScenarioConfig::new(1)),
+            run("register", &ScenarioConfig::new(1))
+        );
+    }
+}

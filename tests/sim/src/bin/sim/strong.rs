@@ -1,0 +1,176 @@
+//! What scenarios with a strongly consistent keyspace add to their workloads: faults at Raft groups, and checks of all replicas.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cql_types::Consistency::{One, Quorum};
+use messina_sim::machine::Machine;
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{Rng as _, SeededRng};
+use node_rpc::verb;
+use tokio::time::{sleep, timeout};
+
+use crate::world::{World, random_duration, until};
+use crate::{faults, update};
+
+pub(crate) const KEYSPACE_OPTIONS: &str =
+    " AND tablets = {'initial': 1} AND consistency = 'global'";
+
+const BEFORE_MEMBERS: &str = "tablet_before_applying_members";
+
+/// In half of the scenarios the logs are so short that a replica that was away must copy the tablet.
+pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
+    if seed % 4 < 2 {
+        machine.options.storage.memtable_bytes = 32 << 10;
+    }
+}
+
+/// A node that leads some tablet, or any.
+fn leader(world: &World, rng: &mut SeededRng) -> usize {
+    let leads = |node: &usize| {
+        world
+            .host(*node)
+            .shared()
+            .is_some_and(|node| node.strong.led_groups() > 0)
+    };
+    let (count, first) = (world.hosts().len(), rng.index(world.hosts().len()));
+    (first..first + count).find(leads).unwrap_or(first) % count
+}
+
+pub(crate) async fn inject_fault(world: &World, rng: &mut SeededRng) {
+    let (victim, form) = (leader(world, rng), rng.below(8));
+    let (host, verb) = (
+        &world.host(victim),
+        [
+            &verb::TABLET_RAFT,
+            &verb::TABLET_RAFT,
+            &verb::TABLET_OPERATION,
+        ][rng.index(3)],
+    );
+    tracing::info!(victim = %host.address, form, verb.name, "injecting Raft fault");
+    match form {
+        0 => faults::die_at(host, verb, rng).await,
+        1 => update::disturb_verb(world, verb, rng).await,
+        2 => {
+            // No node can sync what it acknowledges meanwhile.
+            world
+                .hosts()
+                .iter()
+                .for_each(|host| host.stall.hold(Duration::from_secs(1)));
+            sleep(random_duration(rng, 900)).await;
+            world.hosts().iter().for_each(|host| host.kill());
+        }
+        3 => faults::inject_at(victim, "pause", world, false, rng).await,
+        4 => faults::inject_at(victim, "delay", world, false, rng).await,
+        _ => {
+            // The others elect a leader, while an idle one may not even notice.
+            let point = [
+                verb::TABLET_RAFT.send_point,
+                verb::TABLET_RAFT.receive_point,
+            ];
+            let Some(node) = host.shared() else { return };
+            let deafen = |point: &node_env::InjectionPoint| {
+                node.env
+                    .injections
+                    .enable_within(point.name, Action::Fail, Times::Always, Parameters::new())
+                    .unwrap()
+            };
+            let _guards = Vec::from_iter(point.iter().skip(usize::from(form == 5)).map(deafen));
+            sleep(random_duration(rng, 3_000)).await;
+        }
+    }
+}
+
+/// Kills the first node that has stored a change of members, before it applies that.
+pub(crate) async fn die_before_applying_members(world: &World, rng: &mut SeededRng) {
+    let hosts = Vec::from_iter(
+        world
+            .hosts()
+            .into_iter()
+            .filter(|_| !rng.one_in(3))
+            .filter_map(|host| Some((host.shared()?.env.injections, host))),
+    );
+    let hold = |(injections, _): &(node_env::Injections, _)| {
+        let hits = injections.state(BEFORE_MEMBERS).unwrap().hits;
+        (
+            injections
+                .enable_within(
+                    BEFORE_MEMBERS,
+                    Action::Fail,
+                    Times::Always,
+                    Parameters::new(),
+                )
+                .unwrap(),
+            hits,
+        )
+    };
+    let guards = Vec::from_iter(hosts.iter().map(hold));
+    let first = async {
+        loop {
+            let mut all = hosts.iter().zip(&guards);
+            if let Some(((_, host), _)) = all.find(|((injections, _), (_, hits))| {
+                injections.state(BEFORE_MEMBERS).unwrap().hits > *hits
+            }) {
+                return host;
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    if let Ok(host) = timeout(Duration::from_secs(2), first).await {
+        world.count("crashes before applying members");
+        host.kill();
+        sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// All replicas come to have the same rows, all groups fall silent, and each has stored the vote that made its leader.
+pub(crate) async fn check(world: &World) {
+    const SELECT: &str = "SELECT * FROM k.t";
+    let second = Duration::from_secs(1);
+    until("all replicas have the same rows", second, async || {
+        let committed = world.request(0, Quorum, SELECT).await.ok();
+        world
+            .request_each(SELECT)
+            .await
+            .into_iter()
+            .all(|rows| Some(rows) == committed)
+    })
+    .await;
+    until("all groups are silent", second, async || {
+        world
+            .serving()
+            .iter()
+            .all(|node| node.strong.awake_groups() == 0)
+    })
+    .await;
+    let mut newest = BTreeMap::new();
+    for (node, host) in world.hosts().iter().enumerate() {
+        host.assert_no_failed_groups();
+        let groups = "SELECT DISTINCT shard, group_id, vote_term, vote FROM system.raft_groups";
+        let mut cells = world
+            .request(node, One, groups)
+            .await
+            .unwrap()
+            .into_iter()
+            .peekable();
+        while let (Some(_), Some(group), Some(term)) = (cells.next(), cells.next(), cells.next()) {
+            let stored = (term, cells.next_if(|vote| vote.len() == 16).is_some());
+            let known = newest.entry(group).or_insert_with(|| stored.clone());
+            *known = stored.max(known.clone());
+        }
+        for _ in 0..host
+            .shared()
+            .unwrap()
+            .strong
+            .counters()
+            .snapshots_installed
+            .get()
+        {
+            world.count("tablets copied");
+        }
+    }
+    assert!(
+        !newest.is_empty() && newest.values().all(|(_, has_vote)| *has_vote),
+        "a vote is not stored: {newest:?}"
+    );
+}

@@ -1,0 +1,615 @@
+//! The machines of a scenario, which start their nodes again whenever those die, and what must hold of every state.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_protocol::{OutgoingParameters, Version};
+use cql_types::{Consistency, HostId, Uuid, timeuuid_micros};
+use messina::boot::NodeShared;
+use messina_sim::machine::{Client, Machine, Node};
+use messina_sim::tablets::{check_tablets, tablets};
+use messina_tests::client::{ClientError, Connection, SUPERUSER};
+use node_cluster::ClusterState;
+use node_env::files::Crash;
+use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
+use node_rpc::simulation::{SimLink, SimNetwork};
+use node_storage::SyncMode;
+use system_tables::system::group0_history;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Whatever takes longer hangs: three rounds of the batch log, and a little.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(200);
+
+/// Why a start may fail and be tried again: a node that founds or joins waits for no longer than a change may take, and the
+/// others must have noticed the death of a node that it replaces.
+const RETRIED: [&str; 2] = ["] timed out", "is up; decommission it"];
+
+const HAS_LEFT: &str = "it has left the cluster";
+
+/// A machine, as faults and clients reach it.
+pub(crate) struct Host {
+    pub(crate) address: IpAddr,
+    pub(crate) files: SimFiles,
+    pub(crate) clock: Arc<SimClock>,
+    pub(crate) stall: Pause,
+    pub(crate) pause: Pause,
+    /// When it was killed, or its disk began to fail.
+    pub(crate) deaths: RefCell<Vec<Instant>>,
+    /// Known once it has served.
+    pub(crate) id: Cell<Option<HostId>>,
+    /// Whether it was asked to leave.
+    pub(crate) is_leaving: Cell<bool>,
+    /// Whether it has died for good.
+    pub(crate) is_lost: Cell<bool>,
+    /// Whether it is to start once more, after the cluster was recovered without it, and has not stopped yet.
+    pub(crate) will_return: Cell<bool>,
+    pub(crate) revived: Notify,
+    /// Until its next run, the node may end by itself.
+    expects_crash: Cell<bool>,
+    killed: Notify,
+    node: RefCell<Option<Node>>,
+    /// The version of the topology and the fence that it has had.
+    versions: Cell<(i64, i64)>,
+}
+
+/// How the nodes and the keyspace of a scenario are set up.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Variant {
+    pub(crate) replication_factor: u8,
+    pub(crate) sync: SyncMode,
+    /// Whether machines may die for good, with the writes that only they have.
+    pub(crate) loses_nodes: bool,
+    /// Whether the keyspace is strongly consistent.
+    pub(crate) is_strong: bool,
+}
+
+impl Variant {
+    pub(crate) const DEFAULT: Self = Self {
+        replication_factor: 3,
+        sync: SyncMode::Batch,
+        loses_nodes: false,
+        is_strong: false,
+    };
+}
+
+/// How often things have happened in scenarios.
+pub(crate) type Counts = BTreeMap<&'static str, u64>;
+
+/// Of the statements that have succeeded.
+pub(crate) const STATEMENTS: &str = "statements";
+
+pub(crate) struct World {
+    pub(crate) variant: Variant,
+    pub(crate) network: SimNetwork,
+    pub(crate) counts: RefCell<Counts>,
+    /// The lowest replication factor that the keyspace has had or was to get.
+    pub(crate) least_factor: Cell<u8>,
+    /// The machines that have not left or died for good.
+    hosts: RefCell<Vec<Rc<Host>>>,
+    /// The newest state that any node has published.
+    newest: RefCell<Option<Arc<ClusterState>>>,
+    /// Notified when that changes.
+    pub(crate) has_advanced: Notify,
+    /// The transitions that were counted, by id and direction.
+    transitions: RefCell<BTreeSet<(Uuid, bool)>>,
+    /// Of the group 0 tables, by the id of their state.
+    digests: RefCell<BTreeMap<Uuid, u128>>,
+    /// The term of each committed entry of the Raft log, by its group and index.
+    committed: RefCell<BTreeMap<(Option<Uuid>, i64), i64>>,
+}
+
+pub(crate) fn random_duration(rng: &mut SeededRng, most_millis: u64) -> Duration {
+    Duration::from_millis(rng.between(1, most_millis))
+}
+
+pub(crate) async fn until(what: &str, every: Duration, holds: impl AsyncFn() -> bool) {
+    let deadline = Deadline::after(TIMEOUT);
+    while !holds().await {
+        assert!(!deadline.has_passed(), "timed out waiting until {what}");
+        sleep(every).await;
+    }
+}
+
+/// The cells of an answer that are not null, row after row.
+pub(crate) type Cells = Vec<Vec<u8>>;
+
+pub(crate) fn ints<T: FromIterator<i32>>(cells: Cells) -> T {
+    cells
+        .into_iter()
+        .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
+        .collect()
+}
+
+impl Host {
+    /// `None` unless it serves.
+    pub(crate) fn shared(&self) -> Option<NodeShared> {
+        Some(self.node.borrow().as_ref()?.shared.clone())
+    }
+
+    /// A new connection, of a role whose password is its name if there are logins.
+    pub(crate) async fn log_in(&self, shard: usize, role: &str) -> Result<Client, ClientError> {
+        let pipe = self
+            .pause
+            .clone()
+            .scope(async { Some(self.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
+            .await;
+        // A node that is down is a connection without another end.
+        Connection::start(
+            pipe.unwrap_or_else(|| tokio::io::duplex(1).0),
+            Version::V4,
+            None,
+        )
+        .await?
+        .log_in(role, role)
+        .await
+    }
+
+    pub(crate) fn expect_crash(&self) {
+        self.expects_crash.set(true);
+        self.deaths.borrow_mut().push(Instant::now());
+    }
+
+    /// Flushes and purges, if it serves and is quick about it.
+    pub(crate) async fn purge(&self) {
+        let purging = self.node.borrow().as_ref().map(Node::purge);
+        if let Some(purging) = purging {
+            let purged = timeout(Duration::from_secs(1), purging).await;
+            tracing::info!(node = %self.address, ?purged, "purged");
+        }
+    }
+
+    /// No fault may stop the Raft group of a tablet, or start a recovery, which no workload requests.
+    pub(crate) fn assert_no_failed_groups(&self) {
+        let failed = self.shared().map_or(0, |node| node.strong.failed_groups());
+        assert_eq!(failed, 0, "Raft groups have failed on {}", self.address);
+        let recoveries = self
+            .shared()
+            .map_or(0, |node| node.strong.counters().recoveries.get());
+        assert_eq!(
+            recoveries, 0,
+            "{} has recovered tablets unasked",
+            self.address
+        );
+    }
+
+    /// Also while it starts.
+    pub(crate) fn kill(&self) {
+        self.expect_crash();
+        self.killed.notify_waiters();
+    }
+}
+
+impl World {
+    /// All nodes start at once.
+    pub(crate) fn start(
+        seed: u64,
+        nodes: u8,
+        variant: Variant,
+        set_up: impl Fn(Machine) -> Machine,
+        tasks: &TaskGroup,
+    ) -> Rc<Self> {
+        let rng = SeededRng::new(seed);
+        let network = SimNetwork::new(rng.fork("network"));
+        let world = Rc::new(Self {
+            variant,
+            network,
+            counts: RefCell::default(),
+            least_factor: Cell::new(variant.replication_factor),
+            hosts: RefCell::default(),
+            newest: RefCell::default(),
+            has_advanced: Notify::new(),
+            transitions: RefCell::default(),
+            digests: RefCell::default(),
+            committed: RefCell::default(),
+        });
+        for number in 1..=nodes {
+            let machine = set_up(Machine::in_network(&world.network, number, seed));
+            // Only some seeds, so that those which have found a bug replay as they did.
+            machine.disk.miss_cache_every((seed % 8 == 4).then_some(7));
+            world.add(machine, rng.fork(&format!("machine {}", number - 1)), tasks);
+        }
+        world
+    }
+
+    /// Starts one more machine.
+    pub(crate) fn add(
+        self: &Rc<Self>,
+        machine: Machine,
+        rng: SeededRng,
+        tasks: &TaskGroup,
+    ) -> Rc<Host> {
+        let host = Rc::new(Host {
+            address: machine.options.identity.listen_address,
+            files: machine.sim.files.clone(),
+            clock: Arc::clone(&machine.sim.clock),
+            stall: machine.stall.clone(),
+            pause: Pause::default(),
+            deaths: RefCell::default(),
+            id: Cell::new(None),
+            is_leaving: Cell::new(false),
+            is_lost: Cell::new(false),
+            will_return: Cell::new(false),
+            revived: Notify::new(),
+            expects_crash: Cell::new(false),
+            killed: Notify::new(),
+            node: RefCell::default(),
+            versions: Cell::default(),
+        });
+        self.hosts.borrow_mut().push(Rc::clone(&host));
+        let (world, running) = (Rc::clone(self), Rc::clone(&host));
+        let running = async move { world.keep_running(&running, machine, rng).await };
+        tasks.spawn("machine", running).unwrap();
+        host
+    }
+
+    /// A machine dies for good.
+    pub(crate) fn lose(&self, host: &Host) {
+        host.is_lost.set(true);
+        self.forget(host);
+        host.kill();
+    }
+
+    /// Machines die together, with the states that only they have.
+    pub(crate) fn lose_majority(&self, dead: &[Rc<Host>]) {
+        for host in dead {
+            host.will_return.set(true);
+            self.lose(host);
+        }
+        let states = self.serving().into_iter().map(|node| node.published.load());
+        self.newest
+            .replace(states.max_by_key(|state| timeuuid_micros(&state.newest_change())));
+    }
+
+    fn forget(&self, host: &Host) {
+        self.hosts
+            .borrow_mut()
+            .retain(|other| !std::ptr::eq(&**other, host));
+    }
+
+    /// Whether a machine has neither left nor died for good.
+    pub(crate) fn has(&self, host: &Host) -> bool {
+        self.hosts
+            .borrow()
+            .iter()
+            .any(|other| std::ptr::eq(&**other, host))
+    }
+
+    /// The machines of the moment; nodes are numbered by their place here.
+    pub(crate) fn hosts(&self) -> Vec<Rc<Host>> {
+        self.hosts.borrow().clone()
+    }
+
+    /// Numbers wrap around, because machines may have gone since one was chosen.
+    pub(crate) fn host(&self, node: usize) -> Rc<Host> {
+        let hosts = self.hosts.borrow();
+        Rc::clone(&hosts[node % hosts.len()])
+    }
+
+    pub(crate) fn serving(&self) -> Vec<NodeShared> {
+        self.hosts()
+            .iter()
+            .filter_map(|host| host.shared())
+            .collect()
+    }
+
+    /// A node that takes itself for the leader of group 0.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let leads = |host: &Rc<Host>| {
+            host.shared()
+                .is_some_and(|node| Some(node.group0.leader()) == host.id.get())
+        };
+        self.hosts().iter().position(leads)
+    }
+
+    /// The newest state that any node has published.
+    pub(crate) fn state(&self) -> Arc<ClusterState> {
+        self.newest.borrow().clone().unwrap()
+    }
+
+    pub(crate) fn count(&self, what: &'static str) {
+        *self.counts.borrow_mut().entry(what).or_default() += 1;
+    }
+
+    /// The lowest level at which an acknowledged write survives the scenario.
+    pub(crate) fn durable_level(&self) -> Consistency {
+        if self.variant.loses_nodes && !self.variant.is_strong {
+            Consistency::Quorum
+        } else {
+            Consistency::One
+        }
+    }
+
+    async fn keep_running(&self, host: &Host, mut machine: Machine, mut rng: SeededRng) {
+        let address = host.address;
+        machine.options.storage.log.sync = self.variant.sync;
+        machine.options.group0.timeouts.change = Duration::from_secs(5);
+        machine.options.group0.timeouts.truncate = Duration::from_secs(5);
+        // Parts of a few bytes take long, and the scenarios of one node have them.
+        if !rng.one_in(8) {
+            machine.options.storage.part_bytes = node_storage::PART_BYTES;
+        }
+        let (mut is_cut_short, mut shards_min) = (false, 1);
+        while self.has(host) {
+            // Faults of the disk were meant for the run before.
+            host.files.crash(Crash::Process);
+            if is_cut_short {
+                host.files.go_down_after(rng.below(50));
+            }
+            host.expects_crash.set(is_cut_short);
+            let shards = shards_min.max(1 + u32::from(rng.one_in(3)));
+            if self.variant.is_strong {
+                shards_min = shards;
+            }
+            tokio::select! {
+                biased;
+                () = host.killed.notified() => {}
+                () = sleep(Duration::from_secs(2)), if is_cut_short => host.expect_crash(),
+                why = self.run_node(host, &mut machine, shards) => {
+                    tracing::info!(%address, why, "node exited");
+                    if why == HAS_LEFT {
+                        assert!(host.is_leaving.get(), "node {address} has left unasked");
+                        self.forget(host);
+                    } else {
+                        let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
+                        assert!(host.expects_crash.get() || gave_up, "node {address} exited unexpectedly: {why}");
+                        host.expect_crash();
+                    }
+                }
+            }
+            host.assert_no_failed_groups();
+            tracing::info!(%address, "node crashed");
+            let seed = rng.next_u64();
+            machine
+                .crash(
+                    host.node.take(),
+                    if rng.one_in(2) {
+                        Crash::Process
+                    } else {
+                        Crash::Power { seed }
+                    },
+                    seed,
+                )
+                .await;
+            let longest = if rng.one_in(2) { 20 } else { 6_000 };
+            sleep(random_duration(&mut rng, longest)).await;
+            is_cut_short = rng.one_in(4);
+        }
+        if host.will_return.get() {
+            host.revived.notified().await;
+            let (node, why) = match machine.boot(1).await {
+                Ok(node) => {
+                    let fail_stop = node.shared.env.fail_stop.clone();
+                    let _in_time = timeout(Duration::from_secs(60), fail_stop.ended()).await;
+                    (
+                        Some(node),
+                        fail_stop.reason().unwrap_or("it still serves").to_owned(),
+                    )
+                }
+                Err(error) => (None, error.to_string()),
+            };
+            assert!(
+                why.contains("recovered without this node"),
+                "two groups go on, {address} in the former one: {why}"
+            );
+            machine.crash(node, Crash::Process, 0).await;
+            host.will_return.set(false);
+        }
+    }
+
+    /// One run of a node; gives why it has ended by itself.
+    async fn run_node(&self, host: &Host, machine: &mut Machine, shards: u32) -> String {
+        let node = match host.pause.clone().scope(machine.boot(shards)).await {
+            Ok(node) => node,
+            Err(error) => return error.to_string(),
+        };
+        let (mut states, env) = (node.shared.published.subscribe(), node.shared.env.clone());
+        let mut has_left = node.shared.group0.reports().has_left.subscribe();
+        host.id.set(Some(states.load().local.host_id));
+        tracing::info!(address = %host.address, id = ?host.id.get(), shards, "node is serving");
+        host.node.replace(Some(node));
+        assert!(
+            env.clock.newest_time().0 < host.clock.wall_micros() + 60_000_000,
+            "{} has a write timestamp in the future",
+            host.address
+        );
+        loop {
+            self.check(host, states.load());
+            self.observe(states.load());
+            if **has_left.load() {
+                return HAS_LEFT.to_owned();
+            }
+            tokio::select! {
+                biased;
+                () = env.fail_stop.ended() => return env.fail_stop.reason().unwrap().to_owned(),
+                _ = states.changed() => {}
+                _ = has_left.changed() => {}
+            }
+        }
+    }
+
+    /// Keeps the newest state, and counts what has happened to the tablets.
+    fn observe(&self, state: &Arc<ClusterState>) {
+        let known = self.newest.borrow().clone();
+        let age = |state: &ClusterState| timeuuid_micros(&state.newest_change());
+        if known.as_ref().is_some_and(|known| age(known) >= age(state)) {
+            return;
+        }
+        let (before, now) = (
+            known.map_or(0, |known| tablets(&known).len()),
+            tablets(state).len(),
+        );
+        if before > 0 && before != now {
+            self.count(if now > before { "splits" } else { "merges" });
+        }
+        for (_, _, tablet, transition) in state.tablets.transitions() {
+            let is_rolling_back = transition.is_rolling_back();
+            if self
+                .transitions
+                .borrow_mut()
+                .insert((transition.id, is_rolling_back))
+            {
+                self.count(match (tablet.pending_replica(), tablet.leaving_replica()) {
+                    _ if is_rolling_back => "rollbacks",
+                    (Some(_), Some(_)) => "replicas moved",
+                    (Some(_), None) => "replicas added",
+                    (None, _) => "replicas dropped",
+                });
+            }
+        }
+        tracing::debug!(version = state.topology.version, tablets = ?tablets(state), "new state");
+        self.newest.replace(Some(Arc::clone(state)));
+        self.has_advanced.notify_waiters();
+    }
+
+    fn check(&self, host: &Host, state: &ClusterState) {
+        check_tablets(state);
+        // Each stage of a transition is a state, and the rest takes long.
+        if state.tablets.has_transitions() && !state.version.is_multiple_of(8) {
+            return;
+        }
+        let group = node_group0::group_id(&state.system_cache).unwrap();
+        for (index, term) in node_group0::committed_terms(&state.system_cache).unwrap() {
+            let known = *self
+                .committed
+                .borrow_mut()
+                .entry((group, index))
+                .or_insert(term);
+            assert_eq!(
+                known, term,
+                "{} has committed index {index} with a different term",
+                host.address
+            );
+        }
+        let history = group0_history::scan(&*state.system_cache).unwrap();
+        let ids = history
+            .iter()
+            .flat_map(|all| &all.rows)
+            .map(|row| row.state_id);
+        let newest = ids
+            .max_by_key(timeuuid_micros)
+            .unwrap_or_else(|| panic!("{} is serving without the group 0 tables", host.address));
+        let digest = state.system_cache.group0_part().digest();
+        assert_eq!(
+            *self.digests.borrow_mut().entry(newest).or_insert(digest),
+            digest,
+            "{} has diverging group 0 tables in state {newest}",
+            host.address
+        );
+        let now = (state.topology.version, state.topology.fence_version);
+        let before = host.versions.replace(now);
+        assert!(
+            before.0 <= now.0 && before.1 <= now.1,
+            "{} regressed from {before:?} to {now:?}",
+            host.address
+        );
+    }
+
+    /// Runs a statement on a new connection.
+    pub(crate) async fn request(
+        &self,
+        node: usize,
+        level: Consistency,
+        statement: &str,
+    ) -> Result<Cells, ClientError> {
+        let (host, shard) = (self.host(node), statement.bytes().map(usize::from).sum());
+        let asking = async {
+            let mut client = host.log_in(shard, SUPERUSER).await?;
+            client
+                .query_with(statement, &OutgoingParameters::new(level))
+                .await
+        };
+        let node = host.address;
+        tracing::info!(%node, %level, "{statement:.100} ...");
+        let response = Deadline::after(TIMEOUT)
+            .run(asking)
+            .await
+            .unwrap_or_else(|_| panic!("node {node} timed out on {statement:.100}"));
+        let response =
+            response.map(|response| response.cells().into_iter().flatten().flatten().collect());
+        tracing::info!(%node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.100}");
+        if response.is_ok() {
+            self.count(STATEMENTS);
+        }
+        response
+    }
+
+    /// What each node answers at ONE: its own rows, where it is a replica.
+    pub(crate) async fn request_each(&self, statement: &str) -> Vec<Cells> {
+        let mut responses = Vec::new();
+        for node in 0..self.hosts().len() {
+            responses.push(
+                self.request(node, Consistency::One, statement)
+                    .await
+                    .unwrap(),
+            );
+        }
+        responses
+    }
+
+    pub(crate) fn all_serve(&self) -> bool {
+        self.hosts().iter().all(|host| {
+            !host.expects_crash.get()
+                && host
+                    .shared()
+                    .is_some_and(|node| node.down.load().is_empty())
+        })
+    }
+
+    /// Gives each way between two nodes what `way` says of their numbers, if anything.
+    pub(crate) fn set_links(&self, way: impl Fn(usize, usize) -> Option<SimLink>) {
+        for (from, sender) in self.hosts().iter().enumerate() {
+            for (to, receiver) in self.hosts().iter().enumerate() {
+                if let Some(way) = way(from, to) {
+                    self.network.set_link(sender.address, receiver.address, way);
+                }
+            }
+        }
+    }
+
+    /// Waits until nothing is left to do; then all must show one schema.
+    pub(crate) async fn settle(&self) {
+        let second = Duration::from_secs(1);
+        // Pauses end, and connections that are stuck are given up.
+        sleep(5 * second).await;
+        until("all nodes are back up", second, async || self.all_serve()).await;
+        sleep(3 * second).await;
+        for node in self.serving() {
+            node.group0.read_barrier(60 * second).await.unwrap();
+            until("all topology requests are done", second, async || {
+                node.published.load().topology.requests.is_empty()
+            })
+            .await;
+        }
+        for table in ["batchlog_v2", "messina_hints"] {
+            let select = format!("SELECT shard FROM system.{table}");
+            until(&format!("{table} is empty"), 10 * second, async || {
+                self.request_each(&select).await.concat().is_empty()
+            })
+            .await;
+        }
+        // Peers are shown with what their last heartbeat has said.
+        until(
+            "all nodes agree on the schema version",
+            second,
+            async || {
+                let mut versions = Vec::new();
+                for table in ["local", "peers"] {
+                    let select = format!("SELECT schema_version FROM system.{table}");
+                    versions.extend(self.request_each(&select).await.concat());
+                }
+                versions == vec![versions[0].clone(); self.hosts().len().pow(2)]
+            },
+        )
+        .await;
+    }
+}
+
+/// Whether a group 0 change that has failed may be made all the same: a node is taken at its word.
+pub(crate) fn may_have_applied(error: &ClientError) -> bool {
+    error.code().is_none() || error.to_string().contains("the change may")
+}

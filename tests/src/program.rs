@@ -1,0 +1,72 @@
+//! Finds or builds the `messina` program that ships.
+//!
+//! `cargo test` compiles the node with the `simulation` feature and tokio's virtual time, because
+//! other tests of the workspace need them. A separate `cargo build` leaves both out.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::LazyLock;
+
+/// The variable that names a program which is built already.
+const BINARY_VARIABLE: &str = "NODE_BINARY";
+
+/// How the variables begin that cargo sets for a test. Build scripts such as that of `ring` watch
+/// them, so a build that inherited them would compile again what `cargo build` has compiled.
+const SET_FOR_TESTS: [&str; 3] = ["CARGO_PKG_", "CARGO_MANIFEST_", "CARGO_BIN_EXE_"];
+
+/// Returns the path in `NODE_BINARY`, or else builds the program once, with the test's profile.
+///
+/// # Panics
+/// The variable names no file, or the build fails.
+#[must_use]
+pub fn program() -> &'static Path {
+    static PROGRAM: LazyLock<Result<PathBuf, String>> = LazyLock::new(|| {
+        let Some(path) = env::var_os(BINARY_VARIABLE) else {
+            return build();
+        };
+        workspace().join(&path).canonicalize().map_err(|error| {
+            format!("{BINARY_VARIABLE}={path:?}: {error}; unset it to have the program built")
+        })
+    });
+    PROGRAM.as_deref().unwrap_or_else(|why| panic!("{why}"))
+}
+
+fn workspace() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+}
+
+fn build() -> Result<PathBuf, String> {
+    let test = env::current_exe().map_err(|error| format!("cannot find this test: {error}"))?;
+    // Cargo puts a test into TARGET/PROFILE/deps.
+    let output = test.ancestors().nth(2);
+    let parts = output.and_then(|output| Some((output, output.parent()?, output.file_name()?)));
+    let Some((output, target, profile)) = parts else {
+        return Err(format!(
+            "{} is not in a target directory; set {BINARY_VARIABLE}",
+            test.display()
+        ));
+    };
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo
+        .args(["build", "--package", "messina", "--bins", "--profile"])
+        .arg(if profile == "debug" {
+            "dev".as_ref()
+        } else {
+            profile
+        })
+        .arg("--target-dir")
+        .arg(target)
+        .current_dir(workspace());
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if SET_FOR_TESTS.iter().any(|prefix| text.starts_with(prefix)) {
+            cargo.env_remove(&name);
+        }
+    }
+    match cargo.status() {
+        Ok(status) if status.success() => Ok(output.join("messina")),
+        Ok(status) => Err(format!("{cargo:?} failed with {status}")),
+        Err(error) => Err(format!("cannot run {cargo:?}: {error}")),
+    }
+}
