@@ -1,0 +1,23 @@
+//! The conformance suite, run on the engine.
+
+use std::path::PathBuf;
+
+use backend::Factory;
+use backend::conformance::Subject;
+
+struct Notebooks(tempfile::TempDir);
+
+impl Subject for Notebooks {
+    fn factory(&self) -> &dyn Factory {
+        &crate::engine::NotebookFactory
+    }
+
+    fn directory(&self, n: u32) -> PathBuf {
+        self.0.path().join(n.to_string())
+    }
+}
+
+backend::backend_conformance!(
+    Notebooks(tempfile::tempdir().unwrap()),
+    without power_loss_keeps_what_finished power_loss_in_finish_is_all_or_nothing
+);
