@@ -1,8 +1,14 @@
 //! Compiles `tables/*.tables` into `tables.rs` in the output folder; a mistake in a table fails the build with its
 //! place in the `.tables` file.
+//!
+//! So does a change of the code that a release has generated. That is checked here and not in a
+//! test, so that the remedy is shown before the compile errors of all code that builds the struct.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+
+/// The folder with the tables of each release whose generated code is frozen, and its shown name.
+const RELEASES: &[(&str, &str)] = &[("released/0.4", "system-tables/released/0.4")];
 
 #[expect(
     clippy::print_stderr,
@@ -14,7 +20,12 @@ fn main() -> ExitCode {
         eprintln!("error: OUT_DIR is not set; cargo sets it");
         return ExitCode::FAILURE;
     };
-    let output = schema_dsl::build::compile_folder(Path::new("tables"), "system-tables/tables");
+    let releases: Vec<(&Path, &str)> = RELEASES
+        .iter()
+        .map(|(folder, shown_as)| (Path::new(folder), *shown_as))
+        .collect();
+    let output =
+        schema_dsl::build::compile_frozen(Path::new("tables"), "system-tables/tables", &releases);
     for input in &output.inputs {
         println!("cargo::rerun-if-changed={input}");
     }

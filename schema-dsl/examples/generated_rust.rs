@@ -12,7 +12,9 @@ use scylla::client::session_builder::SessionBuilder;
 use scylla::value::{Counter, CqlDate, CqlDecimal, CqlDuration, CqlTime, CqlTimestamp, CqlVarint};
 use uuid::Uuid;
 
-use crate::schema::generated_shop::{Address, Item, Result_, by_value, orders, types_, visits};
+use crate::schema::generated_shop::{
+    Address, Item, Result_, by_value, orders, reviews, types_, visits,
+};
 use crate::schema::support::{Entries, ReadError, Rows};
 use crate::schema::types::{Point, Size, Stage};
 
@@ -30,6 +32,7 @@ fn main() -> Result<(), ReadError> {
         fields(&session).await?;
         statics(&session).await?;
         counters(&session).await?;
+        extensions(&session).await?;
         views(&session).await
     }))?
 }
@@ -202,6 +205,35 @@ async fn counters(session: &CachingSession) -> Result<(), ReadError> {
         visits::read(session, &key).await?.and_then(|row| row.views),
         Some(Counter(3))
     );
+    Ok(())
+}
+
+async fn extensions(session: &CachingSession) -> Result<(), ReadError> {
+    let mut row = orders::extended::Row::from(order(9, 1));
+    row.returned = Some(address("Low Street"));
+    row.refunds = Entries(vec![(CqlDate(1), 5)]);
+    let key = row.primary_key();
+    orders::extended::insert(session, &row).await?;
+    orders::upsert(session, &order(9, 1)).await?;
+    assert_eq!(stored(session, &key).await?, order(9, 1));
+    assert_eq!(orders::extended::read_row(session, &key).await?, Some(row));
+
+    let bare = orders::extended::Row::from(order(9, 1));
+    orders::extended::upsert(session, &bare).await?;
+    assert_eq!(orders::extended::read_row(session, &key).await?, Some(bare));
+    orders::delete_row(session, &key).await?;
+
+    let key = reviews::Key {
+        item: "tea".to_owned(),
+    };
+    let mut statics = reviews::extended::Static::default();
+    statics.prices.0.push((CqlDate(1), 3));
+    reviews::extended::upsert_static(session, &key, &statics).await?;
+    assert_eq!(
+        reviews::extended::read_static(session, &key).await?,
+        Some(statics)
+    );
+    assert_eq!(all(reviews::read(session, &key).await).await?, []);
     Ok(())
 }
 

@@ -410,7 +410,7 @@ pub struct Column {
     pub ty: TypeExpr,
     /// `asc` or `desc`, if written.
     pub order: Option<(Order, Span)>,
-    /// `@since(2)`, `@on_disk`, a mask.
+    /// `@since(2)`, `@extension`, `@on_disk`, a mask.
     pub attributes: Vec<Attribute>,
 }
 

@@ -5,6 +5,7 @@
 
 mod derived;
 mod findings;
+mod frozen;
 mod tables;
 mod types;
 
@@ -18,6 +19,22 @@ use findings::Findings;
 ///
 /// Findings of `level` and of stronger categories are errors, the others notes.
 pub fn compare(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
+    let mut found = differences(old, new, level).diagnostics;
+    diagnostic::sort(&mut found);
+    found
+}
+
+/// As [`compare`], but every change of the code that was generated from `old` is an error.
+///
+/// That includes additions which stored data and clients tolerate, such as a new field of `Row`.
+pub fn compare_frozen(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
+    let mut findings = differences(old, new, level.max(Category::Api));
+    frozen::compare(old, new, &mut findings);
+    diagnostic::sort(&mut findings.diagnostics);
+    findings.diagnostics
+}
+
+fn differences(old: &Model, new: &Model, level: Category) -> Findings {
     let mut findings = Findings {
         level,
         diagnostics: Vec::new(),
@@ -25,6 +42,5 @@ pub fn compare(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
     tables::compare(old, new, &mut findings);
     derived::compare(old, new, &mut findings);
     types::compare(old, new, &mut findings);
-    diagnostic::sort(&mut findings.diagnostics);
-    findings.diagnostics
+    findings
 }

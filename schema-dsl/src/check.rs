@@ -3,6 +3,7 @@
 //! Declarations of all files are collected first, so that their order, and the file they stand in, do not matter.
 
 mod checker;
+mod extensions;
 mod indexes;
 mod keyspaces;
 mod masks;

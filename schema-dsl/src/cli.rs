@@ -104,6 +104,9 @@ pub fn command() -> Command {
                     .value_parser(levels)
                     .default_value(Category::Wire.word())
                     .help("Fail on changes of this category or a more severe one"),
+                flag("frozen").help(
+                    "Also fail on any change of the generated Rust types, such as a new field",
+                ),
             ]),
             Command::new("lsp")
                 .about("Run a language server for editors")
@@ -456,7 +459,12 @@ fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outc
         console.report(&sources, &[new_errors, old_errors].concat())?;
         return Ok(Outcome::Impossible);
     }
-    let findings = breaking::compare(&old, &new, *required(arguments, "level"));
+    let level = *required(arguments, "level");
+    let findings = if arguments.get_flag("frozen") {
+        breaking::compare_frozen(&old, &new, level)
+    } else {
+        breaking::compare(&old, &new, level)
+    };
     console.report(&sources, &findings)?;
     if findings.is_empty() {
         writeln!(console.out, "no breaking changes")?;

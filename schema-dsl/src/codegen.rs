@@ -5,6 +5,7 @@
 //! The file is included into a module of a crate that has `crate::prelude` and, for types, itself.
 //! That is for code inside a node; applications use [`scylla`].
 
+mod extended;
 mod prefixes;
 mod readers;
 mod rust_types;

@@ -125,6 +125,18 @@ codes! {
     B305 "API: a new column is mandatory"
         "Rows written before lack it, so reading them is a data error.\n\
          Add it with `?`."
+    B306 "API: a new column changes a frozen struct"
+        "With `--frozen`: code that builds or destructures the generated struct no longer compiles.\n\
+         Mark the column `@extension`, which puts it into the structs of the module `extended`."
+    B307 "API: a new field changes a frozen struct"
+        "With `--frozen`: code that builds or destructures the generated struct no longer compiles.\n\
+         Declare a new type, and an `@extension` column that uses it."
+    B308 "API: a new value changes a frozen enum"
+        "With `--frozen`: a `match` without `_` no longer compiles, and the length of `ALL` changes.\n\
+         Declare a new enum, and an `@extension` column that uses it."
+    B309 "API: frozen code changed"
+        "With `--frozen`: the generated types and functions of a release keep their names, fields and order.\n\
+         Restore the declaration, and put what is new into an `@extension` column or a new table."
     B401 "DOC: documentation was removed"
         "It also disappears from `system_schema.tables.comment`.\n\
          Restore it, or replace it."
@@ -229,6 +241,10 @@ codes! {
          `@mask_inner(begin, end)` and `@mask_outer(begin, end)` for text, `@mask_hash` for blobs."
     S0221 "a value that a cluster refuses or ignores"
         "Code and documents can be generated with it, so it is a warning. `plan` and `apply` refuse it."
+    S0222 "an invalid `@extension`"
+        "`@extension` keeps a static or regular column out of the generated `Row` and `Static`. Code that writes\n\
+         those gives it no value, so it must be optional, a counter, or a collection or type that is not frozen:\n\
+         \x20   column note text? @extension"
     S0301 "an unknown type"
         "Valid types are those of CQL, and the tuples, enums and user-defined types of all files that are compiled together."
     S0302 "wrong type arguments"
@@ -260,7 +276,7 @@ codes! {
     S0401 "an invalid version"
         "`@since(n)` names the version that introduced something; versions count from 1."
     S0402 "an unknown attribute"
-        "Attributes are `@since(n)`, and `@on_disk` and masks such as `@mask_default` for columns."
+        "Attributes are `@since(n)`, and `@extension`, `@on_disk` and masks such as `@mask_default` for columns."
     S0403 "the name of a retired column"
         "A retired name stays reserved: old nodes, backups and files still use it with its old meaning."
     S0405 "the name of a retired table"

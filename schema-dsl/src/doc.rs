@@ -187,6 +187,9 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
     if column.since > 1 {
         remarks.push(format!("Since version {}.", column.since));
     }
+    if column.is_extension {
+        remarks.push("In Rust, a field of the module `extended`.".to_owned());
+    }
     let doc = column.doc.trim_end();
     if !doc.is_empty() {
         // Column documentation is often a phrase, which must not run into the sentences after it.

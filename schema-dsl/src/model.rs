@@ -227,6 +227,18 @@ impl Table {
             .any(|column| column.role != Role::Retired && is_counter(column))
     }
 
+    /// Is any of its columns marked `@extension`?
+    pub fn has_extensions(&self) -> bool {
+        self.columns.iter().any(|column| column.is_extension)
+    }
+
+    /// The table as its generated `Row` and `Static` show it.
+    pub(crate) fn without_extensions(&self) -> Self {
+        let mut table = self.clone();
+        table.columns.retain(|column| !column.is_extension);
+        table
+    }
+
     /// The column of that name, unless it is retired.
     pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns
@@ -250,6 +262,8 @@ pub struct Column {
     pub order: Order,
     /// Are its values left out of what a node keeps in memory?
     pub on_disk: bool,
+    /// Is it marked `@extension`, which keeps it out of the generated `Row` and `Static`?
+    pub is_extension: bool,
     /// What hides its values from roles without `UNMASK`.
     pub mask: Option<Mask>,
     /// The version that introduced it.
@@ -366,6 +380,32 @@ impl Model {
         self.tables
             .iter()
             .find(|table| table.keyspace == keyspace && table.name == name)
+    }
+
+    /// A view as readers see it.
+    pub(crate) fn view_as_table(&self, view: &View) -> Option<Table> {
+        let base = self.table(&view.keyspace, &view.base)?;
+        let named = view.columns.iter().filter_map(|column| {
+            let source = base.column(&column.name)?;
+            let optional = source.optional && !column.role.is_key();
+            Some(Column {
+                role: column.role,
+                optional,
+                is_extension: source.is_extension && !column.role.is_key(),
+                ..source.clone()
+            })
+        });
+        let is_named = |column: &Column| view.columns.iter().any(|named| named.name == column.name);
+        let others = base
+            .with_role(Role::Regular)
+            .filter(|column| view.has_all_columns && !is_named(column));
+        Some(Table {
+            name: view.name.clone(),
+            doc: view.doc.clone(),
+            span: view.span,
+            columns: named.chain(others.cloned()).collect(),
+            ..base.clone()
+        })
     }
 
     /// The tuple of that name.

@@ -85,6 +85,22 @@ fn breaking_compares_by_level() {
 }
 
 #[test]
+fn breaking_rejects_additions_only_if_frozen() {
+    let (old, new) = (data("frozen/old.tables"), data("frozen/new.tables"));
+    let (outcome, out, _) = command(&["breaking", "--against", &old, "--level", "api", &new]);
+    assert_eq!(
+        (outcome, out.as_str()),
+        (Outcome::Fine, "no breaking changes\n")
+    );
+    let (outcome, _, problems) = command(&["breaking", "--against", &old, "--frozen", &new]);
+    assert_eq!(outcome, Outcome::Found);
+    assert!(
+        problems.contains("mark the column `@extension`"),
+        "{problems}"
+    );
+}
+
+#[test]
 fn explain_knows_every_code() {
     for code in schema_dsl::codes::ALL {
         let (outcome, out, _) = command(&["explain", code.id]);

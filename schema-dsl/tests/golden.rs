@@ -211,6 +211,61 @@ fn what_breaks() {
     }
 }
 
+#[test]
+fn what_changes_frozen_code() {
+    let folder = data("frozen");
+    let mut sources = Sources::new();
+    let mut model = |version: &str| {
+        let (name, text) = read(&folder.join(version));
+        let id = sources.add(name, text.clone());
+        let (tree, syntax) = parse::parse(id, &text);
+        let (model, found) = schema_dsl::check::check(&[tree]);
+        assert!(
+            syntax.is_empty() && !has_errors(&found),
+            "{syntax:?} {found:?}"
+        );
+        model
+    };
+    let (new, old) = (model("new.tables"), model("old.tables"));
+    let found = breaking::compare_frozen(&old, &new, Category::Wire);
+    golden(&folder.join("findings"), &render(&sources, &found));
+    assert!(breaking::compare_frozen(&new, &new, Category::Doc).is_empty());
+}
+
+#[test]
+fn a_build_accepts_a_new_column_only_as_an_extension() {
+    let (released, current) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let write = |folder: &Path, columns: &str| {
+        let text = format!(
+            "/// K.\nkeyspace k {{ replication = local }}\n\
+             /// T.\ntable k.t {{\nhome local\npartition p int\n{columns}\n}}"
+        );
+        let mut file = std::fs::File::create(folder.join("t.tables")).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+    };
+    write(released.path(), "column a int?");
+    let build = |columns: &str| {
+        write(current.path(), columns);
+        schema_dsl::build::compile_frozen(current.path(), "tables", &[(released.path(), "0.4")])
+    };
+    let marked = build("column a int?\ncolumn b int? @extension");
+    assert_eq!((marked.code.is_some(), marked.report.as_str()), (true, ""));
+    for (columns, expected) in [
+        (
+            "column a int?\ncolumn b int?",
+            "mark the column `@extension`",
+        ),
+        ("column a int", "0.4/t.tables:7"),
+    ] {
+        let output = build(columns);
+        assert!(
+            output.code.is_none() && output.report.contains(expected),
+            "{}",
+            output.report
+        );
+    }
+}
+
 /// DDL and back gives the same DDL.
 #[test]
 fn imported() {

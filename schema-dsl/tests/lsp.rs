@@ -383,6 +383,7 @@ fn completion_offers_what_fits_the_place() {
         ),
         ("table shop.t { clustering a int |", "desc", "int"),
         ("table shop.t { column a int? @|", "on_disk", "int"),
+        ("table shop.t { column a int? @|", "extension", "int"),
         (
             "table shop.t { options { gc_grace = 1d, |",
             "default_ttl",

@@ -1,4 +1,4 @@
-//! Generated code for lists, user-defined types and counters, compiled and run.
+//! Generated code for lists, user-defined types, counters and extensions, compiled and run.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -18,7 +18,7 @@ use proptest::test_runner::RngSeed;
 use system_tables::memory::MemoryTables;
 use system_tables::{Stamp, prelude};
 
-use crate::generated::test::{people, visits, votes};
+use crate::generated::test::{hosts, logs, people, probes, visits, votes};
 use crate::generated::types::{Address, Point};
 
 const ANN: people::Clustering = people::Clustering { id: 1 };
@@ -275,4 +275,147 @@ proptest! {
         }
         prop_assert_eq!(notes(&store), expected);
     }
+}
+
+fn extended_ann(store: &MemoryTables) -> people::extended::Row {
+    people::extended::read_row(store, &team(), &ANN)
+        .unwrap()
+        .unwrap()
+}
+
+#[test]
+fn a_plain_row_leaves_extension_columns_unchanged() {
+    let mut store = MemoryTables::new();
+    let plain = |street| people::Row {
+        id: 1,
+        home: Some(address(street)),
+        earlier: Vec::new(),
+    };
+    let mut row = people::extended::Row::from(plain("old"));
+    row.height = Some(1.7);
+    row.phones.insert("112".to_owned());
+    row.work = Some(address("office"));
+    store
+        .apply(people::extended::insert(&team(), &row, WriteTime(1)))
+        .unwrap();
+    assert_eq!(extended_ann(&store), row);
+    assert_eq!(ann(&store), people::Row::from(row.clone()));
+
+    store
+        .apply(people::upsert(&team(), &plain("new"), WriteTime(2)))
+        .unwrap();
+    row.home = Some(address("new"));
+    assert_eq!(extended_ann(&store), row);
+
+    let bare = people::extended::Row::from(plain("new"));
+    store
+        .apply(people::extended::upsert(&team(), &bare, WriteTime(3)))
+        .unwrap();
+    assert_eq!(extended_ann(&store), bare);
+}
+
+#[test]
+fn plain_statics_leave_extension_columns_unchanged() {
+    let mut store = MemoryTables::new();
+    store
+        .apply(people::set_motto(&team(), "onward", WriteTime(1)))
+        .unwrap();
+    let plain = people::Static {
+        notes: vec!["a".to_owned()],
+    };
+    store
+        .apply(people::upsert_static(&team(), &plain, WriteTime(2)))
+        .unwrap();
+    let mut expected = people::extended::Static::from(plain);
+    expected.motto = Some("onward".to_owned());
+    assert_eq!(
+        people::extended::read(&store, &team()).unwrap(),
+        Some((expected, Vec::new()))
+    );
+}
+
+#[test]
+fn a_first_static_extension_changes_no_reader() {
+    let mut store = MemoryTables::new();
+    let key = logs::Key {
+        name: "a".to_owned(),
+    };
+    let mut statics = logs::extended::Static::default();
+    assert_eq!(statics.owner.replace("ann".to_owned()), None);
+    let plain = logs::Row::new(1, 3);
+    let change = logs::extended::upsert_static(&key, &statics, WriteTime(1))
+        .and(logs::insert(&key, &plain, WriteTime(1)))
+        .and(logs::set_body(
+            &key,
+            &plain.clustering(),
+            "up",
+            WriteTime(1),
+        ));
+    store.apply(change).unwrap();
+
+    // An extension of type `text` must not cost the plain row its `Copy`.
+    let mut row = logs::extended::Row::from(plain);
+    row.body = Some("up".to_owned());
+    assert_eq!(logs::read(&store, &key).unwrap(), [plain]);
+    assert_eq!(logs::extended::read(&store, &key).unwrap(), [row]);
+    assert_eq!(
+        logs::extended::read_static(&store, &key).unwrap(),
+        Some(statics)
+    );
+}
+
+#[test]
+fn a_row_without_fields_can_be_extended() {
+    let mut store = MemoryTables::new();
+    let key = hosts::Key {
+        name: "a".to_owned(),
+    };
+    store
+        .apply(hosts::put_ports(&key, "cql", 9042, WriteTime(1)))
+        .unwrap();
+    store
+        .apply(hosts::upsert(&key, &hosts::Row {}, WriteTime(2)))
+        .unwrap();
+    let mut row = hosts::extended::Row::default();
+    row.ports.insert("cql".to_owned(), 9042);
+    assert_eq!(hosts::extended::scan(&store).unwrap(), [(key, row)]);
+}
+
+#[test]
+fn a_virtual_row_is_written_with_its_extensions() {
+    let mut store = MemoryTables::new();
+    let key = probes::Key {
+        name: "a".to_owned(),
+    };
+    let mut row = probes::extended::Row::from(probes::Row {});
+    row.place = Some(Point { x: 1, y: 2 });
+    store
+        .apply(probes::extended::insert(&key, &row, WriteTime(1)))
+        .unwrap();
+    assert_eq!(probes::TABLE.scan_rows(&store).unwrap(), [(key, row)]);
+}
+
+#[test]
+fn an_extension_counter_starts_at_zero() {
+    let mut store = MemoryTables::new();
+    let (key, page) = (
+        visits::Key {
+            site: "a".to_owned(),
+        },
+        visits::Clustering { page: 1 },
+    );
+    let row = |store: &MemoryTables| {
+        visits::extended::read_row(store, &key, &page)
+            .unwrap()
+            .unwrap()
+    };
+    let increment = visits::increment_views(&key, &page, 1, WriteTime(1));
+    store.apply(increment.resolve(&store).unwrap()).unwrap();
+    assert_eq!(
+        row(&store),
+        visits::extended::Row::from(visits::Row::new(1, 1))
+    );
+    let increment = visits::increment_clicks(&key, &page, 5, WriteTime(2));
+    store.apply(increment.resolve(&store).unwrap()).unwrap();
+    assert_eq!(row(&store).clicks, 5);
 }

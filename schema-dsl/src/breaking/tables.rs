@@ -163,7 +163,8 @@ impl Pair<'_> {
             let mandatory = matches!(now.role, Role::Static | Role::Regular)
                 && !now.optional
                 && !now.ty.is_multi_cell();
-            if is_new && mandatory {
+            // An extension column without `?` is a counter, which reads as 0.
+            if is_new && mandatory && !now.is_extension {
                 let message = format!(
                     "the new column `{}` of `{}` is mandatory",
                     now.name,

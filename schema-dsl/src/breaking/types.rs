@@ -48,7 +48,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
     }
 }
 
-fn uses(model: &Model, name: &str) -> bool {
+pub(super) fn uses(model: &Model, name: &str) -> bool {
     let in_table = |table: &Table| {
         let mut found = false;
         for column in &table.columns {

@@ -4,7 +4,7 @@ use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
 use super::resolve::Outer;
-use super::{indexes, masks, partitioner};
+use super::{extensions, indexes, masks, partitioner};
 use crate::ast::{self, Attribute, Member, Name, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -22,6 +22,7 @@ struct Attributes<'a> {
     /// The version in `@since(n)`.
     since: Option<(u32, Span)>,
     on_disk: Option<Span>,
+    extension: Option<Span>,
     mask: Option<&'a Attribute>,
 }
 
@@ -119,8 +120,10 @@ impl Checker {
         let Attributes {
             since,
             on_disk,
+            extension,
             mask,
         } = self.attributes(written);
+        self.diagnostics.extend(extension.map(extensions::on_table));
         if let Some(mark) = on_disk {
             let diagnostic = Diagnostic::error(
                 codes::S0217,
@@ -248,30 +251,39 @@ impl Checker {
                     (Some(version), None) => found.since = Some((version, attribute.span)),
                     (None, _) => {}
                 },
-                "on_disk" => match (attribute.arguments.first(), found.on_disk) {
-                    (Some(argument), _) => {
-                        let message = "`@on_disk` takes no value";
-                        let diagnostic = Diagnostic::error(codes::S0003, argument.span, message);
-                        self.report(diagnostic.help("write `@on_disk`"));
-                    }
-                    (None, Some(first)) => self.report_duplicate("@on_disk", first, attribute.span),
-                    (None, None) => found.on_disk = Some(attribute.span),
-                },
+                "on_disk" => self.flag(attribute, &mut found.on_disk),
+                "extension" => self.flag(attribute, &mut found.extension),
                 name if masks::FUNCTIONS.contains(&name) => match found.mask {
                     Some(first) => self.report_duplicate("@mask", first.span, attribute.span),
                     None => found.mask = Some(attribute),
                 },
                 unknown => {
-                    let known = ["since", "on_disk"].into_iter().chain(masks::FUNCTIONS);
+                    let known = ["since", "extension", "on_disk"]
+                        .into_iter()
+                        .chain(masks::FUNCTIONS);
                     let message = format!("unknown attribute `@{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0402, attribute.span, message)
                         .did_you_mean(did_you_mean(unknown, known))
-                        .help("valid attributes are `@since(n)`, `@on_disk` and masks such as `@mask_default`");
+                        .help("valid attributes are `@since(n)`, `@extension`, `@on_disk` and masks such as `@mask_default`");
                     self.report(diagnostic);
                 }
             }
         }
         found
+    }
+
+    /// Records the place of an attribute that takes no value.
+    fn flag(&mut self, attribute: &Attribute, found: &mut Option<Span>) {
+        let name = format!("@{}", attribute.name.text);
+        match (attribute.arguments.first(), *found) {
+            (Some(argument), _) => {
+                let message = format!("`{name}` takes no value");
+                let diagnostic = Diagnostic::error(codes::S0003, argument.span, message);
+                self.report(diagnostic.help(format!("write `{name}`")));
+            }
+            (None, Some(first)) => self.report_duplicate(&name, first, attribute.span),
+            (None, None) => *found = Some(attribute.span),
+        }
     }
 
     /// The version in `@since(n)`.
@@ -335,6 +347,7 @@ impl Checker {
             let Attributes {
                 since,
                 on_disk,
+                extension,
                 mask,
             } = self.attributes(&column.attributes);
             let mask = mask.and_then(|mask| {
@@ -344,6 +357,8 @@ impl Checker {
             if let Some(mark) = on_disk {
                 self.on_disk_rules(column, home, mark);
             }
+            self.diagnostics
+                .extend(extension.and_then(|mark| extensions::check(column, &ty, mark)));
             checked.push(Column {
                 name: column.name.text.clone(),
                 role: column.role,
@@ -351,6 +366,7 @@ impl Checker {
                 optional: column.ty.optional.is_some(),
                 order: column.order.map(|(order, _)| order).unwrap_or_default(),
                 on_disk: on_disk.is_some(),
+                is_extension: extension.is_some(),
                 mask,
                 since: since.map_or(table_since, |(version, _)| version),
                 number: None,

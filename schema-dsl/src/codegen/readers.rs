@@ -80,7 +80,7 @@ impl Readers<'_> {
     fn partitions(&mut self, code: &TableCode<'_>) {
         let key = "key: &Key".to_owned();
         let only_key = [key.clone()];
-        if code.has_statics() {
+        if code.has_plain_statics() {
             self.function(
                 Reading::Eager,
                 (
@@ -91,18 +91,6 @@ impl Readers<'_> {
                 (
                     "Result<Option<(Static, Vec<Row>)>, TableError>",
                     "TABLE.read_partition(reader, key)",
-                ),
-            );
-            self.function(
-                Reading::Eager,
-                (
-                    "Reads the static columns of a partition; none if there is no such partition.",
-                    "read_static",
-                ),
-                &only_key,
-                (
-                    "Result<Option<Static>, TableError>",
-                    "TABLE.read_static(reader, key)",
                 ),
             );
         } else {
@@ -116,6 +104,20 @@ impl Readers<'_> {
                 (
                     "Result<Vec<Row>, TableError>",
                     "TABLE.read_rows(reader, key)",
+                ),
+            );
+        }
+        if code.has_statics() {
+            self.function(
+                Reading::Eager,
+                (
+                    "Reads the static columns of a partition; none if there is no such partition.",
+                    "read_static",
+                ),
+                &only_key,
+                (
+                    "Result<Option<Static>, TableError>",
+                    "TABLE.read_static(reader, key)",
                 ),
             );
         }
@@ -158,7 +160,11 @@ impl Readers<'_> {
                 ),
             );
         }
-        let statics = if code.has_statics() { "Static" } else { "()" };
+        let statics = if code.has_plain_statics() {
+            "Static"
+        } else {
+            "()"
+        };
         self.function(
             Reading::Eager,
             ("Reads all partitions, in token order.", "scan"),

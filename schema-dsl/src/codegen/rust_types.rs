@@ -150,7 +150,7 @@ pub(super) fn derives(fields: &[RustType], wish: Default) -> String {
         traits.push("Copy");
     }
     traits.push("Debug");
-    if wish == Default::IfPossible && all(|ty| ty.default) {
+    if has_default(fields, wish) {
         traits.push("Default");
     }
     traits.push("PartialEq");
@@ -158,6 +158,11 @@ pub(super) fn derives(fields: &[RustType], wish: Default) -> String {
         traits.extend(["Eq", "PartialOrd", "Ord", "Hash"]);
     }
     format!("#[derive({})]", traits.join(", "))
+}
+
+/// Whether a struct with these fields derives `Default`.
+pub(super) fn has_default(fields: &[RustType], wish: Default) -> bool {
+    wish == Default::IfPossible && fields.iter().all(|ty| ty.default)
 }
 
 /// Whether an empty value makes sense.

@@ -3,6 +3,7 @@
 //! The output needs `scylla`, `futures-util` and `uuid`, and nothing of this project. It has a module per keyspace
 //! with its user-defined types and a module per table or view, a module `types` with enums and tuples, and a module `support`.
 
+mod extended;
 mod statements;
 mod table;
 mod types;
@@ -14,7 +15,7 @@ use super::writer::Writer;
 use crate::ast::Role;
 use crate::codes;
 use crate::diagnostic::Diagnostic;
-use crate::model::{Column, Model, Table, Type, View};
+use crate::model::{Model, Type};
 use table::Access;
 use types::{Scope, field_name};
 
@@ -66,7 +67,7 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
             );
         }
         let views = model.views.iter().filter(|view| view.keyspace == keyspace);
-        for view in views.filter_map(|view| as_table(model, view)) {
+        for view in views.filter_map(|view| model.view_as_table(view)) {
             out.blank();
             table::module(
                 model,
@@ -101,30 +102,6 @@ fn module_name(name: &str) -> String {
         "support" | "types" => format!("{name}_"),
         _ => name,
     }
-}
-
-/// A view as readers see it.
-fn as_table(model: &Model, view: &View) -> Option<Table> {
-    let base = model.table(&view.keyspace, &view.base)?;
-    let named = view.columns.iter().filter_map(|column| {
-        let source = base.column(&column.name)?;
-        let optional = source.optional && !column.role.is_key();
-        Some(Column {
-            role: column.role,
-            optional,
-            ..source.clone()
-        })
-    });
-    let is_named = |column: &Column| view.columns.iter().any(|named| named.name == column.name);
-    let others = base
-        .with_role(Role::Regular)
-        .filter(|column| view.has_all_columns && !is_named(column));
-    Some(Table {
-        name: view.name.clone(),
-        doc: view.doc.clone(),
-        columns: named.chain(others.cloned()).collect(),
-        ..base.clone()
-    })
 }
 
 fn long_tuples(model: &Model) -> Vec<Diagnostic> {

@@ -1,17 +1,23 @@
 //! The module of a table: its declaration, its structs, its writers and its readers.
 
-use super::rust_types::{Default, RustType, derives};
-use super::table_code::{ColumnForm, TableCode, column_form, home_type, is_optional};
+use super::rust_types::{Default, RustType, derives, has_default};
+use super::table_code::{
+    ColumnForm, Module, TableCode, absent_value, column_form, home_type, is_optional,
+};
 use super::values::documented;
 use super::writer::Writer;
-use super::{readers, writers};
+use super::{extended, readers, writers};
 use crate::ast::{Order, Role};
 use crate::model::{Column, Home, Model, Table, Type};
 use crate::names;
 use crate::options::OptionValue;
 
 pub(super) fn module(model: &Model, table: &Table, out: &mut Writer) {
-    let described = TableCode { model, table };
+    let described = TableCode {
+        model,
+        table,
+        module: Module::Table,
+    };
     documented(
         &table.doc,
         &format!("The table `{}`.", table.full_name()),
@@ -24,16 +30,31 @@ pub(super) fn module(model: &Model, table: &Table, out: &mut Writer) {
     }
     out.blank();
     described.declaration(out);
-    described.structs(out);
-    writers::functions(&described, out);
-    // Nothing is stored in a virtual table: its rows are written when a client reads them.
-    if table.home != Home::Virtual {
-        readers::functions(&described, out);
+    described.keys(out);
+    described.accessors(out);
+    if table.has_extensions() {
+        extended::open(out);
+        let module = Module::Extended;
+        TableCode {
+            module,
+            ..described
+        }
+        .accessors(out);
+        out.close();
     }
     out.close();
 }
 
 impl TableCode<'_> {
+    fn accessors(&self, out: &mut Writer) {
+        self.structs(out);
+        writers::functions(self, out);
+        // Nothing is stored in a virtual table: its rows are written when a client reads them.
+        if self.table.home != Home::Virtual {
+            readers::functions(self, out);
+        }
+    }
+
     fn rust_type(&self, column: &Column) -> RustType {
         RustType::of(self.model, &column.ty).optional(is_optional(column))
     }
@@ -128,12 +149,9 @@ impl TableCode<'_> {
         }
     }
 
-    fn structs(&self, out: &mut Writer) {
+    fn keys(&self, out: &mut Writer) {
         let partition = self.columns(Role::Partition);
         let clustering = self.columns(Role::Clustering);
-        let statics = self.columns(Role::Static);
-        let regular = self.columns(Role::Regular);
-
         out.blank();
         self.record("Key", "The partition key.", &partition, Default::Never, out);
         self.key_columns("Key", &partition, out);
@@ -148,6 +166,12 @@ impl TableCode<'_> {
             );
             self.key_columns("Clustering", &clustering, out);
         }
+    }
+
+    fn structs(&self, out: &mut Writer) {
+        let clustering = self.columns(Role::Clustering);
+        let statics = self.columns(Role::Static);
+        let regular = self.columns(Role::Regular);
         if self.has_statics() {
             out.blank();
             self.record(
@@ -158,6 +182,9 @@ impl TableCode<'_> {
                 out,
             );
             self.methods("Static", &[], &statics, out);
+            if self.has_plain_statics() {
+                self.conversions("Static", &statics, out);
+            }
             out.blank();
             out.open("impl StaticCells for Static");
             self.write_cells(&statics, out);
@@ -180,6 +207,7 @@ impl TableCode<'_> {
         };
         self.record("Row", what, &all, wish(&all), out);
         self.methods("Row", &clustering, &regular, out);
+        self.conversions("Row", &all, out);
         out.blank();
         out.open("impl RowCells for Row");
         let writes: Vec<String> = clustering
@@ -216,7 +244,18 @@ impl TableCode<'_> {
             .map(|column| self.rust_type(column))
             .collect();
         out.doc(&format!("{doc} See [`TABLE`]."));
-        out.line(&derives(&types, wish));
+        match self.module {
+            Module::Table => out.line(&derives(&types, wish)),
+            Module::Extended => {
+                let default = if has_default(&types, wish) {
+                    ", Default"
+                } else {
+                    ""
+                };
+                out.line(&format!("#[derive({}{default})]", extended::TRAITS));
+                out.line("#[non_exhaustive]");
+            }
+        }
         if columns.is_empty() {
             out.line(&format!("pub struct {name} {{}}"));
             return;
@@ -232,6 +271,21 @@ impl TableCode<'_> {
             out.line(&format!("pub {}: {},", names::snake(&column.name), ty.text));
         }
         out.close();
+    }
+
+    fn conversions(&self, name: &str, columns: &[&Column], out: &mut Writer) {
+        if self.module == Module::Table {
+            return;
+        }
+        let (mut shared, mut extensions) = (Vec::new(), Vec::new());
+        for column in columns {
+            let field = names::snake(&column.name);
+            match absent_value(column).filter(|_| column.is_extension) {
+                Some(absent) => extensions.push((field, absent)),
+                None => shared.push(field),
+            }
+        }
+        extended::conversions(name, &shared, &extensions, out);
     }
 
     fn key_columns(&self, name: &str, columns: &[&Column], out: &mut Writer) {
@@ -264,7 +318,9 @@ impl TableCode<'_> {
         let all: Vec<&Column> = clustering.iter().chain(cells).copied().collect();
         let is_mandatory = |column: &&&Column| !column.optional && !column.ty.is_multi_cell();
         let mandatory: Vec<&&Column> = all.iter().filter(is_mandatory).collect();
-        let with_new = !mandatory.is_empty()
+        // An extension column could change the arguments, so `extended` has `from` instead.
+        let with_new = self.module == Module::Table
+            && !mandatory.is_empty()
             && mandatory.len() < all.len()
             && mandatory.len() <= ARGUMENTS_MAX;
         if !with_new && clustering.is_empty() {
@@ -288,14 +344,12 @@ impl TableCode<'_> {
             let mut body = vec!["Self {".to_owned()];
             for column in &all {
                 let name = names::snake(&column.name);
-                body.push(match column_form(column) {
-                    ColumnForm::Counter if column.optional => format!("    {name}: None,"),
-                    ColumnForm::Value | ColumnForm::Counter => format!("    {name},"),
-                    ColumnForm::Optional | ColumnForm::UserType => format!("    {name}: None,"),
-                    ColumnForm::List => format!("    {name}: Vec::new(),"),
-                    ColumnForm::Set => format!("    {name}: BTreeSet::new(),"),
-                    ColumnForm::Map => format!("    {name}: BTreeMap::new(),"),
-                });
+                body.push(
+                    match absent_value(column).filter(|_| !is_mandatory(&column)) {
+                        Some(absent) => format!("    {name}: {absent},"),
+                        None => format!("    {name},"),
+                    },
+                );
             }
             body.push("}".to_owned());
             out.function("pub fn new", &arguments, "Self", &body.join("\n"));

@@ -18,6 +18,16 @@ pub(super) fn home_type(home: Home) -> &'static str {
 pub(super) struct TableCode<'a> {
     pub(super) model: &'a Model,
     pub(super) table: &'a Table,
+    pub(super) module: Module,
+}
+
+/// The module that is being written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Module {
+    /// That of the table, whose structs lack the extension columns.
+    Table,
+    /// `extended`, whose structs have all columns.
+    Extended,
 }
 
 /// How a column is written and read.
@@ -50,13 +60,27 @@ pub(super) fn is_optional(column: &Column) -> bool {
     column.optional || column_form(column) == ColumnForm::UserType
 }
 
+/// What a column reads as before its first write; none if it is mandatory.
+pub(super) fn absent_value(column: &Column) -> Option<&'static str> {
+    match column_form(column) {
+        ColumnForm::Value => None,
+        ColumnForm::Counter if !column.optional => Some("0"),
+        ColumnForm::Counter | ColumnForm::Optional | ColumnForm::UserType => Some("None"),
+        ColumnForm::List => Some("Vec::new()"),
+        ColumnForm::Set => Some("BTreeSet::new()"),
+        ColumnForm::Map => Some("BTreeMap::new()"),
+    }
+}
+
 pub(super) fn is_counter(column: &Column) -> bool {
     column_form(column) == ColumnForm::Counter
 }
 
 impl<'a> TableCode<'a> {
+    /// The columns of one role that the structs of the module have.
     pub(super) fn columns(&self, role: Role) -> Vec<&'a Column> {
-        self.table.with_role(role).collect()
+        let is_field = |column: &&Column| self.module == Module::Extended || !column.is_extension;
+        self.table.with_role(role).filter(is_field).collect()
     }
 
     pub(super) fn has_clustering(&self) -> bool {
@@ -64,6 +88,13 @@ impl<'a> TableCode<'a> {
     }
 
     pub(super) fn has_statics(&self) -> bool {
-        self.table.has(Role::Static)
+        !self.columns(Role::Static).is_empty()
+    }
+
+    /// Whether the table's own module has a `Static`. Only then do `read` and `scan` return one, so
+    /// that a first static extension column changes their results in neither module.
+    pub(super) fn has_plain_statics(&self) -> bool {
+        let mut statics = self.table.with_role(Role::Static);
+        statics.any(|column| !column.is_extension)
     }
 }

@@ -3,6 +3,9 @@
 /// The longest line that is not broken.
 const LINE_CHARS_MAX: usize = 100;
 
+/// The parent of a generated module. `tests/tidy` would take a path written out for an import.
+pub(super) const PARENT: &str = "super";
+
 /// Text under construction.
 #[derive(Default)]
 pub(super) struct Writer {

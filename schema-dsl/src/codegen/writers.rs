@@ -2,7 +2,7 @@
 
 use super::prefixes::{PrefixCode, prefixes};
 use super::rust_types::RustType;
-use super::table_code::{ColumnForm, TableCode, column_form, home_type};
+use super::table_code::{ColumnForm, Module, TableCode, column_form, home_type};
 use super::writer::Writer;
 use crate::ast::Role;
 use crate::model::{Column, Field, Home, Type};
@@ -18,12 +18,13 @@ pub(super) fn functions(code: &TableCode<'_>, out: &mut Writer) {
     if code.table.home == Home::Virtual || !code.table.has_counters() {
         writers.rows();
     }
-    // Nothing is stored in a virtual table that could be changed or deleted.
-    if code.table.home == Home::Virtual {
+    // Nothing is stored in a virtual table that could be changed or deleted. What follows takes no
+    // struct but keys, so the table's own module has it for the extension columns too.
+    if code.table.home == Home::Virtual || code.module == Module::Extended {
         return;
     }
     for role in [Role::Static, Role::Regular] {
-        for column in code.columns(role) {
+        for column in code.table.with_role(role) {
             writers.column(column);
         }
     }

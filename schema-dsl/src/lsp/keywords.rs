@@ -104,6 +104,10 @@ pub(super) const TABLE_ATTRIBUTES: Words = &[SINCE];
 pub(super) const COLUMN_ATTRIBUTES: Words = &[
     SINCE,
     (
+        "extension",
+        "Left out of the generated `Row` and `Static`; the module `extended` has it.",
+    ),
+    (
         "on_disk",
         "Left out of the in-memory cache of a `local` table.",
     ),

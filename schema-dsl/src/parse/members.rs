@@ -279,11 +279,14 @@ impl Parser {
                         "expected `asc`, `desc`, an attribute or the end of the line, found `{other}`"
                     );
                     let diagnostic = Diagnostic::error(codes::S0003, span, message);
-                    let known = ["asc", "desc", "since", "on_disk"];
+                    let known = ["asc", "desc", "since", "on_disk", "extension"];
                     let diagnostic = match (other, did_you_mean(other, known)) {
                         ("since", _) | (_, Some("since")) => diagnostic.help("write `@since(n)`"),
                         ("on_disk", _) | (_, Some("on_disk")) => {
                             diagnostic.help("write `@on_disk`")
+                        }
+                        ("extension", _) | (_, Some("extension")) => {
+                            diagnostic.help("write `@extension`")
                         }
                         ("static", _) => {
                             diagnostic.help(format!("write `static {} ...`", name.text))

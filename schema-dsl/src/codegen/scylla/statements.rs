@@ -168,11 +168,9 @@ impl<'w, 'a> Statements<'w, 'a> {
         );
     }
 
+    /// The functions that write one column, and those that delete.
     pub(super) fn writers(&mut self) {
         let cells = columns(self.table, &[Role::Static, Role::Regular]);
-        if !self.table.has_counters() {
-            self.inserts();
-        }
         for column in cells {
             self.column(column);
         }
@@ -193,7 +191,7 @@ impl<'w, 'a> Statements<'w, 'a> {
         );
     }
 
-    fn inserts(&mut self) {
+    pub(super) fn inserts(&mut self) {
         let all = columns(
             self.table,
             &[Role::Partition, Role::Clustering, Role::Regular],

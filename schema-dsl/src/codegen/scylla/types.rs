@@ -1,8 +1,9 @@
 //! Which type of the driver stands for which CQL type, and the declared types: enums, tuples, user-defined types.
 
+use crate::codegen::table_code::{is_counter, is_optional};
 use crate::codegen::values::documented;
-use crate::codegen::writer::Writer;
-use crate::model::{Enum, Fields, Model, Native, Stored, Type};
+use crate::codegen::writer::{PARENT, Writer};
+use crate::model::{Column, Enum, Fields, Model, Native, Stored, Type};
 use crate::names;
 
 /// Names that the code beside declared types uses for something else.
@@ -10,12 +11,15 @@ const TAKEN: [&str; 8] = [
     "Err", "None", "Ok", "Option", "Result", "Some", "String", "Vec",
 ];
 
+/// The driver's macro for a struct that is read from a row.
+pub(super) const ROW_MACRO: &str = "::scylla::DeserializeRow";
+
 /// The module in which types are named.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a> {
     pub(super) model: &'a Model,
-    /// Whether it is inside the module of a keyspace, and not that module itself.
-    is_nested: bool,
+    /// How many modules it is below that of its keyspace.
+    depth: usize,
 }
 
 /// A field of a struct that the driver's macros fill by name.
@@ -26,19 +30,29 @@ pub(super) struct Member<'a> {
     pub(super) optional: bool,
 }
 
+impl<'a> Member<'a> {
+    pub(super) fn of(column: &'a Column) -> Self {
+        Self {
+            name: &column.name,
+            doc: &column.doc,
+            ty: &column.ty,
+            // A counter is null until its first increment.
+            optional: is_optional(column) || is_counter(column),
+        }
+    }
+}
+
 impl<'a> Scope<'a> {
     pub(super) fn keyspace(model: &'a Model) -> Self {
-        Self {
-            model,
-            is_nested: false,
-        }
+        Self { model, depth: 0 }
     }
 
     pub(super) fn table(model: &'a Model) -> Self {
-        Self {
-            model,
-            is_nested: true,
-        }
+        Self { model, depth: 1 }
+    }
+
+    pub(super) fn extended(model: &'a Model) -> Self {
+        Self { model, depth: 2 }
     }
 
     pub(super) fn rust(self, ty: &Type) -> String {
@@ -60,8 +74,7 @@ impl<'a> Scope<'a> {
             }
             Type::Tuple(elements) => tuple(elements.iter().map(|element| self.rust(element))),
             Type::Record(name) | Type::Enum(name) => format!("types::{}", type_name(name)),
-            Type::User { name, .. } if self.is_nested => ["super", &type_name(name)].join("::"),
-            Type::User { name, .. } => type_name(name),
+            Type::User { name, .. } => format!("{PARENT}::").repeat(self.depth) + &type_name(name),
             Type::Unknown => "()".to_owned(),
         }
     }
@@ -124,6 +137,17 @@ impl<'a> Scope<'a> {
         out.line(&format!(
             "#[derive(Clone, Debug{default}, PartialEq{order})]"
         ));
+        self.declaration(name, members, macros, out);
+    }
+
+    /// A struct below the standard traits that it derives.
+    pub(super) fn declaration(
+        self,
+        name: &str,
+        members: &[Member<'_>],
+        macros: &str,
+        out: &mut Writer,
+    ) {
         if !macros.is_empty() {
             out.line(&format!("#[derive({macros})]"));
         }
