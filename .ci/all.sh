@@ -93,7 +93,7 @@ step licenses cargo deny check licenses bans sources
 [[ ! -v due[rustdoc] ]] || step rustdoc documentation
 step program build_programs
 export NODE_BINARY=$programs/messina
-[[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --against "$release" system-tables/tables
+[[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --frozen --against "$release" system-tables/tables
 step test-build optimized cargo test --workspace --no-run
 
 # These mostly wait, so they run beside the cargo tests.
