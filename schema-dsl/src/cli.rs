@@ -26,6 +26,8 @@ pub use crate::console::Outcome;
 
 const PROGRAM: &str = "schema-dsl";
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 const EXIT_STATUS_HELP: &str = "\
 Exit status:
   0  success
@@ -55,6 +57,7 @@ pub fn command() -> Command {
             .ok_or("unknown level")
     });
     Command::new(PROGRAM)
+        .version(VERSION)
         .about("Check schema files, and apply them to a cluster")
         .after_help(EXIT_STATUS_HELP)
         .subcommand_required(true)
@@ -150,14 +153,16 @@ fn import_command() -> Command {
 
 /// Runs the program with the arguments and standard streams of the process.
 pub fn main() -> ExitCode {
-    main_as(PROGRAM, None, std::env::args_os().skip(1))
+    main_as(PROGRAM, VERSION, None, std::env::args_os().skip(1))
 }
 
 /// Runs the commands as part of another program, such as `messina schema`. `arguments` excludes `program`.
+/// `--version` prints `version`.
 ///
 /// It starts a Tokio runtime of its own, so the caller must not be in one. Without an `environment`, no command reaches a cluster.
 pub fn main_as(
     program: &str,
+    version: &'static str,
     environment: Option<&'static dyn Environment>,
     arguments: impl IntoIterator<Item = OsString>,
 ) -> ExitCode {
@@ -168,7 +173,7 @@ pub fn main_as(
         problems: &mut io::stderr(),
     };
     // An error is a closed stream, as in `schema-dsl doc | head`: there is nowhere to report it.
-    let outcome = dispatch(arguments.into_iter(), &mut console);
+    let outcome = dispatch(arguments.into_iter(), version, &mut console);
     ExitCode::from(outcome.unwrap_or(Outcome::Impossible).exit_status())
 }
 
@@ -187,14 +192,16 @@ pub fn run(
         out,
         problems,
     };
-    dispatch(arguments.iter().map(OsString::from), &mut console)
+    dispatch(arguments.iter().map(OsString::from), VERSION, &mut console)
 }
 
 fn dispatch(
     arguments: impl Iterator<Item = OsString>,
+    version: &'static str,
     console: &mut Console<'_>,
 ) -> io::Result<Outcome> {
     let matches = match command()
+        .version(version)
         .bin_name(console.program)
         .try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments))
     {

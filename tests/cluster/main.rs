@@ -7,6 +7,7 @@
 )]
 
 mod backup;
+mod build_script;
 mod disk;
 mod elastic;
 mod fragments;
@@ -25,6 +26,7 @@ mod storage;
 mod strong;
 mod updates;
 mod upgrade;
+mod version;
 mod virtual_tables;
 
 use std::collections::BTreeSet;

@@ -20,6 +20,13 @@ def test_graphs_show_the_requests_of_other_nodes_in_both_themes(cluster, session
     expect(console.page.locator("html")).to_have_css("color-scheme", "dark")
 
 
+def test_each_node_shows_its_version_and_commit(cluster, console):
+    console.open(cluster.nodes[0])
+    for node in cluster.nodes:
+        version = re.search(r"Messina (\S+ \(\S+\))", node.log())[1]
+        expect(console.rows("Nodes", node.address)).to_contain_text(version)
+
+
 def test_tables_are_filtered_sorted_and_opened_by_keyboard(cluster, session, console):
     for name in ("sales_a", "sales_b", "returns"):
         session.execute(f"CREATE TABLE shop.{name} (id int PRIMARY KEY)")

@@ -58,6 +58,11 @@ function health(cluster) {
   ];
 }
 
+/** Nodes before 0.5 report no commit. @param {Overview} report */
+function version(report) {
+  return report.commit ? `${report.version} (${report.commit})` : report.version;
+}
+
 /** @param {Cluster<Overview>} cluster @param {Grid} grid */
 function nodes(cluster, grid) {
   return grid.render(
@@ -79,7 +84,7 @@ function nodes(cluster, grid) {
         numeric("Disk free", ({ report }) => report?.disk_free_bytes, format.bytes),
         numeric("Memory", ({ report }) => report?.resident_bytes, format.bytes),
         numeric("Connections", ({ report }) => report?.connections),
-        { title: "Version", value: ({ report }) => report?.version },
+        { title: "Version", value: ({ report }) => report && version(report) },
       ],
     },
   );

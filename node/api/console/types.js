@@ -20,7 +20,7 @@
 
 /**
  * @typedef {TableName & {kind: string, text: string}} Finding
- * @typedef {{health: string, mode: string, version: string, uptime_seconds: Figure, shards: Figure,
+ * @typedef {{health: string, mode: string, version: string, commit?: string, uptime_seconds: Figure, shards: Figure,
  *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
  *   connections: Figure, tablets: Figure, hint_queues: Figure}} Overview
  * @typedef {"reads" | "writes" | "others" | "errors" | "read_p50" | "read_p99" | "write_p50" | "write_p99"} Metric

@@ -108,7 +108,7 @@ pub(crate) fn sentence(doc: &str) -> String {
 }
 
 /// Reads the command line, program name first.
-pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
+pub(crate) fn parse(arguments: Vec<OsString>, version: &'static str) -> Result<Parsed, String> {
     use clap::error::ErrorKind;
     let first = arguments.get(1).and_then(|argument| argument.to_str());
     let tip = match first {
@@ -118,7 +118,8 @@ pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
         }
         Some(_) | None => String::new(),
     };
-    let matches = match command_for(&arguments).try_get_matches_from(arguments) {
+    let command = command_for(&arguments).version(version);
+    let matches = match command.try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(error)
             if matches!(

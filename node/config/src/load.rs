@@ -28,6 +28,8 @@ pub struct Sources<'a> {
     pub machine: Machine,
     /// The names of the storage engines that there are.
     pub engines: &'a [&'static str],
+    /// What `--version` prints after the name of the program.
+    pub version: &'static str,
 }
 
 impl std::fmt::Debug for Sources<'_> {
@@ -52,7 +54,8 @@ pub enum Loaded {
 /// # Errors
 /// [`ConfigError`], whose text is for the person who starts the node.
 pub fn load(sources: Sources<'_>) -> Result<Loaded, ConfigError> {
-    let flags = match cli::parse(sources.arguments).map_err(ConfigError::CommandLine)? {
+    let parsed = cli::parse(sources.arguments, sources.version);
+    let flags = match parsed.map_err(ConfigError::CommandLine)? {
         Parsed::Flags(flags) => flags,
         Parsed::Print(text) => return Ok(Loaded::Print(text)),
     };

@@ -1,6 +1,6 @@
 # Three nodes, built from this checkout:
 #
-#   docker compose -f node/server/packaging/compose.yaml up --build --wait
+#   MESSINA_COMMIT=$(git rev-parse HEAD) docker compose -f node/server/packaging/compose.yaml up --build --wait
 #   docker compose -f node/server/packaging/compose.yaml exec one messina nodetool status
 #
 # Drivers on the host connect to 127.0.0.1:9042 and discover 127.0.0.2 and 127.0.0.3.
@@ -11,6 +11,7 @@ x-node: &node
   build:
     context: ../../..
     dockerfile: node/server/packaging/Dockerfile
+    args: [MESSINA_COMMIT]
   environment:
     MESSINA_SEEDS: one
     MESSINA_MEMORY: 512MB

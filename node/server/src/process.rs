@@ -18,11 +18,11 @@ use node_config::{
 use node_env::Env;
 use node_env::spawn::{RealSpawnOptions, local_runtime};
 
-use crate::boot::{BootContext as _, BootError};
+use crate::boot::{BootContext as _, BootError, PROGRAM};
 use crate::log::{Log, log_level};
 use crate::rest_token::read_credentials;
 use crate::run::run;
-use crate::{client_environment, completions, local, open_files};
+use crate::{client_environment, completions, local};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -50,6 +50,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
             let environment = Some(client_environment::system());
             return schema_dsl::cli::main_as(
                 "messina schema",
+                PROGRAM.long_version,
                 environment,
                 std::env::args_os().skip(2),
             );
@@ -80,7 +81,6 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    open_files::raise_limit(config.shards());
     let mut known = engines.iter();
     let Some(engine) = known.find(|engine| engine.name() == config.options.backend) else {
         unreachable!("the configuration names one of {names:?}");
@@ -194,6 +194,7 @@ fn read_arguments(
         own_address: &own_address,
         machine: machine(),
         engines,
+        version: PROGRAM.long_version,
     })
 }
 
@@ -236,6 +237,8 @@ fn run_node(
 fn environment() -> Vec<(String, String)> {
     let text = |text: OsString| text.to_string_lossy().into_owned();
     std::env::vars_os()
+        // It is meant for the build script, and is still set under `cargo run`.
+        .filter(|(name, _)| name != "MESSINA_COMMIT")
         .map(|(name, value)| (text(name), text(value)))
         .collect()
 }

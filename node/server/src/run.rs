@@ -42,7 +42,7 @@ use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
 use crate::sockets::{bind, listen};
 use crate::tasks::TaskLog;
-use crate::{signals, systemd};
+use crate::{open_files, signals, systemd};
 
 /// How often the node's clock looks at the time of day.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
@@ -135,6 +135,7 @@ async fn start(
     enable_injections(&config, &env.injections)?;
     let config = resolve_hosts(config, &env).await?;
     log_startup(&config);
+    open_files::raise_limit(config.shards());
     env.injections
         .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
     let grace_period = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
@@ -341,11 +342,9 @@ async fn follow_wall(env: Env) {
     }
 }
 
-/// The first lines of the log: what is odd about the configuration, then what runs here, on what, and where to ask it.
+/// The first lines of the log: what runs here, on what, and where to ask it; then what is odd about
+/// the build and the configuration.
 fn log_startup(config: &Config) {
-    for warning in &config.warnings {
-        tracing::warn!("{warning}");
-    }
     let socket = |socket: Option<(IpAddr, u16)>| match socket {
         Some((address, port)) => SocketAddr::new(address, port).to_string(),
         None => "off".to_owned(),
@@ -358,8 +357,17 @@ fn log_startup(config: &Config) {
         rest = socket(config.api()),
         metrics = socket(config.prometheus()),
         "Messina {}",
-        PROGRAM.version
+        PROGRAM.long_version
     );
+    if PROGRAM.opt_level == "0" {
+        tracing::warn!(
+            "this is an unoptimised build, which is many times slower; \
+             use `cargo run --release` or `cargo install`"
+        );
+    }
+    for warning in &config.warnings {
+        tracing::warn!("{warning}");
+    }
 }
 
 impl Serving {

@@ -1,5 +1,6 @@
 //! The `schema-dsl` command; see [`schema_dsl::cli`].
 
 fn main() -> std::process::ExitCode {
-    schema_dsl::cli::main()
+    let arguments = std::env::args_os().skip(1);
+    schema_dsl::cli::main_as("schema-dsl", env!("BUILD_LONG_VERSION"), None, arguments)
 }

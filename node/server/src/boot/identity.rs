@@ -12,20 +12,29 @@ use node_topology::parse_tokens;
 use super::error::{BootContext, BootError};
 use super::options::{Identity, NodeOptions};
 
-/// The program, as `system.versions` shows it.
+/// The version and the build of the program.
 #[derive(Debug, Clone, Copy)]
 pub struct Program {
     /// Its version.
     pub version: &'static str,
+    /// The commit that it was built from, or `unknown`.
+    pub commit: &'static str,
+    /// The version, and the commit in parentheses.
+    pub long_version: &'static str,
+    /// Cargo's `opt-level` for this crate.
+    pub opt_level: &'static str,
     /// `debug` or `release`.
     pub build_mode: &'static str,
-    /// The commit, or another name of the build.
+    /// The column of `system.versions`, where scripts expect the bare version.
     pub build_id: &'static str,
 }
 
 /// This program's identity.
 pub const PROGRAM: Program = Program {
     version: env!("CARGO_PKG_VERSION"),
+    commit: env!("BUILD_COMMIT"),
+    long_version: env!("BUILD_LONG_VERSION"),
+    opt_level: env!("BUILD_OPT_LEVEL"),
     build_mode: if cfg!(debug_assertions) {
         "debug"
     } else {

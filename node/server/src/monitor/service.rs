@@ -178,6 +178,7 @@ impl Monitor {
             "health": status.health().as_str(),
             "mode": status.mode,
             "version": PROGRAM.version,
+            "commit": PROGRAM.commit,
             "uptime_seconds": self.admin.uptime().as_secs(),
             "shards": self.node.requests.len(),
             "problems": status.problems,

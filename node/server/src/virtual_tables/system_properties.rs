@@ -13,6 +13,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             "cassandra.storagedir",
             view.config.options.workdir.display().to_string(),
         ),
+        ("messina.commit", PROGRAM.commit.to_owned()),
         ("messina.pid", std::process::id().to_string()),
         ("messina.version", PROGRAM.version.to_owned()),
         ("os.arch", env::consts::ARCH.to_owned()),
