@@ -19,7 +19,7 @@ async fn get(node: &Node, path: &str) -> Value {
 }
 
 /// A request is counted only after its response has left, and sizes are measured in the background.
-async fn eventually<T: std::fmt::Display>(
+pub(crate) async fn eventually<T: std::fmt::Display>(
     fetch: impl AsyncFn() -> T,
     holds: impl Fn(&T) -> bool,
 ) -> T {

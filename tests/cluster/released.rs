@@ -1,32 +1,74 @@
 //! Data directories that the releases left at `kill -9` open with every row.
 //!
 //! `released/write.py` made the archives from the statements beside it. What they must hold is what this build makes of the
-//! same statements on an empty directory.
+//! same statements on an empty directory. `features` checks what the archives have from 0.4 on.
+
+mod features;
 
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use cql_protocol::{Consistency, OutgoingParameters};
-use messina::boot::VERSIONS;
 use messina_tests::node::Node;
 use rstest::rstest;
+use tokio::time::sleep;
 
-use crate::{OPTIONS, request, until_all_are_up, until_rows};
+use crate::upgrade::until_features_are_enabled;
+use crate::{OPTIONS, request, until_all_are_up};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/released");
 
 type Rows = Vec<Vec<Option<Vec<u8>>>>;
 
-fn unpack(archive: &str, node: u8, workdir: &Path) {
-    std::fs::create_dir_all(workdir).unwrap();
+/// Unpacks a file or folder of an archive into `target`.
+fn unpack(archive: &str, member: &str, target: &Path) {
+    std::fs::create_dir_all(target).unwrap();
     let unpacked = Command::new("tar")
         .args(["-xzf", &format!("{FOLDER}/{archive}.tar.gz")])
-        .args(["--strip-components=1", "-C"])
-        .arg(workdir)
-        .arg(format!("n{node}"))
+        .arg(format!(
+            "--strip-components={}",
+            member.matches('/').count()
+        ))
+        .arg("-C")
+        .arg(target)
+        .arg(member)
         .status();
     assert!(unpacked.unwrap().success());
+}
+
+async fn open(archive: &str, shards: &[u32], more: &[&str]) -> Vec<Node> {
+    let prepare = |node, workdir: &Path| unpack(archive, &format!("n{node}/"), workdir);
+    let options = [&OPTIONS[..], more].concat();
+    let nodes = Node::start_cluster_on(prepare, PROGRAM, shards, &options).await;
+    until_all_are_up(&nodes).await;
+    nodes
+}
+
+/// The time since the archive was written, which tar has kept with its files.
+fn age(archive: &str) -> Duration {
+    let folder = tempfile::tempdir().unwrap();
+    unpack(archive, "n1/data/FORMAT", folder.path());
+    let file = folder.path().join("FORMAT").metadata().unwrap();
+    file.modified().unwrap().elapsed().unwrap_or_default()
+}
+
+/// The rows of a `SELECT JSON` at QUORUM. It is repeated while it fails, as during an election.
+pub(crate) async fn answer(node: &Node, select: &str) -> Vec<String> {
+    let (mut client, mut attempts) = (node.connect().await, 0);
+    let parameters = OutgoingParameters::new(Consistency::Quorum);
+    loop {
+        match client.query_with(select, &parameters).await {
+            Ok(rows) => {
+                let cells = rows.cells().into_iter().flatten().flatten();
+                return cells.map(|cell| String::from_utf8(cell).unwrap()).collect();
+            }
+            Err(error) => assert!(attempts < 20, "{select}: {error}"),
+        }
+        attempts += 1;
+        sleep(Duration::from_millis(500)).await;
+    }
 }
 
 /// The statements of a file: one on each line, and 60 of a line with `$i`.
@@ -54,11 +96,16 @@ async fn content(node: &Node, level: Consistency) -> Vec<Rows> {
     content
 }
 
-async fn expected_content() -> Vec<Rows> {
+async fn expected_content(age: Duration) -> Vec<Rows> {
     let options = [&OPTIONS[..], &["--commitlog-sync", "periodic"]].concat();
     let node = Node::start(PROGRAM, 1, &options).await;
     let mut client = node.connect().await;
     for statement in ["flushed", "logged"].into_iter().flat_map(statements) {
+        // The archive's rows expire one day, which must not fail the test.
+        let ttl = statement.split_once("USING TTL ");
+        if ttl.is_some_and(|(_, seconds)| age.as_secs() >= seconds.parse::<u64>().unwrap()) {
+            continue;
+        }
         client
             .query(&statement.replace("$factor", "1"))
             .await
@@ -68,25 +115,23 @@ async fn expected_content() -> Vec<Rows> {
 }
 
 #[rstest]
-#[case("2216352", &[3])]
-#[case("b77f77f", &[1])]
-#[case("7090ce3", &[2])]
-#[case("7090ce3-three-nodes", &[2, 1, 3])]
+#[case("0.1", &[3])]
+#[case("0.2", &[1])]
+#[case("0.3", &[2])]
+#[case("0.3-three-nodes", &[2, 1, 3])]
 #[tokio::test]
 async fn a_released_directory_opens_with_every_row(#[case] archive: &str, #[case] shards: &[u32]) {
-    let expected = expected_content().await;
-    let prepare = |node, workdir: &Path| unpack(archive, node, workdir);
-    let mut nodes = Node::start_cluster_on(prepare, PROGRAM, shards, &OPTIONS).await;
-    until_all_are_up(&nodes).await;
-    for node in &nodes {
+    let mut nodes = open(archive, shards, &[]).await;
+    check_rows_across_a_crash(archive, &mut nodes, 1).await;
+}
+
+/// The rows are there, also after schema changes, a crash and a start with so many shards.
+async fn check_rows_across_a_crash(archive: &str, nodes: &mut [Node], shards: u32) {
+    let expected = expected_content(age(archive)).await;
+    for node in nodes.iter() {
         assert_eq!(content(node, Consistency::One).await, expected);
     }
-    for feature in VERSIONS.features {
-        let enabled = format!(
-            "SELECT host_id FROM system.topology WHERE enabled_features CONTAINS '{feature}' ALLOW FILTERING"
-        );
-        until_rows(&nodes[0], &enabled, nodes.len()).await;
-    }
+    until_features_are_enabled(nodes).await;
     for change in [
         "CREATE TYPE shop.later (a int)",
         "ALTER TYPE shop.later ADD b int",
@@ -96,7 +141,7 @@ async fn a_released_directory_opens_with_every_row(#[case] archive: &str, #[case
         request(&nodes[0], Consistency::All, change).await.unwrap();
     }
     nodes[0].kill();
-    nodes[0].start_again(1).await;
+    nodes[0].start_again(shards).await;
     assert_eq!(content(&nodes[0], Consistency::One).await, expected);
     let later = request(&nodes[0], Consistency::One, "SELECT v FROM shop.later").await;
     assert_eq!(later, Ok(1));

@@ -1,35 +1,53 @@
 //! A rolling upgrade under load, with DDL and truncated Raft logs between the steps. Then the cluster grows.
 //!
-//! `MESSINA_UPGRADE_FROM` names the binary to start from; `tests/cluster/build-release` builds that of a release. Without it
-//! the nodes start as this build without its newest features, which cannot show a missing verb.
+//! `MESSINA_UPGRADE_FROM` names the binary to start from; `tests/cluster/build-release` builds that
+//! of a release. Without it the nodes start as this build, which cannot show a missing verb. Here
+//! they start with some cluster features suppressed, and in `mixed` with all that they have.
+
+mod mixed;
 
 use std::collections::BTreeSet;
 
 use cql_protocol::Consistency;
-use messina::boot::VERSIONS;
 use messina_tests::node::Node;
 
 use crate::elastic::{assert_spread_over, grow};
 use crate::journal::Journal;
-use crate::{OPTIONS, post, request, until_all_are_up, until_rows};
+use crate::{OPTIONS, post, request, texts, until_all_are_up, until_rows};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const INJECTIONS: &str = "--error-injections-at-startup";
+const SUPPRESSED: [&str; 3] = ["indexes_and_views", "command_format_2", "tablet_migration"];
+const OVERVIEW: &str = "/messina/cluster/overview";
 
-async fn start_old_cluster() -> Vec<Node> {
-    let suppress = format!(
-        "[{{name: suppress_features, value: {};{};{}}}]",
-        node_cluster::INDEXES_FEATURE,
-        node_group0::COMMAND_FORMAT_2,
-        node_cluster::MIGRATION_FEATURE
-    );
-    let (program, more) = match std::env::var("MESSINA_UPGRADE_FROM") {
-        Ok(program) => (program, Vec::new()),
-        Err(_) => (PROGRAM.to_owned(), vec![INJECTIONS, &suppress]),
-    };
-    let nodes = Node::start_cluster(program, &[1, 2, 1], &[&OPTIONS[..], &more].concat()).await;
+async fn start_old_cluster(shards: &[u32], more: &[&str]) -> Vec<Node> {
+    let program = std::env::var("MESSINA_UPGRADE_FROM").unwrap_or_else(|_| PROGRAM.to_owned());
+    let nodes = Node::start_cluster(program, shards, &[&OPTIONS[..], more].concat()).await;
     until_all_are_up(&nodes).await;
     nodes
+}
+
+/// Waits until the cluster has enabled every feature that its first node supports, and gives them.
+pub(crate) async fn until_features_are_enabled(nodes: &[Node]) -> BTreeSet<String> {
+    let features = supported_features(&nodes[0], "local").await;
+    for feature in SUPPRESSED {
+        assert!(features.contains(feature), "{features:?}");
+    }
+    let conditions = features
+        .iter()
+        .map(|feature| format!("enabled_features CONTAINS '{feature}'"));
+    let enabled = format!(
+        "SELECT host_id FROM system.topology WHERE {} ALLOW FILTERING",
+        Vec::from_iter(conditions).join(" AND ")
+    );
+    until_rows(&nodes[0], &enabled, nodes.len()).await;
+    features
+}
+
+async fn supported_features(node: &Node, table: &str) -> BTreeSet<String> {
+    let select = format!("SELECT supported_features FROM system.{table} LIMIT 1");
+    let rows = texts(node, &select).await;
+    rows[0][0].split(',').map(str::to_owned).collect()
 }
 
 /// Writes every kind of replicated table that a schema has.
@@ -52,9 +70,31 @@ fn create_index(table: &str) -> String {
     format!("CREATE INDEX ON k.{table} (u)")
 }
 
+/// An upgraded node names the old one as the reason for what it cannot do yet.
+async fn assert_waits_for(old: &Node, upgraded: &Node, table: &str) {
+    let refused = request(upgraded, Consistency::One, &create_index(table)).await;
+    let refused = refused.unwrap_err();
+    assert!(
+        refused.contains("upgrade") && refused.contains(&old.address().ip().to_string()),
+        "{refused}"
+    );
+    // Releases before 0.4 have no reports for the console.
+    if old.api("GET", OVERVIEW).await.unwrap().0 == 404 {
+        let is_explained = |overview: &serde_json::Value| {
+            let error = overview["nodes"][0]["error"].to_string();
+            error.contains("older release")
+        };
+        crate::monitoring::until(upgraded, OVERVIEW, is_explained).await;
+    }
+}
+
 #[tokio::test]
 async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
-    let mut nodes = start_old_cluster().await;
+    let suppress = format!(
+        "[{{name: suppress_features, value: {}}}]",
+        SUPPRESSED.join(";")
+    );
+    let mut nodes = start_old_cluster(&[1, 2, 1], &[INJECTIONS, &suppress]).await;
     for statement in [
         "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}",
         "CREATE TABLE k.t (p int PRIMARY KEY)",
@@ -86,31 +126,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             tables.push(format!("through_{upgraded}"));
             define(&nodes[upgraded], tables.last().unwrap()).await;
             if upgraded > 0 {
-                if std::env::var_os("MESSINA_UPGRADE_FROM").is_some() {
-                    let is_explained = |overview: &serde_json::Value| {
-                        overview["nodes"][0]["error"]
-                            .to_string()
-                            .contains("older release")
-                    };
-                    crate::monitoring::until(
-                        &nodes[upgraded],
-                        "/messina/cluster/overview",
-                        is_explained,
-                    )
-                    .await;
-                }
-                let refused = request(
-                    &nodes[upgraded],
-                    Consistency::One,
-                    &create_index(tables.last().unwrap()),
-                )
-                .await
-                .unwrap_err();
-                assert!(
-                    refused.contains("upgrade")
-                        && refused.contains(&nodes[0].address().ip().to_string()),
-                    "{refused}"
-                );
+                assert_waits_for(&nodes[0], &nodes[upgraded], tables.last().unwrap()).await;
             }
             for statement in ["INSERT INTO k.emptied (p) VALUES (1)", "TRUNCATE k.emptied"] {
                 request(&nodes[upgraded], Consistency::All, statement)
@@ -121,26 +137,8 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
     };
     journal.during(upgrading).await;
     journal.check(&nodes[0], Consistency::All).await;
-    for feature in VERSIONS.features {
-        let enabled = format!(
-            "SELECT host_id FROM system.topology WHERE enabled_features CONTAINS '{feature}' ALLOW FILTERING"
-        );
-        until_rows(&nodes[0], &enabled, nodes.len()).await;
-    }
-    let mut client = nodes[0].connect().await;
-    for table in ["local", "peers"] {
-        let select = format!("SELECT supported_features FROM system.{table} LIMIT 1");
-        let cell = client
-            .query(&select)
-            .await
-            .unwrap()
-            .cells()
-            .concat()
-            .remove(0);
-        let shown = String::from_utf8(cell.unwrap()).unwrap();
-        let supported = BTreeSet::from_iter(VERSIONS.features.iter().copied());
-        assert_eq!(BTreeSet::from_iter(shown.split(',')), supported);
-    }
+    let features = until_features_are_enabled(&nodes).await;
+    assert_eq!(supported_features(&nodes[0], "peers").await, features);
     tables.push("afterwards".to_owned());
     define(&nodes[1], "afterwards").await;
     request(&nodes[1], Consistency::One, &create_index("without_2"))

@@ -1,0 +1,149 @@
+//! Every feature that a release has stored since 0.4 is read back, with both engines.
+//!
+//! What the queries must return is what the release answered before it was killed. No archive has
+//! hints, which expire within 30 days; the rolling upgrade delivers those of the last release.
+
+use std::collections::BTreeMap;
+
+use cql_protocol::Consistency;
+use messina_tests::client::Connection;
+use messina_tests::node::Node;
+use rstest::rstest;
+
+use super::{PROGRAM, answer, check_rows_across_a_crash, open, unpack};
+use crate::{OPTIONS, request, texts};
+
+const LOGINS: [&str; 2] = [
+    "--authenticator=PasswordAuthenticator",
+    "--authorizer=CassandraAuthorizer",
+];
+
+/// The rows of the release for each query of `features/content.cql`.
+fn released_answers(archive: &str) -> BTreeMap<String, Vec<String>> {
+    let folder = tempfile::tempdir().unwrap();
+    unpack(archive, "answers.json", folder.path());
+    let bytes = std::fs::read(folder.path().join("answers.json")).unwrap();
+    let answers: BTreeMap<_, _> = serde_json::from_slice(&bytes).unwrap();
+    assert!(!answers.is_empty());
+    answers
+}
+
+async fn check_answers(archive: &str, node: &Node) {
+    for (select, rows) in released_answers(archive) {
+        // Some rows are too long to print.
+        assert!(answer(node, &select).await == rows, "{select}");
+    }
+}
+
+async fn check_roles(node: &Node) {
+    let client = Connection::open(node.address()).await.unwrap();
+    let mut reader = client.log_in("reader", "only-reads").await.unwrap();
+    let masked = reader.query("SELECT card FROM kept.users WHERE id = 1");
+    assert_eq!(masked.await.unwrap().cells(), [[Some(b"hidden".to_vec())]]);
+    let refused = reader.query("DELETE FROM kept.users WHERE id = 1").await;
+    let refused = refused.unwrap_err().to_string();
+    assert!(refused.contains("MODIFY"), "{refused}");
+    let attached = texts(node, "LIST ATTACHED SERVICE LEVEL OF reader").await;
+    assert_eq!(attached, [["reader", "reports"]]);
+    let level = node
+        .connect()
+        .await
+        .query("LIST SERVICE LEVEL reports")
+        .await;
+    let cells = level.unwrap().cells().concat();
+    assert!(cells.contains(&Some(b"batch".to_vec())), "{cells:?}");
+}
+
+/// Runs `messina restore` with the node's token.
+async fn restore(node: &Node, arguments: &[&str]) {
+    let token = node.workdir().join("data/rest.token");
+    let arguments = [&["--token-file", token.to_str().unwrap()], arguments].concat();
+    node.tool("restore", &arguments, &[]).await.unwrap();
+}
+
+async fn assert_rows(node: &Node, source: &str, rows: usize) {
+    let select = format!("SELECT * FROM {source}");
+    let found = request(node, Consistency::Quorum, &select).await;
+    assert_eq!(found, Ok(rows), "{select}");
+}
+
+async fn check_snapshots(node: &Node) {
+    restore(node, &["--undo", "kept.dropped"]).await;
+    assert_rows(node, "kept.dropped", 61).await;
+    restore(node, &["--undo", "kept.emptied", "--as", "kept.refilled"]).await;
+    assert_rows(node, "kept.refilled", 60).await;
+    let only = ["--only", "kept.documents", "--as", "kept.monday"];
+    restore(node, &[&["--snapshot", "monday"], &only[..]].concat()).await;
+    assert_rows(node, "kept.monday", 1_200).await;
+}
+
+#[rstest]
+#[case("0.4", "lsm", &[3])]
+#[case("0.4-fjall", "fjall", &[2])]
+#[case("0.4-three-nodes", "lsm", &[2, 2, 3])]
+#[tokio::test]
+async fn a_released_directory_opens_with_every_feature(
+    #[case] archive: &str,
+    #[case] engine: &str,
+    #[case] shards: &[u32],
+) {
+    let threshold = "--compaction-rows-count-warning-threshold=1000";
+    let options = [&LOGINS[..], &["--backend", engine, threshold]].concat();
+    let mut nodes = open(archive, shards, &options).await;
+    let last = nodes.last().unwrap();
+    check_answers(archive, last).await;
+    check_roles(last).await;
+    assert_rows(last, "system.large_partitions", 2).await;
+    let metrics = last.metrics().await.unwrap();
+    let dictionary = "messina_compression_dictionaries 1";
+    assert!(metrics.lines().any(|line| line == dictionary), "{metrics}");
+    if nodes.len() > 1 {
+        // Only Paxos state has this row: all nodes had accepted it, and none had its commit.
+        let accepted = "SELECT owner FROM kept.locks WHERE id = 100";
+        assert_eq!(request(last, Consistency::Serial, accepted).await, Ok(1));
+    }
+    check_snapshots(last).await;
+
+    check_rows_across_a_crash(archive, &mut nodes, 3).await;
+    nodes[0].nodetool(&["flush"]).await.unwrap();
+    check_answers(archive, &nodes[0]).await;
+    let increment = "UPDATE kept.visits SET total = total + 1 WHERE page = 5";
+    let incremented = request(&nodes[0], Consistency::All, increment).await;
+    incremented.unwrap();
+    let total = "SELECT JSON total FROM kept.visits WHERE page = 5";
+    assert_eq!(answer(&nodes[0], total).await, [r#"{"total": 106}"#]);
+    for node in &nodes {
+        // A node rebuilds a damaged index by itself, so only its log would tell.
+        let log = node.log();
+        assert!(!log.contains("ERROR") && !log.contains("damaged"), "{log}");
+    }
+}
+
+#[rstest]
+#[case("0.4")]
+#[tokio::test]
+async fn a_released_backup_is_restored(#[case] archive: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    unpack(archive, "backup/", folder.path());
+    let node = Node::start(PROGRAM, 2, &[&OPTIONS[..], &LOGINS].concat()).await;
+    // A strongly consistent table would refuse its rows if the clock were before their day.
+    let location = folder.path().to_str().unwrap();
+    restore(&node, &[location, "--only", "shop,kept", "--roles"]).await;
+    check_roles(&node).await;
+    // The backup was made before the statements of `logged.cql`.
+    for (source, rows) in [
+        ("shop.kinds", 60),
+        (
+            "kept.visits WHERE page = 5 AND total = 5 ALLOW FILTERING",
+            1,
+        ),
+        ("kept.users WHERE email = 'u8@example.com'", 1),
+        ("kept.users WHERE age > 55", 4),
+        ("kept.users_by_age", 60),
+        ("kept.points ORDER BY v ANN OF [1, 1, 0] LIMIT 3", 3),
+        ("kept.documents", 1_200),
+        ("kept.large", 4),
+    ] {
+        assert_rows(&node, source, rows).await;
+    }
+}

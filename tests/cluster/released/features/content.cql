@@ -1,0 +1,17 @@
+-- What is compared. Each archive has these queries and its release's answers in answers.json.
+SELECT JSON * FROM strong.accounts
+SELECT JSON id, owner, writetime(owner) FROM kept.locks WHERE id IN (6, 7)
+SELECT JSON * FROM kept.visits
+SELECT JSON * FROM kept.users
+SELECT JSON id FROM kept.users WHERE email = 'u9@example.com'
+SELECT JSON id FROM kept.users WHERE email = 'new@example.com'
+SELECT JSON id FROM kept.users WHERE age > 55
+SELECT JSON id FROM kept.users WHERE tags CONTAINS 'all' AND age < 10
+SELECT JSON id FROM kept.users WHERE name LIKE '%7 of%'
+SELECT JSON * FROM kept.users_by_age
+SELECT JSON p, c FROM kept.points ORDER BY v ANN OF [900.2, 1, 0.9] LIMIT 1
+SELECT JSON p, c FROM kept.points ORDER BY v ANN OF [-49, 1, 0] LIMIT 1
+SELECT JSON * FROM kept.documents
+SELECT JSON * FROM kept.large
+SELECT JSON p, body FROM kept.large WHERE body = 'second'
+SELECT JSON * FROM kept.emptied

@@ -1,0 +1,39 @@
+-- Written before the flush, by 0.4 and later. Only write.py reads these statements.
+CREATE KEYSPACE kept WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': $factor}
+CREATE KEYSPACE strong WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': $factor} AND consistency = 'global'
+CREATE TABLE strong.accounts (id int PRIMARY KEY, balance int)
+CREATE TABLE kept.locks (id int PRIMARY KEY, owner text)
+CREATE TABLE kept.visits (page int PRIMARY KEY, total counter)
+CREATE TABLE kept.users (id int PRIMARY KEY, email text, name text, age int, tags set<text>, card text MASKED WITH mask_replace('hidden'))
+CREATE INDEX ON kept.users (email)
+CREATE INDEX ON kept.users (age) USING 'sai'
+CREATE INDEX ON kept.users (tags) USING 'sai'
+CREATE CUSTOM INDEX ON kept.users (name) USING 'org.apache.cassandra.index.sasi.SASIIndex' WITH OPTIONS = {'mode': 'CONTAINS'}
+CREATE MATERIALIZED VIEW kept.users_by_age AS SELECT age, id, name FROM kept.users WHERE age IS NOT NULL AND id IS NOT NULL PRIMARY KEY (age, id)
+CREATE TABLE kept.points (p int, c int, v vector<float, 3>, PRIMARY KEY (p, c))
+CREATE INDEX ON kept.points (v) USING 'sai' WITH OPTIONS = {'similarity_function': 'euclidean'}
+CREATE TABLE kept.documents (p int, c int, body text, PRIMARY KEY (p, c)) WITH compression = {'class': 'ZstdCompressor'}
+CREATE TABLE kept.large (p int, c text, body text, parts map<int, text>, PRIMARY KEY (p, c))
+CREATE INDEX ON kept.large (body) USING 'sai'
+CREATE TABLE kept.dropped (id int PRIMARY KEY, name text)
+CREATE TABLE kept.emptied (id int PRIMARY KEY)
+CREATE ROLE readers
+CREATE ROLE reader WITH LOGIN = true AND PASSWORD = 'only-reads'
+GRANT SELECT ON KEYSPACE kept TO readers
+GRANT readers TO reader
+CREATE SERVICE LEVEL reports WITH timeout = 2m AND workload_type = 'batch'
+ATTACH SERVICE LEVEL reports TO reader
+INSERT INTO strong.accounts (id, balance) VALUES ($i, 100)
+INSERT INTO kept.locks (id, owner) VALUES ($i, 'ann') IF NOT EXISTS
+UPDATE kept.visits SET total = total + $i WHERE page = $i
+INSERT INTO kept.users (id, email, name, age, tags, card) VALUES ($i, 'u$i@example.com', 'user $i of many', $i, {'all', 't$i'}, 'card $i')
+-- Enough vectors in one tablet to split a list, and enough text to train a dictionary.
+INSERT INTO kept.points (p, c, v) VALUES (1, $n, [$n, 1, 0.$n])
+INSERT INTO kept.documents (p, c, body) VALUES (1, $n, '{"order": $n, "status": "shipped", "note": "Leave parcel $n with the neighbour if nobody is at home", "carrier": "post", "terms": "Goods may be returned within thirty days of delivery, provided that they are unused and in their original packaging. We refund the price and the cheapest postage as soon as they reach our warehouse. Food, flowers and anything made to measure are excluded, unless they arrive broken or differ from what was ordered."}')
+-- A value in pieces with an overflow posting, a row in parts, and two keys in an overflow list.
+INSERT INTO kept.large (p, c, body) VALUES (1, 'value', '$long$long$long$long$long$long$long$long')
+UPDATE kept.large SET parts = {1: '$long$long', 2: '$long$long', 3: '$long$long', 4: '$long$long'} WHERE p = 2 AND c = 'row'
+INSERT INTO kept.large (p, c, body) VALUES (3, '$long a', 'first')
+INSERT INTO kept.large (p, c, body) VALUES (3, '$long b', 'second')
+INSERT INTO kept.dropped (id, name) VALUES ($i, 'name $i')
+INSERT INTO kept.emptied (id) VALUES ($i)

@@ -1,0 +1,13 @@
+-- Written after the flush, the snapshot and the backup, so only the commit log has it.
+UPDATE strong.accounts SET balance = $i WHERE id = $i IF balance = 100
+UPDATE kept.locks SET owner = 'bob' WHERE id = 7 IF owner = 'ann'
+UPDATE kept.visits SET total = total + 100 WHERE page = $i
+UPDATE kept.users SET email = 'new@example.com', name = 'renamed', age = 70 WHERE id = 7
+DELETE FROM kept.users WHERE id = 8
+INSERT INTO kept.points (p, c, v) VALUES (2, 0, [-50, 1, 0])
+INSERT INTO kept.documents (p, c, body) VALUES (1, 5, 'replaced')
+UPDATE kept.large SET parts[2] = 'short' WHERE p = 2 AND c = 'row'
+INSERT INTO kept.dropped (id, name) VALUES (100, 'only logged')
+DROP TABLE kept.dropped
+TRUNCATE kept.emptied
+INSERT INTO kept.emptied (id) VALUES (100)
