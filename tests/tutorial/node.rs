@@ -36,6 +36,8 @@ async fn a_node_on_the_new_engine_keeps_its_rows() {
     ] {
         client.query(statement).await.unwrap();
     }
+    // Unlike the program of the black-box tests, this one is built together with the simulator.
+    assert!(node.log().contains("`simulation`"), "{}", node.log());
     // Twice, so that the second start finds the row in the engine and not in a log.
     for _ in 0..2 {
         let ended = node.terminate().await;

@@ -60,3 +60,6 @@ pub use sampling::Sampling;
 pub use serial_offload::SerialOffload;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
+
+/// Whether this build has the `simulation` feature, which the program that ships lacks.
+pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");
