@@ -13,10 +13,15 @@ target=$CARGO_TARGET_DIR
 programs=$scratch/programs
 if [[ $tier == full ]]; then profile=dist; else profile=dev; fi
 
-# Builds what the black-box tests start, without the flags of .cargo/config.toml, as `cargo install --git` does. The tests
-# get copies, because other builds replace the files in the target directory.
+# Builds `dist` without the flags of .cargo/config.toml, as `cargo install --git` does. `dev` keeps them, so that it
+# shares dependencies with the tests.
+with_program_flags() {
+  if [[ $profile == dist ]]; then RUSTFLAGS='' "$@"; else "$@"; fi
+}
+
+# The black-box tests get copies, because other builds replace the files in the target directory.
 build_programs() {
-  RUSTFLAGS='' cargo build --package messina --profile "$profile"
+  with_program_flags cargo build --package messina --profile "$profile"
   mkdir "$programs"
   cp "$target/${profile/#dev/debug}"/{messina,schema-dsl} "$programs"
   ln -s "$target/debug/examples" "$programs"
@@ -35,7 +40,7 @@ documentation() {
 
 packages() {
   cargo package --workspace --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
-  RUSTFLAGS='' node/server/packaging/build "$profile"
+  with_program_flags node/server/packaging/build "$profile"
   tests/packages/run
   # They lack profile-guided optimisation, so they are not for anyone to install.
   rm -r "$target/packages"

@@ -156,14 +156,22 @@ fn import_command() -> Command {
 
 /// Runs the program with the arguments and standard streams of the process.
 pub fn main() -> ExitCode {
-    main_as(PROGRAM, VERSION, None, std::env::args_os().skip(1))
+    main_as(PROGRAM, None, std::env::args_os().skip(1))
 }
 
 /// Runs the commands as part of another program, such as `messina schema`. `arguments` excludes `program`.
-/// `--version` prints `version`.
 ///
 /// It starts a Tokio runtime of its own, so the caller must not be in one. Without an `environment`, no command reaches a cluster.
 pub fn main_as(
+    program: &str,
+    environment: Option<&'static dyn Environment>,
+    arguments: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
+    main_with_version(program, VERSION, environment, arguments)
+}
+
+/// As [`main_as`], with the text that `--version` prints after the name of the program.
+pub fn main_with_version(
     program: &str,
     version: &'static str,
     environment: Option<&'static dyn Environment>,

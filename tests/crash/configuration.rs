@@ -54,7 +54,7 @@ async fn clients_do_not_take_the_files_that_storage_needs() {
     let arguments = [
         "--commitlog-segment-size-in-mb=1",
         "--batch-size-fail-threshold-in-kb=256",
-        program(),
+        program().to_str().unwrap(),
     ];
     let limited = concat!(env!("CARGO_MANIFEST_DIR"), "/crash/few-files");
     let mut node = Node::start(limited, 1, &arguments).await;

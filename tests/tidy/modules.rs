@@ -17,8 +17,6 @@ enum Group {
 pub(crate) fn old_module_form(tree: &Tree) -> Vec<String> {
     tree.rust()
         .filter_map(|file| Some((file, file.path.strip_suffix("/mod.rs")?)))
-        // Cargo takes `tests/support.rs` for a program; it leaves folders without a `main.rs` alone.
-        .filter(|(_, folder)| !folder.ends_with("/tests/support"))
         .map(|(file, folder)| format!("{}: move it to {folder}.rs", file.path))
         .collect()
 }

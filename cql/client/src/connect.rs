@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use scylla::client::PoolSize;
@@ -44,6 +45,26 @@ pub async fn connect_with(
     environment: &'static dyn Environment,
     options: &Options,
     adjust: impl FnOnce(SessionBuilder) -> SessionBuilder,
+) -> Result<Session, Error> {
+    boxed_open(environment, options, Box::new(adjust)).await
+}
+
+type Adjust<'a> = Box<dyn FnOnce(SessionBuilder) -> SessionBuilder + 'a>;
+
+/// Each crate that awaits an `async fn` compiles it again, and this one reaches most of the driver.
+#[inline(never)]
+fn boxed_open<'a>(
+    environment: &'static dyn Environment,
+    options: &'a Options,
+    adjust: Adjust<'a>,
+) -> Pin<Box<dyn Future<Output = Result<Session, Error>> + 'a>> {
+    Box::pin(open(environment, options, adjust))
+}
+
+async fn open(
+    environment: &'static dyn Environment,
+    options: &Options,
+    adjust: Adjust<'_>,
 ) -> Result<Session, Error> {
     let tunnels = (options.tls.as_ref()).map(|tls| environment.tunnels(tls, options));
     let tunnels = tunnels.transpose().map_err(Error::Options)?;

@@ -89,13 +89,17 @@ pub fn main(
     environment: &'static dyn Environment,
     args: impl IntoIterator<Item = OsString>,
 ) -> ExitCode {
-    let matches = command().get_matches_from(args);
+    run_to_end(environment, &command().get_matches_from(args))
+}
+
+/// It is not generic, so that the copy is compiled here and not in the crate that calls [`main`].
+fn run_to_end(environment: &'static dyn Environment, matches: &ArgMatches) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
     let runtime = runtime.map_err(|error| Error::from(error.to_string()));
     runtime
-        .and_then(|runtime| runtime.block_on(run(environment, &matches)))
+        .and_then(|runtime| runtime.block_on(run(environment, matches)))
         .unwrap_or_else(|error| {
             let _ = writeln!(std::io::stderr(), "error: {error}");
             ExitCode::FAILURE

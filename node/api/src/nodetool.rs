@@ -27,6 +27,7 @@ mod unsupported;
 mod views;
 
 use std::ffi::OsString;
+use std::pin::Pin;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command};
@@ -86,6 +87,24 @@ pub fn command() -> Command {
 /// A setting may have changed, and an operation goes on.
 pub async fn run(
     arguments: impl IntoIterator<Item = OsString>,
+    read_file: ReadFile<'_>,
+    console: Console<'_>,
+) -> Result<String, String> {
+    boxed_run(Vec::from_iter(arguments), read_file, console).await
+}
+
+/// With the box, the commands are compiled here, and not with every change to the server.
+#[inline(never)]
+fn boxed_run<'a>(
+    arguments: Vec<OsString>,
+    read_file: ReadFile<'a>,
+    console: Console<'a>,
+) -> Pin<Box<dyn Future<Output = Result<String, String>> + 'a>> {
+    Box::pin(run_command(arguments, read_file, console))
+}
+
+async fn run_command(
+    arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'_>,
 ) -> Result<String, String> {

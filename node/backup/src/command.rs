@@ -1,6 +1,7 @@
 //! The command lines.
 
 use std::ffi::OsString;
+use std::pin::Pin;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
@@ -167,7 +168,17 @@ fn repository(given: &ArgMatches, creates: bool) -> Result<Repository, String> {
 ///
 /// # Cancel safety
 /// Safe; a backup or restore can be resumed.
-pub async fn run(
+// With the box, the commands are compiled here, and not with every change to the server.
+#[inline(never)]
+pub fn run<'a>(
+    arguments: Vec<OsString>,
+    read_file: ReadFile<'a>,
+    console: Console<'static>,
+) -> Pin<Box<dyn Future<Output = Result<String, String>> + 'a>> {
+    Box::pin(run_command(arguments, read_file, console))
+}
+
+async fn run_command(
     arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'static>,

@@ -55,7 +55,7 @@ pub use config::{Config, ConfigRow, OptionChange};
 pub use encryption::{ClientEncryption, ServerEncryption, TlsOptions};
 pub use host::{Host, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
-pub use load::{Loaded, Sources, load};
+pub use load::{Loaded, Sources, load, load_with_version};
 pub use markdown::options_markdown;
 pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, usable_memory};
 pub use options::{Live, OptionSpec, Options, TABLE, spec};

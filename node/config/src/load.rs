@@ -28,8 +28,6 @@ pub struct Sources<'a> {
     pub machine: Machine,
     /// The names of the storage engines that there are.
     pub engines: &'a [&'static str],
-    /// What `--version` prints after the name of the program.
-    pub version: &'static str,
 }
 
 impl std::fmt::Debug for Sources<'_> {
@@ -54,7 +52,18 @@ pub enum Loaded {
 /// # Errors
 /// [`ConfigError`], whose text is for the person who starts the node.
 pub fn load(sources: Sources<'_>) -> Result<Loaded, ConfigError> {
-    let parsed = cli::parse(sources.arguments, sources.version);
+    load_with_version(sources, env!("CARGO_PKG_VERSION"))
+}
+
+/// As [`load`], with the text that `--version` prints after the name of the program.
+///
+/// # Errors
+/// As [`load`].
+pub fn load_with_version(
+    sources: Sources<'_>,
+    version: &'static str,
+) -> Result<Loaded, ConfigError> {
+    let parsed = cli::parse(sources.arguments, version);
     let flags = match parsed.map_err(ConfigError::CommandLine)? {
         Parsed::Flags(flags) => flags,
         Parsed::Print(text) => return Ok(Loaded::Print(text)),

@@ -61,7 +61,6 @@ fn loaded_among(
         own_address: &|| Ok([10, 0, 0, 9].into()),
         machine: MACHINE,
         engines: &["lsm", "other"],
-        version: "1.2.3 (abc1234)",
     })
 }
 
@@ -272,7 +271,6 @@ fn a_missing_file_is_named() {
         own_address: &|| panic!("nothing asks for it"),
         machine: MACHINE,
         engines: &["lsm", "other"],
-        version: "1.2.3 (abc1234)",
     })
     .unwrap_err();
     assert!(
@@ -467,7 +465,7 @@ fn help_is_made_from_the_table() {
     let Loaded::Print(version) = loaded("", &[], &["--version"]).unwrap() else {
         panic!("the version was asked for")
     };
-    assert_eq!(version, "messina 1.2.3 (abc1234)\n");
+    assert!(version.starts_with("messina "));
 }
 
 #[test]

@@ -232,7 +232,6 @@ mod tests {
                 memory: Bytes(8 << 30),
             },
             engines: &["lsm"],
-            version: "1.2.3 (abc1234)",
         };
         match load(sources) {
             Ok(Loaded::Run(config)) => node_options(&config),

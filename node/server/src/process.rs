@@ -12,8 +12,8 @@ use backend::Factory;
 use cql_types::length_u32;
 use node_api::nodetool::Console;
 use node_config::{
-    Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit, load,
-    usable_memory,
+    Config, ConfigError, FILE_BYTES_MAX, Loaded, Machine, Sources, cgroup_memory_limit,
+    load_with_version, usable_memory,
 };
 use node_env::Env;
 use node_env::spawn::{RealSpawnOptions, local_runtime};
@@ -48,7 +48,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
         }
         Some(command) if command == "schema" => {
             let environment = Some(client_environment::system());
-            return schema_dsl::cli::main_as(
+            return schema_dsl::cli::main_with_version(
                 "messina schema",
                 PROGRAM.long_version,
                 environment,
@@ -187,15 +187,15 @@ fn read_arguments(
     arguments: Vec<OsString>,
     engines: &[&'static str],
 ) -> Result<Loaded, ConfigError> {
-    load(Sources {
+    let sources = Sources {
         arguments,
         environment: environment(),
         read_file: &read_file,
         own_address: &own_address,
         machine: machine(),
         engines,
-        version: PROGRAM.long_version,
-    })
+    };
+    load_with_version(sources, PROGRAM.long_version)
 }
 
 /// The options of a node that runs already.

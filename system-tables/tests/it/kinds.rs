@@ -15,11 +15,11 @@ use cql_types::{Seconds, WriteTime};
 use goldenfile::Mint;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
+use system_tables::Stamp;
 use system_tables::memory::MemoryTables;
-use system_tables::{Stamp, prelude};
 
-use crate::generated::test::{hosts, logs, people, probes, visits, votes};
-use crate::generated::types::{Address, Point};
+use self::generated::test::{hosts, logs, people, probes, visits, votes};
+use self::generated::types::{Address, Point};
 
 const ANN: people::Clustering = people::Clustering { id: 1 };
 

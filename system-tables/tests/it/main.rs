@@ -4,3 +4,6 @@ mod accessors;
 mod kinds;
 mod tables;
 mod values;
+
+// The generated code in `kinds` looks for it at the root of its crate.
+use system_tables::prelude;

@@ -20,7 +20,6 @@ pub(crate) fn options(bytes: &[u8]) {
                 memory: Bytes(1 << 30),
             },
             engines: &["lsm"],
-            version: "1.2.3 (abc1234)",
         }));
     }
     _ = cgroup_memory_limit(&|_| Some(String::from_utf8_lossy(bytes).into_owned()));

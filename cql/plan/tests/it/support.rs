@@ -1,5 +1,7 @@
 //! A schema that statements change, as a session of a node would.
 
+#![expect(clippy::unwrap_used, reason = "tests")]
+
 use std::sync::Arc;
 
 use cql_plan::{BindValues, Prepared, PreparedKind, prepare};

@@ -2,5 +2,5 @@
 
 fn main() -> std::process::ExitCode {
     let arguments = std::env::args_os().skip(1);
-    schema_dsl::cli::main_as("schema-dsl", env!("BUILD_LONG_VERSION"), None, arguments)
+    schema_dsl::cli::main_with_version("schema-dsl", env!("BUILD_LONG_VERSION"), None, arguments)
 }
