@@ -1,9 +1,10 @@
 #!/bin/bash
 # Sourced by `.ci/run` and `.ci/run full`, in the kept copy of the checkout.
 
+: "${ci:?}" "${scratch:?}" "${tier:?}"
+
 install_all_tools
-# A machine that has no record yet, such as a new CI worker, takes the last half day of commits for the change.
-track_changes "$ci/passed" "$(git rev-list -1 --first-parent --before="@$(($(git log -1 --format=%ct) - 12 * 3600))" HEAD)"
+track_changes "$ci/passed"
 
 # Debug information and incremental builds cost minutes that a run does not get back.
 export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
@@ -39,7 +40,8 @@ documentation() {
 }
 
 packages() {
-  cargo package --workspace --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
+  # The simulator depends on the workspace-hack crate, which has no version.
+  cargo package --workspace --exclude messina-sim --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
   with_program_flags node/server/packaging/build "$profile"
   tests/packages/run
   # They lack profile-guided optimisation, so they are not for anyone to install.
@@ -73,14 +75,26 @@ if ! cmp -s .ci/optimize-libraries "$ci/optimize-libraries"; then
   cp .ci/optimize-libraries "$ci/"
 fi
 
+# slow_check NAME PATHSPEC...
 declare -A due
-if is_due rustdoc '*.rs' ':!tests' ':!*/tests/*'; then due[rustdoc]=1; fi
-if is_due packages node/server/{packaging,pyproject.toml,Cargo.toml,build.rs} Cargo.toml tests/packages; then due[packages]=1; fi
-if is_due fuzzing tests/fuzz '*/fuzz.rs' cql/{syntax,protocol,text}/src schema-dsl/src/{lex,parse}* node/{config,rpc}/src; then due[fuzzing]=1; fi
-if is_due console tests/console node/api node/server/packaging/{monitoring,python} 'node/server/src/'{admin,health,metrics,monitor}'*'; then due[console]=1; fi
-if is_due s3 tests/s3 node/backup node/snapshot; then
-  if has micromamba || has weed; then due[s3]=1; else cannot_run s3 'neither micromamba nor SeaweedFS is installed'; fi
+slow_check() {
+  if is_due "$@" .ci/all.sh; then due[$1]=1; fi
+}
+slow_check rustdoc '*/src/*.rs' '*.tables'
+slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
+slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' 'cql/*/src/*' schema-dsl/src node/{auth,config,rpc,tls}/src \
+  'node/*/src/'{compression,format,message}'*'
+slow_check console tests/console node/api node/server/packaging/{monitoring,python} \
+  'node/server/src/'{admin,health,metrics,monitor}'*' docs/reference/metrics.md
+slow_check s3 tests/s3 Cargo.lock node/backup node/snapshot
+if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
+  cannot_run s3 'neither micromamba nor SeaweedFS is installed'
+  unset 'due[s3]'
 fi
+# The program of the full tier is built in this way anyway.
+mapfile -t conditional < <(git grep -lE 'debug_assertions|tokio_unstable|tokio::runtime' -- '*/src/*.rs' ':!tests' ':!benches')
+slow_check release-check '*Cargo.toml' Cargo.lock .cargo node/env "${conditional[@]}"
+[[ $tier != full ]] || unset 'due[release-check]'
 if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e "$release^{commit}"; then
   cannot_run rolling-upgrade 'this clone lacks the commit of the last release'
   release=
@@ -96,6 +110,7 @@ lints
 step console-lints tests/console/lint
 step licenses cargo deny check licenses bans sources
 [[ ! -v due[rustdoc] ]] || step rustdoc documentation
+[[ ! -v due[release-check] ]] || step release-check env RUSTFLAGS= cargo check --release --package messina
 step program build_programs
 export NODE_BINARY=$programs/messina
 [[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --frozen --against "$release" system-tables/tables

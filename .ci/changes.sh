@@ -4,10 +4,23 @@
 # The fingerprints that `has_changed` has computed, by check.
 declare -A fingerprints
 
-# track_changes RECORDS BASE: notes the files as they are now, committed or not. RECORDS is the folder that remembers
-# what has passed. A check that it does not know is compared with the commit BASE; if that is empty, the check runs.
+# Prints the commit that a check is compared with if it has never passed here: where this branch left its upstream. On a
+# branch that is merged already, as in a new clone, it takes the last day of commits for the change. It prints nothing if
+# the history is shorter, and then every check runs.
+first_base() {
+  local start
+  start=$(git merge-base HEAD origin/HEAD 2>/dev/null || git merge-base HEAD '@{upstream}' 2>/dev/null || git rev-parse HEAD)
+  if [[ $start == "$(git rev-parse HEAD)" ]]; then
+    git rev-list -1 --first-parent --before="@$(($(git log -1 --format=%ct) - 24 * 3600))" HEAD
+  else
+    echo "$start"
+  fi
+}
+
+# track_changes RECORDS: notes the files as they are now, committed or not. RECORDS is the folder that remembers what has
+# passed.
 track_changes() {
-  records=$1 base=$2
+  records=$1 base=$(first_base)
   mkdir -p "$records"
   local index
   index=$(mktemp)

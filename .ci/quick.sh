@@ -3,13 +3,13 @@
 # developer's own cargo commands.
 
 install_basic_tools
-track_changes "${CARGO_TARGET_DIR:-target}/ci-passed" "$(git merge-base HEAD '@{upstream}' 2>/dev/null || git rev-parse HEAD)"
+track_changes "${CARGO_TARGET_DIR:-target}/ci-passed"
 lints
 
 mapfile -t crates < <(git ls-files --cached --others --exclude-standard '*/Cargo.toml' | xargs dirname)
 changed=()
 for crate in "${crates[@]}"; do
-  files=("$crate" ':!*.py' ':!*.md')
+  files=("$crate" ':!*.py')
   for other in "${crates[@]}"; do
     if [[ $other == "$crate"/* ]]; then files+=(":!$other"); fi
   done
