@@ -39,6 +39,7 @@ documentation() {
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --lib --examples
 }
 
+# cargo-deb warns of the profile dev, and a later version may reject it.
 packages() {
   # The simulator depends on the workspace-hack crate, which has no version.
   cargo package --workspace --exclude messina-sim --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
@@ -83,7 +84,7 @@ slow_check() {
 slow_check rustdoc '*/src/*.rs' '*.tables'
 slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
 slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' 'cql/*/src/*' schema-dsl/src node/{auth,config,rpc,tls}/src \
-  'node/*/src/'{compression,format,message}'*'
+  'node/*/src/'{compression,format,fuzz,message}'*'
 slow_check console tests/console node/api node/server/packaging/{monitoring,python} \
   'node/server/src/'{admin,health,metrics,monitor}'*' docs/reference/metrics.md
 slow_check s3 tests/s3 Cargo.lock node/backup node/snapshot

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Sourced by .ci/run: runs steps, also in the background, and ends with their times and with what was left out.
 
+shopt -s inherit_errexit
 scratch=$(mktemp -d)
 : >"$scratch/times"
 : >"$scratch/not-run"
@@ -15,7 +16,7 @@ step() {
   timing=$(mktemp -p "$scratch")
   # Not `command || status=$?`, which would switch off `set -e` in the functions that the step calls.
   set +e
-  { time (set -e && "${@:2}" 2>&1); } 2>"$timing"
+  { time { (set -e && "${@:2}") 2>&1; }; } 2>"$timing"
   status=$?
   set -e
   read -r wall user system < <(tail -n 1 "$timing")
@@ -40,8 +41,12 @@ await() {
   local status=0
   wait "${background[$1]}" || status=$?
   unset "background[$1]"
-  grep -vE '^ +(Compiling|Download|Blocking)' "$scratch/$1.log"
+  show_log "$1"
   return "$status"
+}
+
+show_log() {
+  sed -E '/^ +(Compiling|Download|Blocking)/d' "$scratch/$1.log"
 }
 
 # not_run TEXT: notes a check that this run leaves out, and why.
@@ -59,7 +64,9 @@ with_pytest_skips() {
 
 # A promise of durability must not rest on a test that did not run.
 disk_faults_were_tested() {
-  if grep -E 'power loss|full disk' "$SKIPPED_TESTS_FILE"; then
+  local skipped
+  skipped=$(<"$SKIPPED_TESTS_FILE")
+  if grep -E 'power loss|full disk' <<<"$skipped"; then
     echo 'These tests must run. They need root, loop devices, ptrace and user namespaces.'
     return 1
   fi
@@ -72,8 +79,14 @@ list() {
 }
 
 finish() {
-  local status=$? group
-  for group in "${background[@]}"; do kill -- "-$group" 2>/dev/null || true; done
+  local status=$? name
+  # A background step that is killed just after its fork still has this trap.
+  ((BASHPID == $$)) || return
+  for name in "${!background[@]}"; do
+    kill -- "-${background[$name]}" 2>/dev/null || true
+    if grep -q "  $name: FAILED" "$scratch/times"; then show_log "$name"; else not_run "$name: stopped, or not awaited"; fi
+    ((status != 0)) || status=1
+  done
   list 'Seconds of each step: elapsed, CPU. Some steps overlap.' "$scratch/times"
   list 'Checks that were not run' "$scratch/not-run"
   list 'Skipped tests' "$SKIPPED_TESTS_FILE"
@@ -83,7 +96,9 @@ finish() {
   else
     printf '\nFAILED after %d min %d s.\n' $((SECONDS / 60)) $((SECONDS % 60))
   fi
+  exit "$status"
 }
 trap finish EXIT
+trap 'exit 129' HUP
 trap 'exit 130' INT
 trap 'exit 143' TERM
