@@ -83,7 +83,8 @@ slow_check() {
 }
 slow_check rustdoc '*/src/*.rs' '*.tables'
 slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
-slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' 'cql/*/src/*' schema-dsl/src node/{auth,config,rpc,tls}/src \
+mapfile -t fuzzed < <(git grep -lE '(fn|mod) fuzz' -- '*/src/*.rs')
+slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/src node/{auth,config,rpc,tls}/src \
   'node/*/src/'{compression,format,fuzz,message}'*'
 slow_check console tests/console node/api node/server/packaging/{monitoring,python} \
   'node/server/src/'{admin,health,metrics,monitor}'*' docs/reference/metrics.md
@@ -92,9 +93,9 @@ if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'
   unset 'due[s3]'
 fi
-# The program of the full tier is built in this way anyway.
 mapfile -t conditional < <(git grep -lE 'debug_assertions|tokio_unstable|tokio::runtime' -- '*/src/*.rs' ':!tests' ':!benches')
 slow_check release-check '*Cargo.toml' Cargo.lock .cargo node/env "${conditional[@]}"
+# The program of the full tier is built in this way anyway.
 [[ $tier != full ]] || unset 'due[release-check]'
 if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e "$release^{commit}"; then
   cannot_run rolling-upgrade 'this clone lacks the commit of the last release'

@@ -9,7 +9,8 @@ declare -A fingerprints
 # the history is shorter, and then every check runs.
 first_base() {
   local start
-  start=$(git merge-base HEAD origin/HEAD 2>/dev/null || git merge-base HEAD '@{upstream}' 2>/dev/null || git rev-parse HEAD)
+  start=$(git merge-base HEAD origin/HEAD 2>/dev/null || git merge-base HEAD '@{upstream}' 2>/dev/null ||
+    git merge-base HEAD main 2>/dev/null || git rev-parse HEAD)
   if [[ $start == "$(git rev-parse HEAD)" ]]; then
     git rev-list -1 --first-parent --before="@$(($(git log -1 --format=%ct) - 24 * 3600))" HEAD
   else

@@ -84,7 +84,11 @@ finish() {
   ((BASHPID == $$)) || return
   for name in "${!background[@]}"; do
     kill -- "-${background[$name]}" 2>/dev/null || true
-    if grep -q "  $name: FAILED" "$scratch/times"; then show_log "$name"; else not_run "$name: stopped, or not awaited"; fi
+    if grep -q "  $name: FAILED" "$scratch/times"; then
+      show_log "$name"
+    elif ((status == 0)) || ! grep -q "  $name\$" "$scratch/times"; then
+      not_run "$name: stopped, or not awaited"
+    fi
     ((status != 0)) || status=1
   done
   list 'Seconds of each step: elapsed, CPU. Some steps overlap.' "$scratch/times"

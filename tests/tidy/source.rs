@@ -164,6 +164,8 @@ pub(crate) fn banned_words(tree: &Tree) -> Vec<String> {
             continue;
         }
         for (index, line) in file.text.lines().enumerate() {
+            // Clippy separates the arguments in `CLIPPY_ARGS` with this.
+            let line = line.replace("__CLIPPY_HACKERY__", "");
             for (word, remedy) in BANNED_WORDS {
                 if line.contains(word) {
                     findings.push(format!("{}:{}: `{word}`: {remedy}", file.path, index + 1));
