@@ -12,19 +12,15 @@ export CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0
 export CARGO_TARGET_DIR=$ci/target
 target=$CARGO_TARGET_DIR
 programs=$scratch/programs
-if [[ $tier == full ]]; then profile=dist; else profile=dev; fi
+# An unoptimised node would build sooner, but it cannot flush as fast as the drivers write, and rejects their writes.
+if [[ $tier == full ]]; then profile=dist; else profile=release; fi
 
-# Builds `dist` without the flags of .cargo/config.toml, as `cargo install --git` does. `dev` keeps them, so that it
-# shares dependencies with the tests.
-with_program_flags() {
-  if [[ $profile == dist ]]; then RUSTFLAGS='' "$@"; else "$@"; fi
-}
-
-# The black-box tests get copies, because other builds replace the files in the target directory.
+# Builds without the flags of .cargo/config.toml, as `cargo install --git` does. The black-box tests get copies, because
+# other builds replace the files in the target directory.
 build_programs() {
-  with_program_flags cargo build --package messina --profile "$profile"
+  RUSTFLAGS='' cargo build --package messina --profile "$profile"
   mkdir "$programs"
-  cp "$target/${profile/#dev/debug}"/{messina,schema-dsl} "$programs"
+  cp "$target/$profile"/{messina,schema-dsl} "$programs"
   ln -s "$target/debug/examples" "$programs"
 }
 
@@ -39,11 +35,10 @@ documentation() {
     RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --lib --examples
 }
 
-# cargo-deb warns of the profile dev, and a later version may reject it.
 packages() {
   # The simulator depends on the workspace-hack crate, which has no version.
   cargo package --workspace --exclude messina-sim --no-verify --allow-dirty --quiet --target-dir "$scratch/crates"
-  with_program_flags node/server/packaging/build "$profile"
+  RUSTFLAGS='' node/server/packaging/build "$profile"
   tests/packages/run
   # They lack profile-guided optimisation, so they are not for anyone to install.
   rm -r "$target/packages"
@@ -93,10 +88,6 @@ if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
   cannot_run s3 'neither micromamba nor SeaweedFS is installed'
   unset 'due[s3]'
 fi
-mapfile -t conditional < <(git grep -lE 'debug_assertions|tokio_unstable|tokio::runtime' -- '*/src/*.rs' ':!tests' ':!benches')
-slow_check release-check '*Cargo.toml' Cargo.lock .cargo node/env "${conditional[@]}"
-# The program of the full tier is built in this way anyway.
-[[ $tier != full ]] || unset 'due[release-check]'
 if ! release=$(tests/cluster/build-release --commit latest) || ! git cat-file -e "$release^{commit}"; then
   cannot_run rolling-upgrade 'this clone lacks the commit of the last release'
   release=
@@ -112,7 +103,6 @@ lints
 step console-lints tests/console/lint
 step licenses cargo deny check licenses bans sources
 [[ ! -v due[rustdoc] ]] || step rustdoc documentation
-[[ ! -v due[release-check] ]] || step release-check env RUSTFLAGS= cargo check --release --package messina
 step program build_programs
 export NODE_BINARY=$programs/messina
 [[ -z $release ]] || step breaking "$programs/schema-dsl" breaking --frozen --against "$release" system-tables/tables
