@@ -24,7 +24,7 @@ pub(super) struct TableCode<'a> {
 /// The module that is being written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Module {
-    /// That of the table, whose structs lack the extension columns.
+    /// The module of the table itself, whose structs lack the extension columns.
     Table,
     /// `extended`, whose structs have all columns.
     Extended,
