@@ -157,6 +157,24 @@ pub enum InjectedBug {
     ReportUncommittedRows,
     /// A linearizable read passes no read barrier.
     SkipTabletReadBarrier,
+    /// The write times of imported rows do not pass through the tablet's Raft log.
+    ImportOutsideTabletLog,
+    /// The time of a logged batch does not pass through the Raft logs of its tablets.
+    BatchTimeOutsideTabletLog,
+    /// A node that may have lost Raft entries resumes under its old member ids.
+    KeepMemberIdsAfterLoss,
+    /// The child of a split that no replica has applied is recovered on any survivor.
+    RecoverChildOnAnySurvivor,
+    /// A node stores data that depends on a change of group 0 which it has not applied.
+    StoreAheadOfGroup0,
+    /// An old Paxos commit is sent again without its update.
+    CommitWithoutUpdate,
+    /// A deferred deletion is acknowledged before it is applied, and can expire.
+    AcknowledgeDeferredDeletion,
+    /// A transition goes on although the replicas that it depends on are excluded.
+    IgnoreExcludedReplicas,
+    /// A sole replica reports its clock as the ballot floor, not the times that it has used.
+    BallotFloorFromClock,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.
