@@ -85,6 +85,6 @@ async fn clients_do_not_take_the_files_that_storage_needs() {
     }
     node.terminate().await;
     let log = node.log();
-    assert!(log.contains("limit=256 was=100"), "{log}");
+    assert!(log.contains("limit=256 was=6"), "{log}");
     assert!(!log.contains("Too many open files"), "{log}");
 }

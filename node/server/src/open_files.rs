@@ -1,6 +1,7 @@
 //! The limit of open files: raised at the start, and shared between clients and all else that the node opens.
 
 use backend::directory::cached_files_under;
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// For listeners, locks, compactions, REST and metrics.
@@ -48,29 +49,46 @@ fn limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Raises the soft limit to the hard one, which shells and systemd leave to servers, and logs the outcome.
-pub(crate) fn raise_limit(shards: u32) {
+/// The outcome of [`raise_limit`], kept until there is a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RaisedLimit {
+    was: u64,
+    error: Option<Errno>,
+}
+
+/// Raises the soft limit to the hard one, which shells and systemd leave to servers. It must come before anything opens a file:
+/// a runtime alone takes several descriptors.
+pub(crate) fn raise_limit() -> RaisedLimit {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: maximum,
         maximum,
     };
-    if current != maximum
-        && let Err(error) = setrlimit(Resource::Nofile, raised)
-    {
-        tracing::warn!(%error, "failed to raise the soft open file limit to the hard limit");
+    let outcome = (current != maximum).then(|| setrlimit(Resource::Nofile, raised));
+    RaisedLimit {
+        was: current.unwrap_or(u64::MAX),
+        error: outcome.and_then(Result::err),
     }
-    let (limit, was) = (limit(), current.unwrap_or(u64::MAX));
-    let clients = ClientBudget::under(limit, shards).served;
-    if clients < CLIENTS_PER_SHARD_WANTED * shards {
-        tracing::warn!(
-            limit,
-            was,
-            clients,
-            "the open file limit is low and restricts the number of client connections; raise it (ulimit -n, LimitNOFILE)"
-        );
-    } else {
-        tracing::info!(limit, was, clients, "open file limit");
+}
+
+impl RaisedLimit {
+    /// Logs the limit, and how many clients it leaves room for.
+    pub(crate) fn log(self, shards: u32) {
+        let (Self { was, error }, limit) = (self, limit());
+        if let Some(error) = error {
+            tracing::warn!(%error, "failed to raise the soft open file limit to the hard limit");
+        }
+        let clients = ClientBudget::under(limit, shards).served;
+        if clients < CLIENTS_PER_SHARD_WANTED * shards {
+            tracing::warn!(
+                limit,
+                was,
+                clients,
+                "the open file limit is low and restricts the number of client connections; raise it (ulimit -n, LimitNOFILE)"
+            );
+        } else {
+            tracing::info!(limit, was, clients, "open file limit");
+        }
     }
 }
 

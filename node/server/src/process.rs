@@ -20,6 +20,7 @@ use node_env::spawn::{RealSpawnOptions, local_runtime};
 
 use crate::boot::{BootContext as _, BootError, PROGRAM};
 use crate::log::{Log, log_level};
+use crate::open_files::{RaisedLimit, raise_limit};
 use crate::rest_token::read_credentials;
 use crate::run::run;
 use crate::{client_environment, completions, local};
@@ -37,6 +38,7 @@ const EXIT_FAIL_STOP: i32 = 3;
 /// `backend` names one of the `engines`.
 #[must_use]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
+    let file_limit = raise_limit();
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
         Some(command) if command == "local" => return run_local(engines),
@@ -85,7 +87,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     let Some(engine) = known.find(|engine| engine.name() == config.options.backend) else {
         unreachable!("the configuration names one of {names:?}");
     };
-    let ended = run_node(*config, names, &**engine, &log);
+    let ended = run_node(*config, names, &**engine, &log, file_limit);
     if let Err(error) = &ended {
         tracing::error!("{error}");
     }
@@ -213,6 +215,7 @@ fn run_node(
     engines: Vec<&'static str>,
     engine: &dyn Factory,
     log: &Log,
+    file_limit: RaisedLimit,
 ) -> Result<(), BootError> {
     let env = Env::real(RealSpawnOptions::default()).context("start the offload threads")?;
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
@@ -230,7 +233,14 @@ fn run_node(
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
     let reload_config = Arc::new(move || reload_config(&engines));
-    runtime.block_on(run(config, reload_config, env, engine, log_levels))
+    runtime.block_on(run(
+        config,
+        reload_config,
+        env,
+        engine,
+        log_levels,
+        file_limit,
+    ))
 }
 
 /// The variables; bytes that are no text are replaced, and then refused by the option that they are for.

@@ -37,12 +37,13 @@ use crate::maintenance::Maintainer;
 use crate::metrics::LocalStatus;
 use crate::monitor::{MonitorInit, MoveProgress};
 use crate::native_transport::NativeTransport;
+use crate::open_files::RaisedLimit;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
 use crate::sockets::{bind, listen};
 use crate::tasks::TaskLog;
-use crate::{open_files, signals, systemd};
+use crate::{signals, systemd};
 
 /// How often the node's clock looks at the time of day.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
@@ -97,9 +98,10 @@ pub(crate) async fn run(
     env: Env,
     factory: &dyn Factory,
     log_levels: Arc<NodeLogLevels>,
+    file_limit: RaisedLimit,
 ) -> Result<(), BootError> {
     let signals = signals::listen(&env);
-    let starting = start(config, read_config, env, factory, log_levels);
+    let starting = start(config, read_config, env, factory, log_levels, file_limit);
     let serving = tokio::select! {
         biased;
         // Whatever it was doing: a start can be broken off at any time, as by a crash.
@@ -131,11 +133,12 @@ async fn start(
     env: Env,
     factory: &dyn Factory,
     log_levels: Arc<NodeLogLevels>,
+    file_limit: RaisedLimit,
 ) -> Result<Serving, BootError> {
     enable_injections(&config, &env.injections)?;
     let config = resolve_hosts(config, &env).await?;
     log_startup(&config);
-    open_files::raise_limit(config.shards());
+    file_limit.log(config.shards());
     env.injections
         .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
     let grace_period = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
