@@ -335,9 +335,12 @@ impl PostingsBuffer {
             else {
                 continue;
             };
-            // Not every engine ends a loss, but a rebuild has written all that was lost again.
+            // Only a rebuild may overlook lost entries, since it writes them all again, and only if the engine cannot end the loss.
+            // Any other merge would take a lost header for an empty index, and searches would then miss rows without an error.
             let strict = Reader::new(&*context.engine);
-            let lists = if self.indexes.was_damaged(id) {
+            let is_rebuilding = self.indexes.was_damaged(id)
+                && !self.indexes.marks().get(&id).is_some_and(Mark::is_built);
+            let lists = if is_rebuilding && context.engine.damage().lost.is_empty() {
                 reader
             } else {
                 &strict

@@ -590,6 +590,34 @@ fn a_flush_rebuilds_an_index_that_has_lost_its_header() {
 }
 
 #[test]
+fn an_index_that_was_damaged_once_overlooks_no_later_loss() {
+    run(async {
+        let mut run = Run::with_defaults().await;
+        let header = entry_key(HEADER, &[]);
+        for row in 0..900 {
+            if row == 300 {
+                run.flush().await;
+                let mut ingest = run.instance.storage.engine().ingest().unwrap();
+                ingest.put(&header, b"?").unwrap();
+                ingest.finish().unwrap();
+            } else if row == 600 {
+                run.rest().await;
+            }
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), 0, &vector).await;
+        }
+        let lost = header..entry_key(HEADER + 1, &[]);
+        run.world.disk.lose(Path::new("/node/engine"), lost);
+        let written = |run: &Run| run.instance.storage.counters().postings_written.get();
+        let before = written(&run);
+        run.rest().await;
+        assert_eq!(run.members().len(), 900);
+        // A flush that had taken the index for empty would have stored lists of its 300 rows alone, with two entries for each.
+        assert!(written(&run) - before < 2 * (900 + 300));
+    });
+}
+
+#[test]
 fn an_expired_member_does_not_replace_the_same_vector_written_again() {
     run(async {
         let mut run = Run::with_defaults().await;
