@@ -145,14 +145,16 @@ impl Coordinator {
         )))
     }
 
-    /// Takes the response of the shard that a read was sent to: it has the rows, or the read takes the slow path.
+    /// Takes the response of the shard that a read was sent to: it has the rows, or the read takes the slow path
+    /// until its first `deadline`.
     ///
     /// # Errors
     /// As [`Coordinator::read_async`].
     pub fn on_shard_read(
         &self,
         response: ShardResult,
-        options: RequestOptions,
+        level: Consistency,
+        deadline: Deadline,
     ) -> Result<ReadOutcome, ReadError> {
         let response = response.map_err(|error| {
             ReadError::from_fetch(FetchError::NoResponse(error), &PageLimit::NONE)
@@ -166,6 +168,8 @@ impl Coordinator {
             }
             Ok(None) => {
                 let Read { table, command, .. } = *read;
+                let timeout = Some(deadline.remaining());
+                let options = RequestOptions { level, timeout };
                 let page = self.read_async(self.local.state(), table, command, options);
                 Ok(ReadOutcome::Pending(page))
             }
@@ -189,7 +193,9 @@ impl Coordinator {
             outcome = match outcome {
                 ReadOutcome::Local(result, position) => return Ok(ReadPage::of(result, position)),
                 ReadOutcome::OtherShard(request_id) => {
-                    self.on_shard_read(self.shard_response(request_id).await, options)?
+                    let deadline = request_id.deadline();
+                    let response = self.shard_response(request_id).await;
+                    self.on_shard_read(response, options.level, deadline)?
                 }
                 ReadOutcome::Pending(page) => return page.await,
             }

@@ -142,20 +142,19 @@ impl Coordinator {
         ))
     }
 
-    /// Takes the response of the shard that a write was sent to.
+    /// Takes the response of the shard that a write was sent to. A write that has moved is sent again, until its first `deadline`.
     ///
     /// # Errors
     /// As [`Coordinator::write`].
     pub fn on_shard_write(
         self: &Rc<Self>,
         response: ShardResult,
-        RequestOptions { level, timeout }: RequestOptions,
+        level: Consistency,
+        deadline: Deadline,
     ) -> Result<WriteOutcome, WriteError> {
         match response?.written() {
             Ok(()) => Ok(WriteOutcome::Local(LogPosition::NONE)),
             Err(ApplyError::Moved(mutations)) => {
-                let deadline =
-                    Deadline::after(timeout.unwrap_or_else(|| self.options.get().write_timeout));
                 let assigned = Some(self.clock.newest_time());
                 let coordinator = Rc::clone(self);
                 Ok(WriteOutcome::Pending(Box::pin(async move {
@@ -183,7 +182,9 @@ impl Coordinator {
             outcome = match outcome {
                 WriteOutcome::Local(position) => return Ok(position),
                 WriteOutcome::OtherShard(request_id) => {
-                    self.on_shard_write(self.shard_response(request_id).await, options)?
+                    let deadline = request_id.deadline();
+                    let response = self.shard_response(request_id).await;
+                    self.on_shard_write(response, options.level, deadline)?
                 }
                 WriteOutcome::Pending(pending) => {
                     pending.await?;

@@ -74,7 +74,15 @@ impl Waiter {
 /// A request that is on its way; its response is lost unless somebody says where it goes.
 #[derive(Debug)]
 #[must_use = "the response is lost unless it is claimed"]
-pub struct RequestId(SlotNumber, u32);
+pub struct RequestId(SlotNumber, u32, Deadline);
+
+impl RequestId {
+    /// The deadline of the request. Whatever its response makes necessary has the same one.
+    #[must_use]
+    pub const fn deadline(&self) -> Deadline {
+        self.2
+    }
+}
 
 /// Where the responses for one connection arrive.
 #[derive(Default)]
@@ -156,7 +164,7 @@ impl ShardClient {
         };
         let slot = self.take_slot(deadline, Waiter::Unclaimed);
         entry.send(self.envelope(slot, request));
-        Ok(RequestId(slot, self.rounds.get()))
+        Ok(RequestId(slot, self.rounds.get(), deadline))
     }
 
     /// As [`ShardClient::send`], for a write.
@@ -231,7 +239,7 @@ impl ShardClient {
         slots.insert(Slot { deadline, waiter })
     }
 
-    fn wait_in(&self, RequestId(slot, round): RequestId, waiter: Waiter) {
+    fn wait_in(&self, RequestId(slot, round, _): RequestId, waiter: Waiter) {
         // Responses are handed out in polls of their own, so this one has not come yet. Later the slot may be another's.
         assert_eq!(
             round,

@@ -8,7 +8,7 @@ use cql_mutation::{ClusteringKey, Liveness, Mutation, PartitionUpdate, RowBuilde
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, ShardId, Uuid, WriteTime};
 use messina_sim::machine::{Machine, Node};
-use node_coordinator::{Coordinator, ShardView, WriteError};
+use node_coordinator::{Coordinator, ShardView, WriteError, WriteOutcome};
 use node_env::Deadline;
 use node_env::files::Crash;
 use node_env::simulation::run;
@@ -221,5 +221,33 @@ fn a_batch_that_cannot_be_finished_keeps_no_other_waiting() {
         machine.options.storage.log.segment_bytes = before;
         let node = machine.boot(2).await.unwrap();
         assert_eq!(keys_written(&node).await, BTreeSet::from([1, 2, 3]));
+    });
+}
+
+#[test]
+fn a_write_that_has_moved_keeps_its_deadline() {
+    run(async {
+        let mut machine = Machine::new(1);
+        let node = start_with_tables(&mut machine).await;
+        let (coordinator, arrived) = (coordinator(&node), coordinator(&node).state());
+        let table = arrived.schema.table("k", "t").unwrap();
+        let token = |key| table.token(&partition(key));
+        let keys = (0..KEYS).filter(|key| arrived.owner(table.id, token(*key)) == Some(ShardId(1)));
+        let keys = Vec::from_iter(keys);
+        node.move_tablet(token(keys[0]), 1, 0).await.unwrap();
+        let batch = keys.iter().map(|key| row_of(table, *key, 1)).collect();
+        let writing = coordinator.write(&arrived, batch, Consistency::One.into(), true);
+        let Ok(WriteOutcome::OtherShard(request)) = writing else {
+            panic!("it is not sent to its former shard");
+        };
+        let deadline = request.deadline();
+        let response = coordinator.shard_response(request).await;
+        // The response has taken most of the time, and then the disk hangs.
+        tokio::time::sleep(deadline.remaining() * 3 / 4).await;
+        machine.stall.hold(LATER);
+        let again = coordinator.on_shard_write(response, Consistency::One, deadline);
+        let written = coordinator.written(again.unwrap(), Consistency::One.into());
+        let grace = Deadline::after(deadline.remaining() * 2);
+        grace.run(written).await.expect("it waits").unwrap_err();
     });
 }

@@ -30,12 +30,16 @@ impl Completer {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match reply {
-            Reply::Rows(reply) => {
-                let read = self.coordinator.on_shard_read(response, reply.terms);
+            Reply::Rows(reply, deadline) => {
+                let read = self
+                    .coordinator
+                    .on_shard_read(response, reply.terms.level, deadline);
                 read::reply_with(read, reply, &self.offload, &self.recorder, out)
             }
-            Reply::Write(reply) => {
-                let written = self.coordinator.on_shard_write(response, reply.terms);
+            Reply::Write(reply, deadline) => {
+                let written =
+                    self.coordinator
+                        .on_shard_write(response, reply.terms.level, deadline);
                 reply.reply_with(written, out)
             }
         }

@@ -6,6 +6,7 @@ use std::pin::Pin;
 use cql_protocol::ErrorBody;
 use futures_util::FutureExt as _;
 use node_coordinator::RequestId;
+use node_env::Deadline;
 
 use crate::exec::read_reply::RowsReply;
 use crate::exec::write_reply::WriteReply;
@@ -26,17 +27,17 @@ pub(crate) enum Outcome {
     Later(Pin<Box<dyn Future<Output = Response>>>),
 }
 
-/// All that it takes to answer a request when another shard has done it.
+/// All that it takes to answer a request when another shard has done it, and the deadline of the request.
 pub(crate) enum Reply {
-    Rows(RowsReply),
-    Write(WriteReply),
+    Rows(RowsReply, Deadline),
+    Write(WriteReply, Deadline),
 }
 
 impl Reply {
     pub(crate) fn responder(&self) -> Responder {
         match self {
-            Self::Rows(reply) => reply.responder,
-            Self::Write(reply) => reply.responder,
+            Self::Rows(reply, _) => reply.responder,
+            Self::Write(reply, _) => reply.responder,
         }
     }
 }

@@ -146,7 +146,10 @@ pub(super) fn reply_with(
             reply.write(&result, out);
             Ok(Outcome::Ready(SyncWait::read(position, level)))
         }
-        Ok(ReadOutcome::OtherShard(ticket)) => Ok(Outcome::Sent(ticket, Reply::Rows(reply))),
+        Ok(ReadOutcome::OtherShard(ticket)) => {
+            let reply = Reply::Rows(reply, ticket.deadline());
+            Ok(Outcome::Sent(ticket, reply))
+        }
         Ok(ReadOutcome::Pending(page)) => {
             let (offload, recorder) = (offload(), Rc::clone(recorder));
             Ok(Outcome::later(responder, async move {

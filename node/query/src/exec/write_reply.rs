@@ -99,7 +99,10 @@ impl WriteReply {
     ) -> Result<Outcome, ErrorBody> {
         match written {
             Ok(WriteOutcome::Local(position)) => Ok(Outcome::Ready(self.write(position, out))),
-            Ok(WriteOutcome::OtherShard(ticket)) => Ok(Outcome::Sent(ticket, Reply::Write(self))),
+            Ok(WriteOutcome::OtherShard(ticket)) => {
+                let reply = Reply::Write(self, ticket.deadline());
+                Ok(Outcome::Sent(ticket, reply))
+            }
             Ok(WriteOutcome::Pending(pending)) => {
                 Ok(Outcome::later(self.responder, async move {
                     // It is durable where it was written.
