@@ -21,7 +21,7 @@ use crate::recovery::{LostTablet, RecoveryStatus};
 use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
 use crate::roles::{ImportedRoles, RoleImport};
-use crate::snapshots::{SnapshotRequest, SnapshotTable};
+use crate::snapshots::{ClusterSnapshotChange, ClusterSnapshots, SnapshotRequest, SnapshotTable};
 use crate::status::{Mode, NodeStatus, Series};
 use crate::views::{ViewBuildStatus, ViewCheckResult};
 
@@ -230,6 +230,21 @@ pub trait AdminApi: Send + Sync + 'static {
         &self,
         request: SnapshotRequest,
     ) -> BoxFuture<'static, Result<Vec<String>, AdminError>>;
+
+    /// The snapshots of all nodes that answer.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: some nodes run an earlier release.
+    fn cluster_snapshots(&self) -> BoxFuture<'static, Result<ClusterSnapshots, AdminError>>;
+
+    /// Takes or clears snapshots on all nodes.
+    ///
+    /// # Errors
+    /// As [`AdminApi::change_snapshots`]; [`AdminError::Failed`] names the nodes that have not done it, while the others have.
+    fn change_cluster_snapshots(
+        &self,
+        request: SnapshotRequest,
+    ) -> BoxFuture<'static, Result<ClusterSnapshotChange, AdminError>>;
 
     /// Carries out an encoded step of a backup or restore. The response says whether it has failed.
     ///

@@ -53,6 +53,8 @@ pub use repair::{RepairId, RepairRequest, RepairTablets};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use roles::{ImportedRoles, RoleImport};
 pub use serve::serve;
-pub use snapshots::{SnapshotRequest, SnapshotTable};
+pub use snapshots::{
+    ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, SnapshotRequest, SnapshotTable,
+};
 pub use status::{Health, LevelStatus, Mode, NodeStatus, Series, ShardStatus};
 pub use views::{ViewBuildStatus, ViewCheckResult};

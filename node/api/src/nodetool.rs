@@ -4,6 +4,7 @@
 
 mod arguments;
 mod client;
+mod cluster_snapshots;
 mod compaction;
 mod histograms;
 mod logging;
@@ -72,7 +73,9 @@ pub fn command() -> Command {
         .subcommands(operations::commands())
         .subcommand(repair::command())
         .mut_subcommand("cluster", |cluster| {
-            cluster.subcommand(repair::cluster_command())
+            cluster
+                .subcommand(repair::cluster_command())
+                .subcommands(cluster_snapshots::commands())
         })
         .subcommands([recover::command(), recover_tablets::command()])
         .subcommands(views::commands())
@@ -138,6 +141,13 @@ async fn dispatch(
     if let ("cluster", Some(("repair", given))) = (name, given.subcommand()) {
         return repair::run(node, given, true, console).await;
     }
+    if let ("cluster", Some((name, given))) = (name, given.subcommand())
+        && cluster_snapshots::commands()
+            .iter()
+            .any(|one| one.get_name() == name)
+    {
+        return cluster_snapshots::run(node, name, given, console).await;
+    }
     match name {
         "repair" => repair::run(node, given, false, console).await,
         "tablestats" => table_stats::run(node, given).await,
@@ -152,7 +162,7 @@ async fn dispatch(
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,
         _ if is_in(&node::commands()) => node::run(node, name, given).await,
         _ if is_in(&compaction::commands()) => compaction::run(node, name, given).await,
-        _ if is_in(&snapshots::commands()) => snapshots::run(node, name, given).await,
+        _ if is_in(&snapshots::commands()) => snapshots::run(node, name, given, console).await,
         _ if is_in(&logging::commands()) => logging::run(node, name, given).await,
         _ if is_in(&settings::commands()) => settings::run(node, name, given).await,
         _ => operations::run(node, name, given, console).await,

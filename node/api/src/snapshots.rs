@@ -1,4 +1,4 @@
-//! The snapshots of a node.
+//! The snapshots of a node, and of a cluster.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +19,66 @@ pub struct SnapshotTable {
     pub created_at: i64,
     /// The same, if it has a time to live.
     pub expires_at: Option<i64>,
+    /// Where the node has its files; an automatic snapshot has none of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub directory: Option<String>,
+}
+
+/// A table in a snapshot, on all nodes that have it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSnapshotTable {
+    /// The name of the snapshot.
+    pub tag: String,
+    /// How many nodes have it.
+    pub nodes: usize,
+    /// The sums of their sizes, and the earliest of their times.
+    #[serde(flatten)]
+    pub table: SnapshotTable,
+}
+
+impl ClusterSnapshotTable {
+    /// As one node has it.
+    #[must_use]
+    pub fn new(tag: String, mut table: SnapshotTable) -> Self {
+        table.directory = None;
+        Self {
+            tag,
+            nodes: 1,
+            table,
+        }
+    }
+
+    /// Adds what another node has of it.
+    pub fn add_node(&mut self, other: &SnapshotTable) {
+        let sum = &mut self.table;
+        self.nodes += 1;
+        sum.total = sum.total.saturating_add(other.total);
+        sum.live = sum.live.saturating_add(other.live);
+        sum.created_at = sum.created_at.min(other.created_at);
+        sum.expires_at = sum.expires_at.into_iter().chain(other.expires_at).min();
+    }
+}
+
+/// The snapshots of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSnapshots {
+    /// By tag, keyspace and table.
+    pub tables: Vec<ClusterSnapshotTable>,
+    /// How many members the cluster has.
+    pub nodes: usize,
+    /// The nodes whose snapshots are missing from the list, with the reason.
+    pub failures: Vec<String>,
+}
+
+/// A change of the snapshots that all nodes have made.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSnapshotChange {
+    /// The snapshots that were taken or cleared.
+    pub tags: Vec<String>,
+    /// How many members the cluster has.
+    pub nodes: usize,
+    /// Why a snapshot may be incomplete all the same.
+    pub warning: Option<String>,
 }
 
 /// A change of the snapshots. `names` are `KEYSPACE` or `KEYSPACE.TABLE`; none means all user tables.

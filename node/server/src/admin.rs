@@ -416,6 +416,19 @@ impl AdminApi for NodeAdmin {
         Box::pin(snapshots::change(self.node.clone(), request))
     }
 
+    fn cluster_snapshots(&self) -> BoxedFuture<Result<node_api::ClusterSnapshots, AdminError>> {
+        let (node, steps) = (self.node.clone(), self.backup_steps.clone());
+        Box::pin(crate::cluster_snapshots::list(node, steps))
+    }
+
+    fn change_cluster_snapshots(
+        &self,
+        request: node_api::SnapshotRequest,
+    ) -> BoxedFuture<Result<node_api::ClusterSnapshotChange, AdminError>> {
+        let (node, steps) = (self.node.clone(), self.backup_steps.clone());
+        Box::pin(crate::cluster_snapshots::change(node, steps, request))
+    }
+
     fn backup_step(&self, request: Bytes) -> BoxedFuture<Result<Bytes, AdminError>> {
         Box::pin(snapshots::step(self.backup_steps.clone(), request))
     }

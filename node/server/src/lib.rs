@@ -12,6 +12,7 @@ pub mod boot;
 mod certificates;
 mod client_environment;
 mod client_tunnels;
+mod cluster_snapshots;
 mod compactions;
 mod completions;
 mod config_reload;

@@ -3,37 +3,55 @@
 use bytes::Bytes;
 use node_api::{AdminError, SnapshotRequest, SnapshotTable};
 use node_config::Ttl;
-use node_env::offload;
-use node_snapshot::{Names, StepError, Take, usage};
+use node_snapshot::{Names, StepError, TableUsage, Take};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::boot::{NodeShared, QueuedStep};
 
-fn admin_error(error: impl Into<StepError>) -> AdminError {
+pub(crate) fn admin_error(error: impl Into<StepError>) -> AdminError {
     match error.into() {
         StepError::Transient(why) => AdminError::Failed { why },
         StepError::Permanent(why) => AdminError::Rejected { why },
     }
 }
 
+/// A table in a snapshot, and the tag.
+pub(crate) fn listed(one: TableUsage) -> (String, SnapshotTable) {
+    let table = SnapshotTable {
+        keyspace: one.keyspace,
+        table: one.table,
+        total: one.total,
+        live: one.live,
+        created_at: one.created_at,
+        expires_at: one.expires_at,
+        directory: one.directory,
+    };
+    (one.tag, table)
+}
+
 pub(crate) async fn list(node: NodeShared) -> Result<Vec<(String, SnapshotTable)>, AdminError> {
-    let snapshots = node.snapshots;
-    let all = offload(&node.env.spawn, "measure snapshots", move || {
-        usage(&snapshots)
+    let all = node.backups().list_snapshots().await.map_err(admin_error)?;
+    Ok(all.into_iter().map(listed).collect())
+}
+
+/// The snapshot that the arguments of [`SnapshotRequest::Take`] describe.
+pub(crate) fn to_take(
+    node: &NodeShared,
+    tag: Option<String>,
+    names: Vec<String>,
+    skip_flush: bool,
+    ttl: Option<String>,
+) -> Result<Take, AdminError> {
+    let ttl = ttl.map_or(Ok(Ttl(0)), |text| text.parse());
+    let Ttl(ttl) = ttl.map_err(|why| AdminError::Rejected {
+        why: format!("invalid ttl: {why}"),
+    })?;
+    Ok(Take {
+        tag: tag.unwrap_or_else(|| (node.env.clock.write_time().0 / 1_000).to_string()),
+        names: Names(names),
+        ttl,
+        skip_flush,
     })
-    .await;
-    let tables = all.map_err(admin_error)?.into_iter().map(|one| {
-        let table = SnapshotTable {
-            keyspace: one.keyspace,
-            table: one.table,
-            total: one.total,
-            live: one.live,
-            created_at: one.created_at,
-            expires_at: one.expires_at,
-        };
-        (one.tag, table)
-    });
-    Ok(tables.collect())
 }
 
 pub(crate) async fn change(
@@ -47,23 +65,8 @@ pub(crate) async fn change(
             skip_flush,
             ttl,
         } => {
-            let ttl = ttl.map_or(Ok(Ttl(0)), |text| text.parse());
-            let Ttl(ttl) = ttl.map_err(|why| AdminError::Rejected {
-                why: format!("invalid ttl: {why}"),
-            })?;
-            let tag = tag.unwrap_or_else(|| (node.env.clock.write_time().0 / 1_000).to_string());
-            let taken = node
-                .backups()
-                .take(
-                    Take {
-                        tag,
-                        names: Names(names),
-                        ttl,
-                        skip_flush,
-                    },
-                    false,
-                )
-                .await;
+            let take = to_take(&node, tag, names, skip_flush, ttl)?;
+            let taken = node.backups().take(take, false).await;
             Ok(vec![taken.map_err(admin_error)?.tag.clone()])
         }
         SnapshotRequest::Clear { tag, names } => node

@@ -26,6 +26,8 @@ mod marker;
 mod reader;
 mod router;
 mod service;
+mod snapshot_service;
+mod snapshot_step;
 mod step;
 mod store;
 mod take;
@@ -44,6 +46,7 @@ pub use manifest::{Content, Manifest};
 pub use marker::RestoreMarker;
 pub use router::route;
 pub use service::{BackupService, Settlement};
+pub use snapshot_step::{CLUSTER_SNAPSHOTS_FEATURE, SnapshotStep};
 pub use step::{
     BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, Member, Message, Request, Step, Take,
 };

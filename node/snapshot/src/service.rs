@@ -139,6 +139,7 @@ impl BackupService {
             Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
             Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
             Step::Clear(tag) => respond(snapshots.clear(Some(tag), Names::default()).await?),
+            Step::Snapshots(step) => self.take_snapshot_step(step).await?,
             Step::Export {
                 tag,
                 table,

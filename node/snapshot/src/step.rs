@@ -10,6 +10,7 @@ use crate::catalog::{Catalog, Names};
 use crate::chunk::{Chunk, ChunkInfo};
 use crate::columns::ColumnMap;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
+use crate::snapshot_step::SnapshotStep;
 
 /// The cluster feature with which nodes take steps from each other.
 pub const BACKUP_FEATURE: &str = "backup";
@@ -77,6 +78,8 @@ pub enum Step {
     FindAutomatic(Names),
     /// Removes the snapshot with this tag.
     Clear(String),
+    /// Takes, lists or clears snapshots for an operator; it has a cluster feature of its own.
+    Snapshots(SnapshotStep),
     /// Returns [`Exported`], and the chunk unless it is known.
     Export {
         /// The node that has the snapshot.
@@ -135,6 +138,9 @@ impl Step {
     /// How long a node may take. A snapshot may wait for a compaction, or copy all data.
     #[must_use]
     pub const fn timeout(&self) -> Duration {
+        if let Self::Snapshots(step) = self {
+            return step.timeout();
+        }
         Duration::from_secs(if matches!(self, Self::Take(_)) {
             3_000
         } else {

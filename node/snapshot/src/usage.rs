@@ -1,11 +1,18 @@
 //! The disk space of snapshots.
 
+use cql_types::{Space, Token};
+use node_storage::Storage;
+use serde::{Deserialize, Serialize};
+
 use crate::engine_files::files;
 use crate::manifest::Content;
 use crate::store::Snapshots;
 
-/// A table in a snapshot.
-#[derive(Debug)]
+/// So many bytes are read of a table that is too small for the engine to measure.
+const SAMPLE_BYTES: u64 = 64 << 10;
+
+/// A table in a snapshot. Field names are wire format.
+#[derive(Debug, Serialize, Deserialize)]
 pub struct TableUsage {
     /// The snapshot.
     pub tag: String,
@@ -21,6 +28,18 @@ pub struct TableUsage {
     pub created_at: i64,
     /// The same, if it has a time to live.
     pub expires_at: Option<i64>,
+    /// Where its files are; an automatic snapshot has none of its own.
+    pub directory: Option<String>,
+}
+
+/// About the bytes of a space. Engines count whole blocks, so rows that share one with other tables are measured by reading them.
+fn space_bytes(storage: &Storage, space: Space) -> u64 {
+    let measured = storage.disk_bytes(space).filter(|bytes| *bytes > 0);
+    measured.unwrap_or_else(|| {
+        let sample = storage.sample(space, SAMPLE_BYTES).unwrap_or_default();
+        let rows = sample.estimate(Token::MIN, Token::MAX);
+        rows.partitions.saturating_mul(rows.partition_bytes)
+    })
 }
 
 /// All tables of all snapshots. A file that several snapshots share counts for the first. Blocks.
@@ -36,6 +55,11 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
                 .map(|(_, bytes)| u128::from(bytes))
                 .sum::<u128>()
         });
+        let directory = own_bytes.map(|_| {
+            let path = snapshots.path(&manifest.tag, "data");
+            let absolute = std::path::absolute(&path).unwrap_or(path);
+            absolute.display().to_string()
+        });
         let tables = &manifest.catalog.tables;
         let weights: u128 = tables
             .iter()
@@ -48,8 +72,8 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
                 None => table
                     .spaces()
                     .into_iter()
-                    .filter_map(|space| storage.disk_bytes(space))
-                    .sum(),
+                    .map(|space| space_bytes(storage, space))
+                    .fold(0, u64::saturating_add),
             };
             all.push(TableUsage {
                 tag: manifest.tag.clone(),
@@ -59,6 +83,7 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
                 live,
                 created_at: manifest.created_at / 1_000,
                 expires_at: manifest.expires_at().map(|at| at / 1_000),
+                directory: directory.clone(),
             });
         }
     }

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use axum::http::Method;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Arg, ArgGroup, ArgMatches, Command};
+use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::arguments::{flag, list_of, text};
 use super::client::{Client, escaped};
 use super::output::{Output, table};
-use super::progress::size;
+use super::progress::{Console, size};
 use crate::rest::gossip::Pair;
 use crate::snapshots::SnapshotTable;
 
@@ -61,10 +62,32 @@ pub(super) async fn run(
     node: &Client<'_>,
     name: &str,
     given: &ArgMatches,
+    console: Console<'_>,
 ) -> Result<Output, String> {
     if name == "listsnapshots" {
         return list(node).await;
     }
+    let tags: Vec<String> = change(node, PATH, name, given).await?;
+    let mut json = json!({"tags": tags});
+    // Scripts read the tag from the line `Snapshot directory`, so the real one goes to standard error.
+    if let ("snapshot", [tag]) = (name, &tags[..])
+        && let Some(directory) = directory(node, tag).await
+    {
+        (console.write)(&format!(
+            "The files are in {directory} on this node. `nodetool cluster snapshot` takes a snapshot on all nodes.\n"
+        ));
+        json = json!({"tags": tags, "directory": directory});
+    }
+    Ok(Output::new(changed_lines(name, &tags), json))
+}
+
+/// Sends the request of `snapshot` or `clearsnapshot` to a path.
+pub(super) async fn change<T: DeserializeOwned>(
+    node: &Client<'_>,
+    path: &str,
+    name: &str,
+    given: &ArgMatches,
+) -> Result<T, String> {
     let [tag, tables, listed, ttl] =
         ["tag", "table", "kt-list", "ttl"].map(|name| escaped(text(given, name)));
     let keyspaces = list_of(given, "keyspaces") + &listed;
@@ -72,17 +95,33 @@ pub(super) async fn run(
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
         .map(|(name, value)| format!("{name}={value}"));
-    let path = format!("{PATH}?{}", Vec::from_iter(pairs).join("&"));
-    let (response, label) = if name == "snapshot" {
+    let path = format!("{path}?{}", Vec::from_iter(pairs).join("&"));
+    let response = if name == "snapshot" {
         let path = format!("{path}&ttl={ttl}&sf={}", given.get_flag("skip-flush"));
-        (node.wait(Method::POST, &path).await?, "Snapshot directory")
+        node.wait(Method::POST, &path).await?
     } else {
-        (node.wait(Method::DELETE, &path).await?, "Cleared")
+        node.wait(Method::DELETE, &path).await?
     };
-    let tags: Vec<String> = Client::parse(&response)?;
+    Client::parse(&response)
+}
+
+/// What `snapshot` or `clearsnapshot` prints of these tags.
+pub(super) fn changed_lines(name: &str, tags: &[String]) -> Vec<String> {
+    let label = if name == "snapshot" {
+        "Snapshot directory"
+    } else {
+        "Cleared"
+    };
     let lines = tags.iter().map(|tag| format!("{label}: {tag}"));
     let none = tags.is_empty().then(|| "No snapshot matches.".to_owned());
-    Ok(Output::new(lines.chain(none), json!({"tags": tags})))
+    lines.chain(none).collect()
+}
+
+/// Where a snapshot is. It has been taken, so a node that cannot tell is no reason to fail.
+async fn directory(node: &Client<'_>, tag: &str) -> Option<String> {
+    let snapshots: Vec<Pair<Vec<SnapshotTable>>> = node.get(PATH).await.ok()?;
+    let snapshot = snapshots.into_iter().find(|one| one.key == tag)?;
+    snapshot.value.into_iter().next()?.directory
 }
 
 /// The bytes that only snapshots hold, by keyspace and table.
@@ -104,12 +143,6 @@ async fn list(node: &Client<'_>) -> Result<Output, String> {
         lines.push("There are no snapshots".to_owned());
         return Ok(Output::new(lines, snapshots));
     }
-    let time = |millis| {
-        format!(
-            "{:.3}",
-            jiff::Timestamp::from_millisecond(millis).unwrap_or_default()
-        )
-    };
     let all = || {
         snapshots
             .iter()
@@ -141,4 +174,10 @@ async fn list(node: &Client<'_>) -> Result<Output, String> {
         size(all().map(|(_, one)| one.live).sum())
     ));
     Ok(Output::new(lines, snapshots))
+}
+
+/// A time in milliseconds since the epoch, as listings print it.
+pub(super) fn time(millis: i64) -> String {
+    let time = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
+    format!("{time:.3}")
 }

@@ -12,11 +12,6 @@ const REASONS: &[(&str, &str)] = &[
         "backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",
         "use `messina backup` and `messina restore`, which `setstreamthroughput` limits; see docs/operations/backup.md",
     ),
-    // As a subcommand of `cluster`.
-    (
-        "snapshot",
-        "run `nodetool snapshot` on each node, or `messina backup` for the whole cluster",
-    ),
     (
         "refresh import",
         "SSTables cannot be loaded; load the rows with DSBulk or cqlsh COPY",
@@ -96,7 +91,6 @@ pub(super) fn explain(error: &clap::Error) -> String {
             .any(|known| known.eq_ignore_ascii_case(&name))
     });
     match found {
-        Some((_, why)) if name == "snapshot" => format!("cluster snapshot is not supported: {why}"),
         Some((_, why)) => format!("{name} is not supported: {why}"),
         None => format!(
             "{error}Operations that are not supported yet are listed in docs/guide/limits.md (GET /limits)."

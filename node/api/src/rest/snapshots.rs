@@ -20,6 +20,19 @@ const KEYSPACES: Parameter = Parameter::optional(
 const TABLES: Parameter =
     Parameter::optional("cf", "tables of the one keyspace, separated by commas");
 
+const TAKE: &[Parameter] = &[
+    Parameter::optional("tag", "its name; default: the time in milliseconds"),
+    KEYSPACES,
+    TABLES,
+    Parameter::optional("sf", "`true` to leave out what is not flushed"),
+    Parameter::optional("ttl", "when it is cleared, such as `12h`; default: never"),
+];
+const CLEAR: &[Parameter] = &[
+    Parameter::optional("tag", "the snapshot; default: all"),
+    KEYSPACES,
+    TABLES,
+];
+
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/snapshots",
@@ -32,23 +45,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "takes a snapshot on this node; returns its tag in a list",
         Handler::LongRunning(|services, arguments| change(services, take(arguments))),
     )
-    .with(&[
-        Parameter::optional("tag", "its name; default: the time in milliseconds"),
-        KEYSPACES,
-        TABLES,
-        Parameter::optional("sf", "`true` to leave out what is not flushed"),
-        Parameter::optional("ttl", "when it is cleared, such as `12h`; default: never"),
-    ]),
+    .with(TAKE),
     Endpoint::delete(
         "/storage_service/snapshots",
         "clears snapshots on this node; returns their tags",
         Handler::LongRunning(|services, arguments| change(services, clear(arguments))),
     )
-    .with(&[
-        Parameter::optional("tag", "the snapshot; default: all"),
-        KEYSPACES,
-        TABLES,
-    ]),
+    .with(CLEAR),
     Endpoint::get(
         "/storage_service/snapshots/size/true",
         "estimated bytes on disk that only snapshots use",
@@ -60,6 +63,26 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         }),
     )
     .unprotected(),
+    Endpoint::get(
+        "/messina/snapshots",
+        "the snapshots of all nodes, with their summed sizes; `failures` names the nodes that have not answered",
+        Handler::LongRunning(|services, _| {
+            let listing = services.admin().cluster_snapshots();
+            listing.map(|all| json(all?)).boxed()
+        }),
+    ),
+    Endpoint::post(
+        "/messina/snapshots",
+        "takes a snapshot on all nodes; 500 names those that have not taken it",
+        Handler::LongRunning(|services, arguments| change_all(services, take(arguments))),
+    )
+    .with(TAKE),
+    Endpoint::delete(
+        "/messina/snapshots",
+        "clears snapshots on all nodes; 500 names those that have not cleared them",
+        Handler::LongRunning(|services, arguments| change_all(services, clear(arguments))),
+    )
+    .with(CLEAR),
     Endpoint::post(
         "/messina/backup",
         "a step of `messina backup` or `messina restore`, in their internal format",
@@ -132,4 +155,12 @@ fn change(
             .boxed(),
         Err(error) => ready(Err(error)).boxed(),
     }
+}
+
+fn change_all(
+    services: &Services,
+    request: Result<SnapshotRequest, ApiError>,
+) -> BoxFuture<'static, HandlerResult> {
+    let change = request.map(|request| services.admin().change_cluster_snapshots(request));
+    Box::pin(async { json(change?.await?) })
 }

@@ -439,6 +439,7 @@ impl AdminApi for FakeNode {
             live: 1_024,
             created_at: 1_700_000_000_000,
             expires_at: None,
+            directory: None,
         };
         Box::pin(async { Ok(vec![("monday".to_owned(), table)]) })
     }
@@ -449,6 +450,38 @@ impl AdminApi for FakeNode {
     ) -> BoxFuture<'static, Result<Vec<String>, AdminError>> {
         let work = self.work(format!("{request:?}"));
         Box::pin(async { work.await.map(|()| vec!["monday".to_owned()]) })
+    }
+
+    fn cluster_snapshots(
+        &self,
+    ) -> BoxFuture<'static, Result<node_api::ClusterSnapshots, AdminError>> {
+        let own = self.snapshots();
+        Box::pin(async {
+            let on_two_nodes = |(tag, table): (String, node_api::SnapshotTable)| {
+                let mut sum = node_api::ClusterSnapshotTable::new(tag, table.clone());
+                sum.add_node(&table);
+                sum
+            };
+            Ok(node_api::ClusterSnapshots {
+                tables: own.await?.into_iter().map(on_two_nodes).collect(),
+                nodes: 3,
+                failures: Vec::new(),
+            })
+        })
+    }
+
+    fn change_cluster_snapshots(
+        &self,
+        request: node_api::SnapshotRequest,
+    ) -> BoxFuture<'static, Result<node_api::ClusterSnapshotChange, AdminError>> {
+        let tags = self.change_snapshots(request);
+        Box::pin(async {
+            Ok(node_api::ClusterSnapshotChange {
+                tags: tags.await?,
+                nodes: 3,
+                warning: None,
+            })
+        })
     }
 
     fn backup_step(

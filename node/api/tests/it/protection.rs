@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 11] = [
+const PROTECTED_READS: [&str; 12] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -44,6 +44,7 @@ const PROTECTED_READS: [&str; 11] = [
     "/messina/cluster/clients",
     "/messina/cluster/warnings",
     "/messina/schema/{keyspace}/{table}",
+    "/messina/snapshots",
     "/messina/top_partitions",
     "/raft/tablet_recovery",
     "/storage_service/index_recall/{keyspace}/{index}",

@@ -1,0 +1,229 @@
+//! Takes, lists and clears the snapshots of all nodes, through the router of backup steps.
+//!
+//! Steps travel over internode RPC, with its TLS, so an operator needs the REST port and the credentials of one node only.
+//!
+//! # Invariant
+//! Each member has either taken its step or is named with the reason. One that fails keeps no other from its step.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cql_types::HostId;
+use node_api::{
+    AdminError, ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, SnapshotRequest,
+};
+use node_snapshot::{
+    CLUSTER_SNAPSHOTS_FEATURE, Message, Names, Request, SnapshotStep, Step, StepError, TableUsage,
+    Take,
+};
+use serde::de::DeserializeOwned;
+use tokio::sync::mpsc;
+
+use crate::boot::{NodeShared, QueuedStep};
+use crate::snapshots::{admin_error, listed, step, to_take};
+
+/// The listings of so many nodes are in memory at a time.
+const LISTINGS_AT_ONCE: usize = 16;
+
+/// One command for all nodes.
+struct AllNodes {
+    node: NodeShared,
+    steps: mpsc::Sender<QueuedStep>,
+    /// The members that have not failed yet.
+    hosts: BTreeSet<HostId>,
+    /// The others, with the reason.
+    failed: BTreeMap<HostId, StepError>,
+}
+
+impl AllNodes {
+    fn new(node: NodeShared, steps: mpsc::Sender<QueuedStep>) -> Result<Self, AdminError> {
+        let (state, down) = (node.published.load(), node.down.load());
+        if !state.feature_enabled(CLUSTER_SNAPSHOTS_FEATURE) {
+            return Err(AdminError::Rejected {
+                why: "some nodes run a release without this command; finish the upgrade, or run it without `cluster` on each node"
+                    .to_owned(),
+            });
+        }
+        let topology = &state.topology;
+        let hosts = topology.present().map(|(host, _)| host);
+        let (down, hosts): (BTreeSet<_>, _) = hosts
+            .filter(|host| topology.is_member(*host) && !topology.is_excluded(*host))
+            .partition(|host| down.contains(host));
+        let is_down = |host| (host, StepError::Transient("marked down".to_owned()));
+        Ok(Self {
+            node,
+            steps,
+            hosts,
+            failed: down.into_iter().map(is_down).collect(),
+        })
+    }
+
+    /// The responses of those among `hosts` that take a step, all at once. The others are out of this command.
+    async fn ask<T: DeserializeOwned>(
+        &mut self,
+        hosts: &[HostId],
+        asked: SnapshotStep,
+    ) -> Result<Vec<(HostId, T)>, AdminError> {
+        // The router would take that for a step of its own node.
+        if hosts.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = Request {
+            hosts: hosts.iter().map(|host| host.0.into()).collect(),
+            step: Step::Snapshots(asked),
+        };
+        let response = step(self.steps.clone(), Message::encode(&request, &[])).await?;
+        let response = Message::<Result<Vec<Result<T, StepError>>, StepError>>::decode(response);
+        let results = response.map_err(admin_error)?.value.map_err(admin_error)?;
+        assert_eq!(results.len(), hosts.len(), "each node has a result");
+        let mut responses = Vec::new();
+        for (&host, result) in hosts.iter().zip(results) {
+            match result {
+                Ok(response) => responses.push((host, response)),
+                Err(error) => {
+                    self.hosts.remove(&host);
+                    self.failed.insert(host, error);
+                }
+            }
+        }
+        Ok(responses)
+    }
+
+    async fn ask_all<T: DeserializeOwned>(
+        &mut self,
+        asked: SnapshotStep,
+    ) -> Result<Vec<(HostId, T)>, AdminError> {
+        let hosts = Vec::from_iter(self.hosts.iter().copied());
+        self.ask(&hosts, asked).await
+    }
+
+    fn addresses(&self, hosts: impl IntoIterator<Item = HostId>) -> Option<String> {
+        self.node.published.load().topology.format_addresses(hosts)
+    }
+
+    /// A line for each reason, with the nodes that have failed for it: a misspelt keyspace is the same on all.
+    fn failures(&self) -> Vec<String> {
+        let mut by_reason = BTreeMap::<_, Vec<_>>::new();
+        for (host, error) in &self.failed {
+            let name = format!("node {}: ", self.addresses([*host]).unwrap_or_default());
+            let why = error.to_string();
+            let why = why.strip_prefix(&name).unwrap_or(&why).to_owned();
+            by_reason.entry(why).or_default().push(*host);
+        }
+        let line = |(why, hosts)| format!("{}: {why}", self.addresses(hosts).unwrap_or_default());
+        by_reason.into_iter().map(line).collect()
+    }
+
+    /// Fails unless all members have taken their steps. `done` says what the others have done.
+    fn check_complete(&self, done: &str, remedy: &str) -> Result<(), AdminError> {
+        if self.failed.is_empty() {
+            return Ok(());
+        }
+        let (count, all) = (self.hosts.len(), self.hosts.len() + self.failed.len());
+        let why = format!(
+            "{done} on {count} of {all} nodes, but not on:\n{}",
+            self.failures().join("\n")
+        );
+        let is_permanent = |error| matches!(error, &StepError::Permanent(_));
+        Err(if count == 0 && self.failed.values().any(is_permanent) {
+            AdminError::Rejected { why }
+        } else {
+            AdminError::Failed {
+                why: format!("{why}\n{remedy}"),
+            }
+        })
+    }
+
+    async fn take(mut self, take: Take) -> Result<ClusterSnapshotChange, AdminError> {
+        let tag = take.tag.clone();
+        let found = self.ask_all::<bool>(SnapshotStep::Prepare(tag.clone()));
+        let owners = found.await?.into_iter().filter(|(_, has_it)| *has_it);
+        // Its parts would be of different times, and nothing would say so.
+        if let Some(owners) = self.addresses(owners.map(|(host, _)| host)) {
+            return Err(AdminError::Rejected {
+                why: format!(
+                    "snapshot `{tag}` already exists on {owners}, so none was taken; clear it, or choose another tag"
+                ),
+            });
+        }
+        let before = self.node.published.load();
+        let (version, was_moving) = (before.topology.version, before.tablets.has_transitions());
+        drop(before);
+        self.ask_all::<()>(SnapshotStep::Take(take)).await?;
+        self.check_complete(
+            &format!("snapshot `{tag}` was taken"),
+            &format!("The others keep it. Run `nodetool snapshot -t {tag}` on those nodes later, or clear it and take another."),
+        )?;
+        let has_moved = was_moving || self.node.published.load().topology.version != version;
+        Ok(ClusterSnapshotChange {
+            tags: vec![tag],
+            nodes: self.hosts.len(),
+            warning: has_moved.then(|| {
+                "the topology changed meanwhile, so the snapshot may lack replicas of tablets that moved; take another when \
+                 `nodetool tasks` lists no move, or use `messina backup`"
+                    .to_owned()
+            }),
+        })
+    }
+
+    async fn clear(
+        mut self,
+        tag: Option<String>,
+        names: Names,
+    ) -> Result<ClusterSnapshotChange, AdminError> {
+        let cleared = self.ask_all::<Vec<String>>(SnapshotStep::Clear(tag, names));
+        let tags = BTreeSet::from_iter(cleared.await?.into_iter().flat_map(|(_, tags)| tags));
+        self.check_complete(
+            "the matching snapshots were cleared",
+            "Repeat the command when those nodes are back.",
+        )?;
+        Ok(ClusterSnapshotChange {
+            tags: tags.into_iter().collect(),
+            nodes: self.hosts.len(),
+            warning: None,
+        })
+    }
+}
+
+pub(crate) async fn list(
+    node: NodeShared,
+    steps: mpsc::Sender<QueuedStep>,
+) -> Result<ClusterSnapshots, AdminError> {
+    let (mut all, mut tables) = (AllNodes::new(node, steps)?, BTreeMap::new());
+    for hosts in Vec::from_iter(all.hosts.iter().copied()).chunks(LISTINGS_AT_ONCE) {
+        let listings = all
+            .ask::<Vec<TableUsage>>(hosts, SnapshotStep::List)
+            .await?;
+        for (tag, one) in listings.into_iter().flat_map(|(_, all)| all).map(listed) {
+            let key = (tag.clone(), one.keyspace.clone(), one.table.clone());
+            tables
+                .entry(key)
+                .and_modify(|sum: &mut ClusterSnapshotTable| sum.add_node(&one))
+                .or_insert_with(|| ClusterSnapshotTable::new(tag, one));
+        }
+    }
+    Ok(ClusterSnapshots {
+        tables: tables.into_values().collect(),
+        nodes: all.hosts.len() + all.failed.len(),
+        failures: all.failures(),
+    })
+}
+
+pub(crate) async fn change(
+    node: NodeShared,
+    steps: mpsc::Sender<QueuedStep>,
+    request: SnapshotRequest,
+) -> Result<ClusterSnapshotChange, AdminError> {
+    let all = AllNodes::new(node, steps)?;
+    match request {
+        SnapshotRequest::Take {
+            tag,
+            names,
+            skip_flush,
+            ttl,
+        } => {
+            let take = to_take(&all.node, tag, names, skip_flush, ttl)?;
+            all.take(take).await
+        }
+        SnapshotRequest::Clear { tag, names } => all.clear(tag, Names(names)).await,
+    }
+}
