@@ -189,6 +189,7 @@ impl Coordinator {
                 local: Rc::clone(&local),
                 remote: Rc::clone(&remote),
                 schemas: peer_schemas.clone(),
+                clock: Arc::clone(&clock),
                 leader,
             },
             memory: ReadMemory::new(read_bytes - virtual_bytes, large),

@@ -43,6 +43,7 @@ mod read;
 mod recall;
 mod remote_replicas;
 mod schema_agreement;
+mod schema_leases;
 mod strong_write;
 mod system_tables;
 mod trace_store;

@@ -5,22 +5,26 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::ClusterState;
 use node_env::Published;
+use parking_lot::{RwLock, RwLockReadGuard};
 use system_tables::system::{peers, peers_v2};
 use system_tables::{Change, Local, TableError};
 
+use crate::schema_leases::SchemaLeases;
+
 /// The newest version of the schema that each other member is known to have. Clones share it.
 #[derive(Clone)]
-pub struct PeerSchemas(Published<BTreeMap<HostId, Uuid>>);
+pub struct PeerSchemas(Published<BTreeMap<HostId, Uuid>>, Arc<RwLock<SchemaLeases>>);
 
 impl Default for PeerSchemas {
     fn default() -> Self {
-        Self(Published::new(BTreeMap::new()))
+        Self(Published::new(BTreeMap::new()), Arc::default())
     }
 }
 
@@ -57,9 +61,14 @@ impl PeerSchemas {
             .any(|(host, version)| is_newer(version, &own) && !state.topology.is_excluded(*host))
     }
 
-    /// Whether a member has reported a version since this node started.
-    pub(crate) fn knows(&self, host: HostId) -> bool {
-        self.0.load().contains_key(&host)
+    /// Notes a heartbeat at the moment that it arrives, by the monotonic clock.
+    pub fn note_heartbeat(&self, host: HostId, version: Uuid, now: Duration) {
+        self.1.write().renew(host, version, now);
+    }
+
+    /// What the last heartbeats vouch for.
+    pub(crate) fn leases(&self) -> RwLockReadGuard<'_, SchemaLeases> {
+        self.1.read()
     }
 
     /// Serves a read of one of the two tables; `None` for all others.

@@ -1,16 +1,18 @@
-//! Keeps reads above ONE from a global index whose DROP this node has missed: writes no longer reach such an index.
+//! Keeps reads from a global index whose DROP this node has missed: writes no longer reach such an index.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::ReadCommand;
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
-use node_env::Deadline;
-use node_replica::{LocalShards, ReadError, RoutedParts, ShardView};
+use node_env::{Deadline, NodeClock};
+use node_replica::{LocalShards, ReadError, RoutedParts, Scope, ShardView, route_read};
 use tokio::time::sleep;
 
 use crate::peer_schemas::PeerSchemas;
-use crate::quorum::Quorum;
+use crate::quorum::{Quorum, needs_one_replica};
 use crate::remote_replicas::RemoteReplicas;
 
 /// The longest wait for the schema; long enough for the first heartbeats of all peers.
@@ -24,31 +26,62 @@ pub(crate) struct DroppedIndexGuard {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) remote: Rc<RemoteReplicas>,
     pub(crate) schemas: PeerSchemas,
+    pub(crate) clock: Arc<NodeClock>,
     /// The leader of group 0; nil while none is known.
     pub(crate) leader: Box<dyn Fn() -> HostId>,
 }
 
 impl DroppedIndexGuard {
-    /// The leader, and not a majority of the voters: they may have changed unknown to this node.
+    /// Whether the leader and half of the members vouch for the schema. A majority alone may not be one of the voters, which can
+    /// have changed unknown to this node; a leader alone may have been deposed while it was paused or cut off.
     fn hears_leader(&self, state: &ShardView) -> bool {
-        let leader = (self.leader)();
-        leader == state.local.host_id || self.schemas.knows(leader) && self.remote.is_up(leader)
+        let (leases, now) = (self.schemas.leases(), self.clock.monotonic());
+        let version = state.schema.version();
+        let vouches = |host| host == state.local.host_id || leases.vouches(host, &version, now);
+        let (mut members, mut vouching) = (0_usize, 0);
+        for host in members_of(state) {
+            members += 1;
+            vouching += usize::from(vouches(host));
+        }
+        vouches((self.leader)()) && 2 * vouching >= members
     }
 
-    /// Whether the leader, or without one all nodes that are up, are known to have no newer schema.
-    pub(super) fn is_schema_current(&self, state: &ShardView) -> bool {
-        let is_accounted_for = |host| {
-            host == state.local.host_id || self.schemas.knows(host) || !self.remote.is_up(host)
-        };
-        let mut hosts = state.topology.present().map(|(host, _)| host);
+    /// Whether each member that is not marked down vouches for the schema.
+    fn hears_all_live(&self, state: &ShardView) -> bool {
+        let (leases, now) = (self.schemas.leases(), self.clock.monotonic());
+        members_of(state).all(|host| {
+            host == state.local.host_id
+                || !self.remote.is_up(host)
+                || leases.vouches(host, &state.schema.version(), now)
+        })
+    }
+
+    /// Whether a read at this level may trust the schema. One replica promises nothing about what other nodes have done, so a node
+    /// that is cut off goes on with its index; it gives that up only when it knows better.
+    fn is_schema_current(&self, state: &ShardView, level: Consistency) -> bool {
         !self.schemas.is_ahead_of(state)
-            && (self.hears_leader(state) || hosts.all(is_accounted_for))
+            && (needs_one_replica(level) || self.hears_leader(state) || self.hears_all_live(state))
     }
 
-    /// Waits a little for that, which is cheaper than the scan that must otherwise answer.
-    pub(super) async fn await_schema(&self, timeout: Duration) -> bool {
+    /// Whether a read must wait for the schema, and scan if that does not come. At ONE it does so only if a scan can succeed.
+    pub(super) fn must_wait(
+        &self,
+        state: &ShardView,
+        table: &Table,
+        command: &ReadCommand,
+        level: Consistency,
+    ) -> bool {
+        let can_scan = || {
+            let parts = route_read(state, table, command, Scope::Several);
+            parts.is_ok_and(|parts| self.check_quorums(state, table, &parts, level).is_ok())
+        };
+        !self.is_schema_current(state, level) && (!needs_one_replica(level) || can_scan())
+    }
+
+    /// Waits a little for the schema, which is cheaper than the scan that must otherwise answer.
+    pub(super) async fn await_schema(&self, level: Consistency, timeout: Duration) -> bool {
         let current = async {
-            while !self.is_schema_current(&self.local.state()) {
+            while !self.is_schema_current(&self.local.state(), level) {
                 sleep(SCHEMA_POLL).await;
             }
         };
@@ -73,6 +106,16 @@ impl DroppedIndexGuard {
         if self.hears_leader(state) {
             return Ok(());
         }
+        self.check_quorums(state, table, parts, level)
+    }
+
+    fn check_quorums(
+        &self,
+        state: &ShardView,
+        table: &Table,
+        parts: &RoutedParts,
+        level: Consistency,
+    ) -> Result<(), ReadError> {
         let mut quorums = parts
             .hosts()
             .filter_map(|part| Quorum::for_table(state, table, level, part.hosts.iter().copied()));
@@ -80,4 +123,10 @@ impl DroppedIndexGuard {
             .try_for_each(|quorum| quorum.check_alive(|host| self.remote.is_up(host)))
             .map_err(ReadError::Unavailable)
     }
+}
+
+/// The nodes that can have replicas and take writes.
+fn members_of(state: &ShardView) -> impl Iterator<Item = HostId> {
+    let hosts = state.topology.present().map(|(host, _)| host);
+    hosts.filter(|host| state.topology.is_member(*host) && !state.topology.is_excluded(*host))
 }

@@ -64,13 +64,10 @@ impl PagedReader {
             let level = options.level;
             let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
             let mut lookup = IndexLookup::of(&state, &table, &command);
-            if lookup.is_some()
-                && !needs_one_replica(level)
-                && !dropped_index.is_schema_current(&state)
-            {
+            if lookup.is_some() && dropped_index.must_wait(&state, &table, &command, level) {
                 drop(state);
                 let is_current =
-                    Box::pin(dropped_index.await_schema(deadline.at.remaining())).await;
+                    Box::pin(dropped_index.await_schema(level, deadline.at.remaining())).await;
                 state = local.state();
                 lookup = IndexLookup::of(&state, &table, &command).filter(|_| is_current);
             }

@@ -30,6 +30,7 @@ pub(super) struct Heartbeats {
     /// A node is back, or reports another phase, generation or schema version.
     has_changed: Notify,
     pub(super) hellos: Hellos,
+    pub(super) schemas: PeerSchemas,
     /// This node's own [`Heartbeat::clean_version`].
     clean_version: Cell<Option<i64>>,
 }
@@ -37,7 +38,11 @@ pub(super) struct Heartbeats {
 impl Heartbeats {
     /// Takes the body of a heartbeat. The error is the text for its sender.
     pub(super) fn record(&self, host: HostId, bytes: &[u8], now: Duration) -> Result<(), String> {
-        let heartbeat = body::from_bytes(bytes).map_err(|bad| bad.to_string())?;
+        let heartbeat: Heartbeat = body::from_bytes(bytes).map_err(|bad| bad.to_string())?;
+        if let Some((high, low)) = heartbeat.schema_version {
+            self.schemas
+                .note_heartbeat(host, Uuid::from_u64_pair(high, low), now);
+        }
         if self.monitor.borrow_mut().record(host, heartbeat, now) {
             self.has_changed.notify_one();
         }

@@ -300,7 +300,7 @@ impl ControlRpc {
             down: Published::new(BTreeSet::new()),
             reports: Published::new(BTreeMap::new()),
             clock_skews: Published::new(None),
-            schemas: Default::default(),
+            schemas: self.heartbeats.schemas.clone(),
             events,
         }
     }

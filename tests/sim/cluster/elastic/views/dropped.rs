@@ -5,7 +5,9 @@ use cql_protocol::OutgoingParameters;
 use cql_schema::IndexTarget;
 use cql_types::Consistency::{One, Quorum};
 use cql_types::{CqlType, PartitionKey};
+use node_cluster::ClusterState;
 use node_env::InjectedBugs;
+use node_env::injection::Action;
 use rstest::rstest;
 use tokio::time::sleep;
 
@@ -24,6 +26,25 @@ enum Then {
     Restarts,
 }
 
+/// A value whose index partition this node has, and a key whose row it has not.
+fn indexed_here_and_stored_elsewhere(state: &ClusterState) -> (i32, i32) {
+    let (base, index) = (
+        state.schema.table("k", "t").unwrap(),
+        state.views().next().unwrap(),
+    );
+    let is_indexed_there = |a: &i32| {
+        let key = index_partition(&CqlType::Int, IndexTarget::Whole, &[&a.to_be_bytes()]).unwrap();
+        state.owner(index.id, index.token(&key)).is_some()
+    };
+    let is_stored_elsewhere = |p: &i32| {
+        let key = PartitionKey::from_components(&[&p.to_be_bytes()]).unwrap();
+        state.owner(base.id, base.token(&key)).is_none()
+    };
+    let a = (0..100).find(is_indexed_there).unwrap();
+    let p = (0..100).find(is_stored_elsewhere).unwrap();
+    (a, p)
+}
+
 #[rstest]
 fn a_node_that_is_cut_off_gives_no_partial_answer_from_it(
     #[values(Then::Nothing, Then::ReachesFollower, Then::Restarts)] then: Then,
@@ -32,21 +53,7 @@ fn a_node_that_is_cut_off_gives_no_partial_answer_from_it(
         let mut cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
         cluster.stop_balancer().await;
         let state = cluster.node(3).state();
-        let (base, index) = (
-            state.schema.table("k", "t").unwrap(),
-            state.views().next().unwrap(),
-        );
-        let is_indexed_there = |a: &i32| {
-            let key =
-                index_partition(&CqlType::Int, IndexTarget::Whole, &[&a.to_be_bytes()]).unwrap();
-            state.owner(index.id, index.token(&key)).is_some()
-        };
-        let is_stored_elsewhere = |p: &i32| {
-            let key = PartitionKey::from_components(&[&p.to_be_bytes()]).unwrap();
-            state.owner(base.id, base.token(&key)).is_none()
-        };
-        let a = (0..100).find(is_indexed_there).unwrap();
-        let p = (0..100).find(is_stored_elsewhere).unwrap();
+        let (a, p) = indexed_here_and_stored_elsewhere(&state);
         let select = format!("SELECT p FROM k.t WHERE a = {a} ALLOW FILTERING");
 
         isolate(&cluster.network, 3);
@@ -103,5 +110,48 @@ fn a_node_that_is_behind_answers_by_a_scan(#[values(false, true)] catches_up: bo
         cut(!catches_up);
         let select = "SELECT p FROM k.t WHERE a = 1 ALLOW FILTERING";
         assert_eq!(stale.run(Quorum, select).await, [7]);
+    });
+}
+
+/// It has not marked the others down yet, and has the index partition but not the row.
+#[rstest]
+fn a_node_that_has_just_been_cut_off_gives_no_partial_answer(
+    #[values(0, 150, 300, 450)] millis: u32,
+) {
+    run(1, async {
+        let cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
+        cluster.stop_balancer().await;
+        let leader = cluster.node(cluster.leader().await);
+        let stale = cluster.node(1 + leader.number % 3);
+        let (a, p) = indexed_here_and_stored_elsewhere(&stale.state());
+        sleep(SECOND * millis / 1_000).await;
+        isolate(&cluster.network, stale.number);
+        // The earliest moment at which a DROP can return without that node.
+        let dropping = leader.run(One, "DROP INDEX k.on_a");
+        let reading = async {
+            sleep(SECOND * 3 / 2).await;
+            leader.run(Quorum, &insert(p, 0, a)).await;
+            let select = format!("SELECT p FROM k.t WHERE a = {a} ALLOW FILTERING");
+            stale.request(Quorum, &select).await.unwrap_err();
+        };
+        tokio::join!(dropping, reading);
+    });
+}
+
+/// It reaches all replicas, and hears of a newer schema that it cannot get.
+#[test]
+fn a_node_that_knows_it_is_behind_scans_at_one_too() {
+    run(1, async {
+        let cluster = Cluster::with_views(InjectedBugs::NONE, 3, 1, &[INDEX]).await;
+        cluster.stop_balancer().await;
+        let leader = cluster.node(cluster.leader().await);
+        let stale = cluster.node(1 + leader.number % 3);
+        let (a, p) = indexed_here_and_stored_elsewhere(&stale.state());
+        stale.inject("rpc_receive_group0", Action::Fail);
+        leader.run(One, "DROP INDEX k.on_a").await;
+        leader.run(One, &insert(p, 0, a)).await;
+        assert_eq!(stale.state().views().count(), 1);
+        let select = format!("SELECT p FROM k.t WHERE a = {a} ALLOW FILTERING");
+        assert_eq!(stale.run(One, &select).await, [p]);
     });
 }
