@@ -22,7 +22,7 @@ use crate::counters::CoordinatorCounters;
 use crate::quorum::{Quorum, Verdict};
 use crate::remote_replicas::{RemoteReplicas, addresses};
 
-/// How long reads contact a replica last whose read repair has failed.
+/// How long reads contact a replica last that hangs, or whose read repair has failed.
 const REPAIR_BACKOFF: Duration = Duration::from_secs(10);
 
 /// Reads partitions from as many replicas as a consistency level needs.
@@ -34,7 +34,7 @@ pub(crate) struct ReplicatedReader {
     pub(super) bugs: InjectedBugs,
     pub(super) clock: Arc<NodeClock>,
     pub(super) speculation: RefCell<Speculation>,
-    /// Replicas whose read repair has failed, and until when reads contact them last.
+    /// Replicas that hang or whose read repair has failed, and until when reads contact them last.
     unrepaired: RefCell<BTreeMap<HostId, Deadline>>,
 }
 
@@ -138,7 +138,7 @@ impl ReplicatedReader {
         let mut contacted = SmallVec::<[HostId; 3]>::new();
         let mut pending = FuturesUnordered::new();
         let (mut responses, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
-        let mut delay = self.speculation_delay(read);
+        let (mut delay, mut retry) = (self.speculation_delay(read), None);
         // One timer: first for a slow replica, then for the end. That comes before the page gives up, which
         // knows nothing of who has responded.
         let end = read.deadline.instant();
@@ -173,6 +173,7 @@ impl ReplicatedReader {
                     if let Some(host) = read.hosts.iter().find(is_spare)
                         && (is_always || self.speculation.borrow_mut().try_speculate())
                     {
+                        retry = (!is_always).then(|| (self.clock.monotonic(), contacted.len()));
                         self.counters.speculative_reads.add(1);
                         self.local.note(|| "A replica is slow: sending a speculative retry".to_owned());
                         pending.push(send(*host, ReadKind::Rows));
@@ -214,11 +215,36 @@ impl ReplicatedReader {
             "a read has more responses than requests, or more requests than replicas"
         );
         if read.may_speculate {
-            self.speculation
-                .borrow_mut()
-                .record(self.clock.monotonic() - began + read.waited);
+            let retry = retry.and_then(|(at, earlier)| Some((at, contacted.get(..earlier)?)));
+            let responded = responses.iter().map(|(host, _)| *host);
+            self.record_read(began.saturating_sub(read.waited), retry, responded);
         }
         Ok(responses)
+    }
+
+    /// Learns from a read that has succeeded. `retry` is when it sent a speculative retry, with the replicas that it had asked before.
+    fn record_read(
+        &self,
+        mut began: Duration,
+        retry: Option<(Duration, &[HostId])>,
+        responded: impl Iterator<Item = HostId> + Clone,
+    ) {
+        let mut speculation = self.speculation.borrow_mut();
+        for host in responded.clone() {
+            speculation.record_response(host);
+        }
+        if let Some((retried_at, asked)) = retry {
+            for host in asked {
+                if !responded.clone().any(|other| other == *host) {
+                    began = retried_at;
+                    // Retries are rationed, so most reads would time out if it stayed their first choice.
+                    if speculation.record_miss(*host) {
+                        self.mark_unrepaired(*host);
+                    }
+                }
+            }
+        }
+        speculation.record(self.clock.monotonic() - began);
     }
 
     pub(super) fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
@@ -232,7 +258,7 @@ impl ReplicatedReader {
     }
 
     /// The nodes that live: this one first, and those of this data center and rack before others. Last come those that
-    /// have failed a read repair lately.
+    /// have hung or failed a read repair lately.
     pub(crate) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
         let state = self.local.state();
         let local = &state.local;

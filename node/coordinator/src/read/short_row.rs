@@ -115,7 +115,9 @@ impl PagedReader {
                 return Box::pin(read.run(Some(local.sent))).await;
             }
             let latency = replicated.clock.monotonic() - local.sent.at;
-            replicated.speculation.borrow_mut().record(latency);
+            let mut speculation = replicated.speculation.borrow_mut();
+            speculation.record(latency);
+            speculation.record_response(local.sent.host);
             check_tombstones(&local.rows.stats, &read.limit)?;
             Ok(ReadPage::of(local.rows, LogPosition::NONE))
         })

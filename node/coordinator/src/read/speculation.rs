@@ -1,6 +1,13 @@
 //! Speculative retry: when a read stops waiting for a slow replica and contacts one more. Pure.
+//!
+//! # Invariant
+//! No recorded latency includes the delay of a speculative retry. The delay is a percentile of those latencies, and would
+//! otherwise double again and again while a replica hangs.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use cql_types::HostId;
 
 /// Bucket `n` counts reads below 2^n milliseconds; timers are no finer than the first.
 const BUCKETS: usize = 16;
@@ -18,12 +25,17 @@ const READS_PER_RETRY: u32 = 10;
 /// So many may do it in a row.
 const BURST: u32 = 256;
 
+/// A replica hangs when so many reads in a row have done without it. Far fewer than [`BURST`], so that retries are left.
+const MISSES_MAX: u32 = 32;
+
 /// How long the reads of a shard have taken lately, and how many more replicas they have asked.
 #[derive(Default)]
 pub(crate) struct Speculation {
     reads: [u32; BUCKETS],
     /// Reads that must end until all speculative retries are paid for.
     debt: u32,
+    /// How many reads in a row have done without each replica.
+    misses: BTreeMap<HostId, u32>,
 }
 
 impl Speculation {
@@ -39,6 +51,21 @@ impl Speculation {
             self.reads = self.reads.map(|reads| reads / 2);
         }
         self.debt = self.debt.saturating_sub(1);
+    }
+
+    /// Notes that a replica has responded in time.
+    #[inline]
+    pub(super) fn record_response(&mut self, host: HostId) {
+        if !self.misses.is_empty() {
+            self.misses.remove(&host);
+        }
+    }
+
+    /// Notes that a speculative retry has stood in for a replica. Returns whether that replica hangs.
+    pub(super) fn record_miss(&mut self, host: HostId) -> bool {
+        let misses = self.misses.entry(host).or_default();
+        *misses += 1;
+        *misses >= MISSES_MAX && self.misses.remove(&host).is_some()
     }
 
     /// The time within which so many percent of reads completed, rounded up to a power of two.
