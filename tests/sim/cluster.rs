@@ -16,6 +16,7 @@ mod explicit_table_ids;
 mod hanging_replica;
 mod health;
 mod hints;
+mod joins;
 mod large_rows;
 mod membership;
 mod node_identity;

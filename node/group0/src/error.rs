@@ -305,6 +305,11 @@ pub enum StartError {
     #[error("{0}: the commit log disk is too slow")]
     SlowDisk(RaftTimeout),
     /// The join has made no progress for as long as a change may take.
-    #[error("{0}; restart this node when the other nodes are back")]
-    JoinTimeout(RaftTimeout),
+    #[error("{timeout}: {wait}; restart this node when the other nodes are back")]
+    JoinTimeout {
+        /// As group 0 sees it.
+        timeout: RaftTimeout,
+        /// The node that it has waited for, and the reason.
+        wait: String,
+    },
 }

@@ -39,6 +39,7 @@ use crate::command::Command;
 use crate::context::Context;
 use crate::error::{FatalError, LogRegression, RaftTimeout};
 use crate::event::{Effect, Event, Output};
+use crate::join_wait::{SeedReason, asks_why, with_group};
 use crate::message::{Body, Message, Rejected, Status};
 use crate::peers::{DOWN_TICKS, PeerCheck, Peers, other_nodes};
 use crate::raft_group::{NO_GROUP, RaftGroup};
@@ -76,6 +77,7 @@ pub(crate) struct Group0 {
     snapshot_receiver: SnapshotReceiver,
     snapshot_sender: SnapshotSender,
     status: StatusReporter,
+    seed_reason: SeedReason,
     /// Messages whose entries wait for the next frame.
     inbox: VecDeque<(HostId, Bytes)>,
     persisting: Option<PendingPersist>,
@@ -105,6 +107,7 @@ impl Group0 {
             snapshot_receiver: SnapshotReceiver::new(awaiting, now.0),
             snapshot_sender: SnapshotSender::default(),
             status: StatusReporter::default(),
+            seed_reason: SeedReason::default(),
             inbox: VecDeque::new(),
             persisting: None,
             out: Output::default(),
@@ -290,8 +293,10 @@ impl Group0 {
                 && let Some(contact) = awaiting.next_contact()
             {
                 let (versions, now) = (&self.machine.versions, self.now.for_peers());
-                let request =
-                    JoinRequest::new(&state.local, versions.release, versions.features, now);
+                let request = JoinRequest {
+                    asks_why: asks_why(tick),
+                    ..JoinRequest::new(&state.local, versions.release, versions.features, now)
+                };
                 self.out.send(contact, Body::Join(request));
             }
         } else if tick.is_multiple_of(STATUS_TICKS) {
@@ -612,9 +617,8 @@ impl Group0 {
         let is_same_group = message.group == self.raft.id;
         let is_member = is_same_group && has_tables;
         match message.body {
-            Body::Join(request) if has_tables => {
-                self.with_changes(|changes, cx| handle_join_request(from, request, changes, cx));
-            }
+            Body::Join(request) => self.on_join_request(from, request),
+            Body::Waiting(reason) => self.seed_reason.0 = Some((reason, now.tick)),
             Body::Admitted if self.raft.id == NO_GROUP => {
                 self.raft.id = message.group;
                 self.fetch_snapshot(from, 0);
@@ -648,8 +652,7 @@ impl Group0 {
             Body::Raft(message) if is_member => self.raft.receive(from, message),
             Body::Propose(command) if is_member => self.on_forwarded_command(from, command),
             Body::Status(status) if is_member => self.on_status(from, status),
-            Body::Join(_)
-            | Body::Admitted
+            Body::Admitted
             | Body::Rejected(_)
             | Body::SnapshotChunk(_)
             | Body::SnapshotRequest(_)
@@ -659,6 +662,39 @@ impl Group0 {
             | Body::Load(_) => {}
         }
         Ok(())
+    }
+
+    fn on_join_request(&mut self, from: HostId, request: JoinRequest) {
+        let asks_why = request.asks_why;
+        let reason = if self.snapshot_receiver.is_awaiting() {
+            Some("that node is still fetching the group 0 tables itself")
+        } else {
+            self.with_changes(|changes, cx| handle_join_request(from, request, changes, cx))
+        };
+        if let Some(reason) = reason.filter(|_| asks_why) {
+            let reason = self.with_group(reason);
+            self.out.send(from, Body::Waiting(reason));
+        }
+    }
+
+    fn with_group(&self, reason: &str) -> String {
+        let state = self.machine.state();
+        let down = self.peers.down(state, self.now.tick);
+        with_group(reason, &state.topology, self.leader(), down)
+    }
+
+    /// What this node waits for while it joins. It has no topology at first, so `name` names the nodes that it asks.
+    pub(crate) fn join_wait(&self, name: impl Fn(HostId) -> String) -> String {
+        let Some(awaiting) = &self.snapshot_receiver.awaiting else {
+            return self.with_group("the leader has yet to make this node a member");
+        };
+        match awaiting.contacts.front().map(|host| name(*host)) {
+            None => "this node knows no member, and waits for one to connect to it".to_owned(),
+            Some(seed) if self.raft.id == NO_GROUP => {
+                self.seed_reason.describe(&seed, self.now.tick)
+            }
+            Some(member) => format!("node {member} has yet to send the schema and the topology"),
+        }
     }
 
     fn on_forwarded_command(&mut self, from: HostId, command: Bytes) {

@@ -48,6 +48,7 @@ mod features;
 pub mod fuzz;
 mod group;
 mod handle;
+mod join_wait;
 mod log_retention;
 mod membership;
 mod message;

@@ -51,6 +51,8 @@ pub(crate) enum Body {
     SnapshotChunk(SnapshotChunk),
     /// Asks to join; repeated until there is a response.
     Join(JoinRequest),
+    /// What a join request waits for, as text for the operator. Only a node that has asked for it gets it.
+    Waiting(String),
     /// The receiver may fetch a snapshot of this group.
     Admitted,
     /// The receiver must not join, or is no member any more.
@@ -203,6 +205,7 @@ impl Message {
             // An earlier release would ignore what it asks for; this it drops.
             Body::Join(request) if request.needs_migration() => 9,
             Body::Join(_) => 6,
+            Body::Waiting(_) => 12,
             Body::Admitted => 7,
             Body::Rejected(_) => 8,
             Body::Load(_) => 10,
@@ -219,6 +222,7 @@ impl Message {
             Body::SnapshotRequest(request) => write(&mut out, request),
             Body::SnapshotChunk(chunk) => write(&mut out, chunk),
             Body::Join(request) => write(&mut out, request),
+            Body::Waiting(reason) => write(&mut out, reason),
             Body::Admitted => {}
             Body::Rejected(rejected) => write(&mut out, rejected),
             Body::Load(load) => write(&mut out, load),
@@ -249,6 +253,7 @@ impl Message {
             4 => Body::SnapshotRequest(read(content)?),
             5 => Body::SnapshotChunk(read(content)?),
             6 | 9 => Body::Join(read(content)?),
+            12 => Body::Waiting(read(content)?),
             7 => Body::Admitted,
             8 => Body::Rejected(read(content)?),
             10 => Body::Load(read(content)?),

@@ -39,6 +39,10 @@ use crate::versions::Versions;
 /// The delay after the node has failed to update its row in the topology. Features wait for that.
 const UPDATE_NODE_RETRY: Duration = Duration::from_secs(60);
 
+/// When a joining node first logs what it waits for, and how often it repeats that.
+const JOIN_WARNING_DELAY: Duration = Duration::from_secs(4);
+const JOIN_WARNING_PERIOD: Duration = Duration::from_secs(5);
+
 /// The longest that dead ranges wait while tablets are in transition.
 const DISCARD_DELAY: Duration = Duration::from_secs(30);
 
@@ -68,6 +72,8 @@ pub struct PeerTransport {
     pub inbox: mpsc::Receiver<(HostId, Bytes)>,
     /// Sends a message to a node, or loses it. Must not wait.
     pub outbox: Outbox,
+    /// The address of a node, for messages to the operator while this node has no topology.
+    pub name: Box<dyn Fn(HostId) -> String>,
 }
 
 /// Sends a message to a node, or loses it.
@@ -82,6 +88,7 @@ impl PeerTransport {
             seeds: Vec::new(),
             inbox,
             outbox: Box::new(|_, _| {}),
+            name: Box::new(|host| host.to_string()),
         }
     }
 }
@@ -251,11 +258,20 @@ impl Group0Task {
     pub async fn join(&mut self) -> Result<(), StartError> {
         let timeout = self.timeouts.load().change;
         let (mut progress, mut deadline) = (self.group0.progress(), Deadline::after(timeout));
+        let mut next_warning = Deadline::after(JOIN_WARNING_DELAY);
         while !self.has_joined() {
+            let wait = || self.group0.join_wait(&self.transport.name);
+            if next_warning.has_passed() {
+                next_warning = Deadline::after(JOIN_WARNING_PERIOD);
+                tracing::warn!("waiting to join the cluster: {}", wait());
+            }
             if progress != self.group0.progress() {
                 (progress, deadline) = (self.group0.progress(), Deadline::after(timeout));
             } else if deadline.has_passed() {
-                return Err(StartError::JoinTimeout(self.group0.timeout("read_barrier")));
+                return Err(StartError::JoinTimeout {
+                    timeout: self.group0.timeout("read_barrier"),
+                    wait: wait(),
+                });
             }
             if let Some(cause) = self.stop_cause() {
                 return Err(StartError::Stopped(cause));

@@ -275,25 +275,29 @@ impl TopologyCoordinator {
     }
 }
 
-/// Responds to a node that wants to join, or queues the change that records its request.
+/// Responds to a node that wants to join, or queues the change that records its request. Returns what the request waits for,
+/// if it gets no response yet.
 pub(crate) fn handle_join_request(
     host: HostId,
     join: JoinRequest,
     changes: &mut PendingChanges,
     cx: &mut Context<'_>,
-) {
+) -> Option<&'static str> {
     let (state, now) = (cx.machine.state(), cx.now);
     let check = |down: &BTreeSet<HostId>| check_join(&join, host, state, down, now.for_peers());
     let down = cx.peers.down(state, now.tick);
     match check(&down) {
         // The node to be replaced is silent and not down yet. The request is repeated until it is one or the other.
         JoinStatus::Rejected(_)
-            if check(&cx.peers.silent(state, now.tick, STATUS_TICKS)) == JoinStatus::New => {}
+            if check(&cx.peers.silent(state, now.tick, STATUS_TICKS)) == JoinStatus::New =>
+        {
+            return Some("the node that it replaces is silent, and not marked down yet");
+        }
         JoinStatus::Pending if has_lost_quorum(cx) => {
             let timeout = cx.raft.timeout("read_barrier");
             cx.out.send(host, Body::rejected(&timeout));
         }
-        JoinStatus::Pending => {}
+        JoinStatus::Pending => return Some("its request is recorded, and waits for the leader"),
         JoinStatus::Admitted => cx.out.send(host, Body::Admitted),
         JoinStatus::Rejected(rejection) if !rejection.is_unknown_node() => {
             cx.out.send(host, Body::rejected(&rejection));
@@ -307,8 +311,10 @@ pub(crate) fn handle_join_request(
                 let kind = ChangeKind::Join(host, Box::new(join), down);
                 changes.enqueue(request(kind, description, cx.now));
             }
+            return Some("its request has yet to be committed");
         }
     }
+    None
 }
 
 /// Tells nodes that they are admitted or have left, without waiting for their next message, and logs who has come and gone.
@@ -345,7 +351,8 @@ fn request(kind: ChangeKind, description: String, now: Now) -> ChangeRequest {
     ChangeRequest {
         kind,
         description,
-        at: now.local,
+        // A join is checked against this time again, so it must be the clock and not the floor of the node's own rows.
+        at: now.for_peers(),
         requester: Requester::Coordinator,
         timeout_ticks: STEP_TICKS,
     }

@@ -52,6 +52,26 @@ impl CallError {
             | Self::BadResponse(_) => true,
         }
     }
+
+    /// Whether the peer has refused the connection because it has another `cluster_name`.
+    #[must_use]
+    pub fn is_other_cluster_name(&self) -> bool {
+        self.rejection_has(" belongs to the cluster \"")
+    }
+
+    /// Whether the peer has refused the connection because it hears this node's host ID from another address.
+    #[must_use]
+    pub fn is_duplicate_host_id(&self) -> bool {
+        self.rejection_has(" have the same host ID ")
+    }
+
+    /// A peer sends its [`Rejection`] as text, so these words are wire format.
+    fn rejection_has(&self, words: &str) -> bool {
+        let Self::NotSent(SendError::Connect(error)) = self else {
+            return false;
+        };
+        matches!(&**error, ConnectError::RejectedByPeer(why) if why.contains(words))
+    }
 }
 
 /// Why a request was not sent. A retry may succeed.

@@ -33,6 +33,7 @@ mod recovery;
 mod recovery_handle;
 mod repair;
 mod rollbacks;
+mod seed_failures;
 mod shard_count;
 mod shards;
 mod shared;

@@ -58,6 +58,9 @@ pub struct JoinRequest {
     /// Those of other dead nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignore_nodes: Vec<String>,
+    /// Whether it wants to be told what its request waits for. Earlier releases neither ask nor answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub asks_why: bool,
 }
 
 /// The status of a node that asks to join.
@@ -184,6 +187,7 @@ impl JoinRequest {
             initial_token: local.join.initial_token.clone(),
             replace: local.join.replace.clone(),
             ignore_nodes: local.join.ignore_nodes.clone(),
+            asks_why: false,
         }
     }
 

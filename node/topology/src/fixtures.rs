@@ -35,6 +35,7 @@ pub(crate) fn request() -> JoinRequest {
         initial_token: None,
         replace: None,
         ignore_nodes: Vec::new(),
+        asks_why: false,
     }
 }
 

@@ -45,6 +45,7 @@ fn samples() -> Vec<Message> {
             initial_token: None,
             replace: None,
             ignore_nodes: Vec::new(),
+            asks_why: false,
             cluster_name: "c".to_owned(),
             data_center: "d".to_owned(),
             rack: "r".to_owned(),
@@ -57,6 +58,7 @@ fn samples() -> Vec<Message> {
             native_port: 9042,
             clock: 13,
         }),
+        Body::Waiting("why".to_owned()),
         Body::Admitted,
         Body::Rejected(Rejected {
             has_left: false,

@@ -15,11 +15,12 @@ use node_config::{Config, Host};
 use node_env::{Deadline, Env, Published};
 use node_group0::{Discovery, DiscoveryOutcome};
 use node_local::LocalFrame;
-use node_rpc::{Hello, Peer, Peers, verb};
-use system_tables::TableError;
+use node_rpc::{CallError, Hello, Peer, Peers, verb};
 use system_tables::system::{discovery, peers};
 
+use super::error::{BootContext as _, BootError};
 use super::open::Opened;
+use super::seed_failures::{SeedFailure, SeedFailures};
 
 /// Between two rounds of questions for the cluster.
 const ROUND_PERIOD: Duration = Duration::from_millis(100);
@@ -29,6 +30,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often the log says whom a new node waits for.
 const WARNING_PERIOD: Duration = Duration::from_secs(10);
+
+/// How long peers may take to forget the former address of a node that has moved.
+const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Between two searches for members that are down: the first time, and at most.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
@@ -86,6 +90,7 @@ impl DiscoveryClient {
             key: "peers".to_owned(),
         };
         let mut next_warning = Deadline::after(RESPONSE_TIMEOUT);
+        let mut failures = SeedFailures::default();
         loop {
             let stored = discovery::read(&opened.system_cache, &key)?;
             self.discovery.borrow_mut().learn(
@@ -94,7 +99,7 @@ impl DiscoveryClient {
                     .map(|row| (row.ip_addr, self.address_book.storage_port).into()),
             );
             let unknown_names = self.resolve_seeds(config, env).await;
-            self.query_all().await;
+            let round = self.query_all().await;
             let mut frame = LocalFrame::on(&opened.system_cache);
             for (host, address) in self.discovery.borrow().addresses() {
                 let row = discovery::Row {
@@ -120,6 +125,8 @@ impl DiscoveryClient {
                 Some(DiscoveryOutcome::CreateCluster) => return Ok(None),
                 None => {}
             }
+            let founder = self.discovery.borrow().addresses().min();
+            failures.record(round, founder.is_some() || !unknown_names.is_empty())?;
             let (pending, _) = self.discovery.borrow().pending_requests();
             if pending.is_empty() {
                 // Another one is to found the cluster.
@@ -127,13 +134,17 @@ impl DiscoveryClient {
             }
             if next_warning.has_passed() {
                 next_warning = Deadline::after(WARNING_PERIOD);
-                tracing::warn!(
-                    unresponsive = ?pending,
-                    unresolved = ?unknown_names,
-                    "waiting for other nodes: a new cluster forms only when all seeds, and all nodes \
-                     discovered by an earlier start, have responded; empty the workdir to forget the \
-                     latter"
-                );
+                let silent = Vec::from_iter(failures.describe().chain(unknown_names));
+                match founder.filter(|_| silent.is_empty()) {
+                    Some((_, address)) => tracing::warn!(
+                        "waiting for other nodes: node {address} is to create the cluster, and its log says what it waits for"
+                    ),
+                    None => tracing::warn!(
+                        "waiting for other nodes: {}; a new cluster forms only when all seeds, and all nodes \
+                         discovered by an earlier start, have responded; empty the workdir to forget the latter",
+                        silent.join(", ")
+                    ),
+                }
             }
             tokio::time::sleep(ROUND_PERIOD).await;
         }
@@ -141,19 +152,42 @@ impl DiscoveryClient {
 
     /// Calls the members that an old node knows, until one answers or none does. Their hellos may reveal an older copy, which
     /// must not start group 0: as the only voter it would commit entries in the place of those that it has forgotten.
-    pub(super) async fn ping_members(&self, opened: &Opened) -> Result<(), TableError> {
-        let deadline = Deadline::after(RESPONSE_TIMEOUT);
-        let members = peers::scan(&opened.system_cache)?.into_iter();
-        let calls = members.map(|(key, row)| {
-            let peer = Peer {
-                address: (key.peer, self.address_book.storage_port).into(),
-                host_id: row.host_id.map(HostId),
-            };
-            self.peers.call(peer, &verb::ECHO, b"", deadline)
-        });
-        let mut calls = FuturesUnordered::from_iter(calls);
-        while let Some(Err(_)) = calls.next().await {}
+    ///
+    /// They may also say that this node runs at another address. A copy must not serve then, as its writes would reach nobody.
+    pub(super) async fn ping_members(&self, opened: &Opened) -> Result<(), BootError> {
+        let members = peers::scan(&opened.system_cache).context("discover the cluster")?;
+        let members = Vec::from_iter(members.into_iter().map(|(key, row)| Peer {
+            address: (key.peer, self.address_book.storage_port).into(),
+            host_id: row.host_id.map(HostId),
+        }));
+        let give_up_at = Deadline::after(DUPLICATE_TIMEOUT);
+        while let Some(duplicate) = self.ping(&members).await {
+            if give_up_at.has_passed() {
+                return Err(BootError {
+                    action: "use the data directory",
+                    why: format!(
+                        "{}, or stop the other node first if this one is to take its place",
+                        connection_failure(&duplicate)
+                    ),
+                });
+            }
+            tokio::time::sleep(ROUND_PERIOD).await;
+        }
         Ok(())
+    }
+
+    /// The refusal of a member that hears this node from another address, unless some member accepts it.
+    async fn ping(&self, members: &[Peer]) -> Option<CallError> {
+        let deadline = Deadline::after(RESPONSE_TIMEOUT);
+        let call = |peer: &Peer| self.peers.call(*peer, &verb::ECHO, b"", deadline);
+        let mut calls = FuturesUnordered::from_iter(members.iter().map(call));
+        let mut duplicate = None;
+        while let Some(response) = calls.next().await {
+            duplicate = Some(response.err()?)
+                .filter(CallError::is_duplicate_host_id)
+                .or(duplicate);
+        }
+        duplicate
     }
 
     /// Looks for members that are down at other addresses; never ends. One that has moved calls the others, but when all have, as
@@ -231,26 +265,42 @@ impl DiscoveryClient {
         unknown
     }
 
-    async fn query_all(&self) {
+    /// Asks all that have not responded yet; gives those that still have not.
+    async fn query_all(&self) -> BTreeMap<SocketAddr, SeedFailure> {
         let (pending, request) = self.discovery.borrow().pending_requests();
-        join_all(pending.iter().map(|address| self.query(*address, &request))).await;
+        let queries = pending.iter().map(async |address| {
+            let failure = self.query(*address, &request).await.err()?;
+            tracing::debug!(%address, why = failure.why, "no response from seed yet");
+            Some((*address, failure))
+        });
+        join_all(queries).await.into_iter().flatten().collect()
     }
 
-    async fn query(&self, address: SocketAddr, request: &[u8]) {
+    async fn query(&self, address: SocketAddr, request: &[u8]) -> Result<(), SeedFailure> {
         let peer = Peer {
             address,
             host_id: None,
         };
         let deadline = Deadline::after(RESPONSE_TIMEOUT);
         let call = self.peers.call(peer, &verb::DISCOVER, request, deadline);
-        let response = call.await.map_err(|error| error.to_string());
-        let handled = response.and_then(|response| {
-            let mut discovery = self.discovery.borrow_mut();
-            let handled = discovery.handle_response(address, &response);
-            handled.map_err(|bad| bad.to_string())
-        });
-        if let Err(why) = handled {
-            tracing::debug!(%address, why, "no response from seed yet");
-        }
+        let response = call.await.map_err(|error| SeedFailure {
+            why: connection_failure(&error),
+            has_other_name: error.is_other_cluster_name(),
+        })?;
+        let mut discovery = self.discovery.borrow_mut();
+        let handled = discovery.handle_response(address, &response);
+        handled.map_err(|bad| SeedFailure {
+            why: bad.to_string(),
+            has_other_name: false,
+        })
+    }
+}
+
+/// Why a call has failed, without what became of its request: these calls change nothing.
+fn connection_failure(error: &CallError) -> String {
+    if let CallError::NotSent(why) = error {
+        why.to_string()
+    } else {
+        error.to_string()
     }
 }

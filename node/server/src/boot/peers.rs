@@ -247,7 +247,7 @@ impl ControlRpc {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
         self.discovery.borrow_mut().mark_member();
         let pinged = self.discovery_client().ping_members(opened).await;
-        pinged.context("discover the cluster")?;
+        pinged?;
         let membership = self.endpoint.membership();
         if membership.lost_generation().is_some() || membership.superseded_by().is_some() {
             // The guard is storing its refusal.
@@ -313,6 +313,11 @@ impl ControlRpc {
             inbox,
             ..
         } = self;
+        let names = Rc::clone(&address_book);
+        let name = Box::new(move |host: HostId| match names.peer(host) {
+            Some(peer) => peer.address.ip().to_string(),
+            None => host.to_string(),
+        });
         let outbox: Outbox = Box::new(move |to, message| match address_book.peer(to) {
             Some(peer) => peers.notify(peer, &verb::GROUP0, &message),
             None => tracing::debug!(%to, "dropping a Raft message: the node's address is unknown"),
@@ -321,6 +326,7 @@ impl ControlRpc {
             seeds: Vec::from_iter(seed),
             inbox,
             outbox,
+            name,
         }
     }
 }

@@ -1,0 +1,57 @@
+//! What a joining node waits for. Pure.
+//!
+//! # Invariant
+//! Every wait of a join has a text that names the node that is waited for, and the reason. Until the new node is admitted, only
+//! its seed knows the reason, so it asks that node.
+
+use std::collections::BTreeSet;
+
+use cql_types::HostId;
+use node_cluster::Topology;
+
+/// A node asks why after so many ticks, and then at this interval. An ordinary join is over before.
+const ASK_TICKS: u64 = 10;
+
+/// A reason counts for so many ticks; after that the seed is silent.
+const REASON_TICKS: u64 = 3 * ASK_TICKS;
+
+/// Whether the join request of this tick asks for the reason.
+pub(crate) fn asks_why(tick: u64) -> bool {
+    tick > ASK_TICKS && tick.is_multiple_of(ASK_TICKS)
+}
+
+/// The last reason that the seed has given, and the tick at which it came.
+#[derive(Debug, Default)]
+pub(crate) struct SeedReason(pub(crate) Option<(String, u64)>);
+
+impl SeedReason {
+    /// The wait of a node that is not admitted yet.
+    pub(crate) fn describe(&self, seed: &str, tick: u64) -> String {
+        match &self.0 {
+            Some((reason, at)) if tick < at + REASON_TICKS => {
+                format!("node {seed} has not admitted this node yet: {reason}")
+            }
+            Some(_) | None => format!(
+                "node {seed} does not answer the join request; check that it runs and can connect to this node, and read its log"
+            ),
+        }
+    }
+}
+
+/// Adds the leader and the nodes that are down to a reason: each step of a join needs the leader, and a quorum.
+pub(crate) fn with_group(
+    reason: &str,
+    topology: &Topology,
+    leader: Option<HostId>,
+    down: BTreeSet<HostId>,
+) -> String {
+    let leader = topology
+        .format_addresses(leader)
+        .map_or("group 0 has no leader".to_owned(), |leader| {
+            format!("node {leader} leads group 0")
+        });
+    match topology.format_addresses(down) {
+        Some(down) => format!("{reason}; {leader}, and these nodes are down: {down}"),
+        None => format!("{reason}; {leader}"),
+    }
+}
