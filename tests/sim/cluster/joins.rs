@@ -1,14 +1,11 @@
 //! A new node joins, or says which node keeps it out and why.
 
-use std::time::Duration;
-
-use node_config::{Host, Seed, Seeds};
 use node_env::files::Crash;
 use node_env::injection::Action;
 use node_env::{Clock as _, SeededRng};
 use node_rpc::simulation::SimNetwork;
 use rstest::rstest;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::membership::kill;
 use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of};
@@ -92,37 +89,5 @@ fn a_copy_of_a_running_node_does_not_serve() {
         (copy.sim.files, copy.disk) = (original.sim.files.copy(), original.disk.copy());
         let why = refusal(&mut copy).await;
         assert!(why.contains("have the same host ID"), "{why}");
-    });
-}
-
-/// A machine that is no test bed by its address, and whose only seed is the first one.
-fn remote_machine(network: &SimNetwork, number: u8, seed: u64) -> Machine {
-    let mut machine = Machine::in_network(network, number, seed);
-    let [own, first] = [number, 1].map(|number| [10, 0, 0, number].into());
-    let (identity, options) = (
-        &mut machine.options.identity,
-        &mut machine.options.config.options,
-    );
-    (identity.listen_address, options.listen_address) = (own, Host::Address(own));
-    options.seeds = Seeds(vec![Seed {
-        host: Host::Address(first),
-        port: None,
-    }]);
-    machine
-}
-
-#[rstest]
-fn a_wiped_node_that_is_its_own_seed_never_serves(#[values(0, 130, 260, 390)] millis: u64) {
-    run(1, async {
-        let network = SimNetwork::new(SeededRng::new(millis));
-        let first = Member::start(1, remote_machine(&network, 1, 1)).await;
-        let second = remote_machine(&network, 2, 1);
-        let clock = &second.sim.clock;
-        clock.jump_wall_micros(first.machine.sim.clock.wall_micros() - clock.wall_micros());
-        let _second = Member::start(2, second).await;
-        kill(first).await;
-        sleep(HEAL_TIMEOUT + Duration::from_millis(millis)).await;
-        let why = refusal(&mut remote_machine(&network, 1, 2)).await;
-        assert!(why.contains("has created a second cluster"), "{why}");
     });
 }

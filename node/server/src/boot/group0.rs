@@ -6,10 +6,10 @@ use std::time::Duration;
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
 use node_config::Config;
-use node_env::{Deadline, Env, InjectionPoint, Published};
+use node_env::{Env, InjectionPoint, Published};
 use node_group0::{
     Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, Reports, SchemaListener,
-    Versions, group_id,
+    Versions,
 };
 use node_local::SpaceAllocator;
 use node_query::Events;
@@ -22,9 +22,6 @@ use super::open::Opened;
 
 /// How long a node that comes back waits for the others to tell it what it has missed.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// Members call a node that is down at least every 1.5 s: with its next heartbeat after the longest pause between two connections.
-const FORMER_PEERS_WAIT: Duration = Duration::from_secs(2);
 
 /// The Raft log, and the state that it publishes.
 pub(super) struct StartedGroup0 {
@@ -45,8 +42,6 @@ pub(super) async fn start(
         impl FnOnce(&Group0Handle) -> Result<(), BootError>,
     ),
 ) -> Result<StartedGroup0, BootError> {
-    let group = group_id(&opened.system_cache).context("start group 0")?;
-    let is_founder = group.is_none() && transport.seeds.is_empty();
     let parts = Group0Deps {
         store: opened.store,
         system_cache: opened.system_cache,
@@ -71,25 +66,12 @@ pub(super) async fn start(
         // A table that was dropped meanwhile would take writes, and forget them.
         running.catch_up(CATCH_UP_TIMEOUT).await;
     }
-    if is_founder {
-        await_former_peers(env, &published.load().local).await;
-    }
     check_not_ended(env)?;
     Ok(StartedGroup0 {
         running,
         handle,
         published,
     })
-}
-
-/// Holds back a node that has just created a cluster, until the members of a cluster that has a node at its address would have
-/// called. The membership guard then ends it before it has acknowledged a write or admitted a node. A node on a loopback address
-/// does not wait: such clusters are for tests, which start many.
-async fn await_former_peers(env: &Env, local: &LocalNode) {
-    if !local.listen_address.is_loopback() {
-        let wait = Deadline::after(FORMER_PEERS_WAIT);
-        let _is_refused = wait.run(env.fail_stop.ended()).await;
-    }
 }
 
 /// Ends the start of a simulated node where a real process has exited.
