@@ -109,8 +109,9 @@ async fn killing_one_node_and_all_loses_nothing_acknowledged() {
         nodes.iter_mut().for_each(Node::kill);
     })
     .await;
-    assert!(!nodes[0].start_until_exit(1).await.success());
-    assert!(nodes[0].log().contains("--smp 2 or more"));
+    // With fewer shards than its tablets name.
+    nodes[0].start_again(1).await;
+    nodes[0].kill();
     join_all(nodes.iter_mut().map(|node| node.start_again(2))).await;
     until_all_are_up(&nodes).await;
     let stored = keys(&nodes[2], Quorum).await;

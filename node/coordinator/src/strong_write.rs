@@ -1,6 +1,6 @@
 //! Writes to strongly consistent tables: one operation for each partition, to the Raft leader of its tablet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use cql_mutation::{
     ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, MutationsByPartition,
 };
 use cql_schema::Table;
-use cql_types::{Consistency, Token, WriteTime};
+use cql_types::{Consistency, TableId, Token, WriteTime};
 use futures_util::{StreamExt as _, stream};
 use node_env::Deadline;
 use node_replica::{ShardView, WriteCause, WriteError};
@@ -145,6 +145,48 @@ impl StrongWriter {
                 Box::pin(write_each(writes)).await
             }
         }
+    }
+
+    /// A write time for each mutation, which the log of its tablet has committed: earlier writes are below it, and later ones
+    /// above, whatever the clocks say.
+    pub(crate) async fn reserve_times(
+        &self,
+        state: &ShardView,
+        mutations: &[Mutation],
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<BTreeMap<(TableId, Token), WriteTime>, WriteError> {
+        let mut tablets = BTreeMap::<_, BTreeSet<Token>>::new();
+        for one in mutations {
+            let route = state.route(one.table);
+            let route = route.ok_or_else(|| WriteError::no_table(one.table))?;
+            let tablet = (one.table, route.tablet(one.token).last_token);
+            tablets.entry(tablet).or_default().insert(one.token);
+        }
+        let reserve = async |((id, _), mut tokens): ((TableId, Token), BTreeSet<Token>)| {
+            let table = state.schema.table_by_id(id);
+            let (table, mut times) = (table.ok_or_else(|| WriteError::no_table(id))?, Vec::new());
+            // More than once if the tablet has been split since this state.
+            while let Some(&token) = tokens.first() {
+                let advance = Operation::Advance(WriteTime::MIN);
+                let advance = StrongWrite::of(state, Arc::clone(table), token, advance);
+                let (time, last) = match self.submit(advance, level, deadline).await? {
+                    Outcome::Covered(time, last) => (time, last.max(token)),
+                    other => unreachable!("the reservation of a write time got {other:?}"),
+                };
+                let covered = tokens.extract_if(..=last, |_| true);
+                times.extend(covered.map(|token| ((id, token), time)));
+            }
+            Ok::<_, WriteError>(times)
+        };
+        let mut results = stream::iter(tablets)
+            .map(reserve)
+            .buffer_unordered(CONCURRENCY);
+        let mut times = BTreeMap::new();
+        while let Some(result) = results.next().await {
+            times.extend(result?);
+        }
+        Ok(times)
     }
 
     /// A write time that is not before any write that the tablets of some mutations have acknowledged, whatever the clocks say.

@@ -338,6 +338,26 @@ impl Group0Handle {
         .await
     }
 
+    /// Takes replicas that may have lost Raft state from their tablets, as many as fit into a command.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn give_up_replicas(
+        &self,
+        losses: Vec<node_topology::ReplicaLoss>,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let timeout = self.timeouts.load().change;
+        self.request(
+            ChangeKind::GiveUpReplicas(losses),
+            "give up replicas that may have lost Raft state",
+            timeout,
+        )
+        .await
+    }
+
     /// Records the request of an operator; [`ChangeOutcome::pending`] names it, if there is something to wait for.
     ///
     /// # Errors

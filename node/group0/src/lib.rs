@@ -82,7 +82,7 @@ pub use error::{
 };
 pub use features::COMMAND_FORMAT_2;
 pub use handle::Group0Handle;
-pub use membership::{MembershipStore, Refusal, group_id, is_standalone};
+pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
 pub use node_topology::{NodeOperation, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
 pub use reports::Reports;

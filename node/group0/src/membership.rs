@@ -78,6 +78,18 @@ pub fn is_standalone(system_cache: &SystemTableCache) -> Result<bool, StartError
     Ok(read(system_cache, STANDALONE_KEY)? == Some(true))
 }
 
+/// Whether `force_start` lifts the refusal of a directory that has gone back in time.
+///
+/// # Errors
+/// The local tables are damaged.
+pub fn forces_older_copy(
+    system_cache: &SystemTableCache,
+    force_start: Option<&str>,
+) -> Result<bool, StartError> {
+    Ok(read::<u64>(system_cache, LOST_KEY)?.is_some()
+        && read::<String>(system_cache, CODE_KEY)?.as_deref() == force_start)
+}
+
 fn row(name: &str, value: &impl ToString, at: WriteTime) -> Change<Local> {
     scylla_local::set_value(&key(name), &value.to_string(), at)
 }

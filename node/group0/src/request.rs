@@ -66,6 +66,8 @@ pub(crate) enum ChangeKind {
     AdvanceTablets(TabletStep),
     /// Leaves tablets that have lost their Raft majority with one replica each.
     RecoverTablets(Vec<TabletRecovery>),
+    /// Takes replicas that may have lost Raft state from their tablets.
+    GiveUpReplicas(Vec<node_topology::ReplicaLoss>),
     /// Records the request of an operator.
     Operation(NodeOperation),
     /// Stores the next upgrade state of this node, after the changes that were requested before.

@@ -76,6 +76,12 @@ impl PeerMessage {
             )
     }
 
+    /// For a heartbeat: an index that its recipient has acknowledged as durable, and that is committed.
+    #[must_use]
+    pub fn acknowledged_index(&self) -> Option<u64> {
+        (self.0.get_msg_type() == MessageType::MsgHeartbeat).then_some(self.0.commit)
+    }
+
     /// The snapshot that it carries.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         (self.0.get_msg_type() == MessageType::MsgSnapshot)

@@ -442,6 +442,23 @@ impl LocalSession {
         Ok(())
     }
 
+    /// Rows of a strongly consistent tablet may be newer than this replica's Raft log.
+    async fn cover(&self, tokens: Tokens, mutations: &[Mutation]) -> Result<(), WriteError> {
+        let state = self.node.states.load();
+        let table = state.schema.table_by_id(self.table);
+        let is_strong = table.is_some_and(|table| table.is_strongly_consistent);
+        let times = mutations.iter().filter(|_| is_strong);
+        let Some(newest) = times.filter_map(|one| one.update.max_timestamp()).max() else {
+            return Ok(());
+        };
+        let (ranges, rows) = (
+            [(Token(tokens.0), Token(tokens.1))].into(),
+            (newest, node_strong::Origin::Replica),
+        );
+        let groups = self.node.coordinator.strong().handle();
+        Box::pin(groups.cover(&state, self.table, &ranges, rows)).await
+    }
+
     async fn write_frame(&self, tokens: Tokens, frame: &[ByteBuf]) -> Result<(), NodeError> {
         let (shards, retries) = (
             self.node.coordinator.local_shards(),
@@ -460,6 +477,7 @@ impl LocalSession {
                     "a mutation lies outside of the tablet".to_owned(),
                 ));
             }
+            self.cover(tokens, &mutations).await?;
             let state = self.check(tokens)?;
             if self.open.restores
                 || mutations

@@ -28,16 +28,17 @@ mod offline;
 mod open;
 mod options;
 mod peers;
+mod raft_loss_file;
 mod recover;
 mod recovery;
 mod recovery_handle;
 mod repair;
 mod rollbacks;
-mod shard_count;
 mod shards;
 mod shared;
 mod stored_names;
 mod superuser;
+mod suspended_replicas;
 mod unsynced_file;
 mod view_builds;
 
@@ -116,11 +117,11 @@ pub(crate) async fn boot_with(
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
     let local = identity::identify(&env, &options, &opened.system_cache)?;
-    shard_count::check(&opened.system_cache, &local)?;
     let (shards, versions) = (options.storage.shards, group0::versions(&env));
     let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
     let (storage, clock_file) = (opened.storage.clone(), opened.clock_file.clone());
+    let raft_loss = opened.raft_loss.clone();
     let (senders, strong, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(group0::empty_state(&local)));
     let (listener, incoming) = (transport.listener, senders.incoming);
@@ -199,7 +200,7 @@ pub(crate) async fn boot_with(
         started,
     };
     clocks::check_at_start(&shared, is_member).await;
-    spawn_maintenance(&shared, superuser, &tasks)?;
+    spawn_maintenance(&shared, superuser, raft_loss, &tasks)?;
     let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
     Ok((Control::new(shared, raft.running, tasks), inits))
 }
@@ -224,6 +225,7 @@ impl Control {
 fn spawn_maintenance(
     shared: &NodeShared,
     superuser: Option<node_auth::AccessChange>,
+    raft_loss: raft_loss_file::RaftLossFile,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     spawn_until_stopped(
@@ -236,6 +238,8 @@ fn spawn_maintenance(
         "snapshot expiry",
         Arc::clone(&shared.snapshots).run_expiry(),
     )?;
+    let suspended = suspended_replicas::run(shared.clone(), raft_loss);
+    spawn_until_stopped(tasks, "suspended replicas", suspended)?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))?;
     spawn_until_stopped(

@@ -78,7 +78,16 @@ pub(crate) fn problems(
     let failed = (failed > 0).then(|| {
         format!("{failed} replicas of strongly consistent tablets have stopped after an error, which the log names; restart or replace the node")
     });
-    quorum.into_iter().chain(failed)
+    let suspended = match node.strong.suspended_groups() {
+        0 if node.strong.awaits_suspects() && state.tablets.strongly_consistent().next().is_some() => Some(
+            "the strongly consistent replicas of this node may have lost writes, and wait for a Raft quorum of the cluster; start the nodes that are down".to_owned(),
+        ),
+        0 => None,
+        count => Some(format!(
+            "{count} strongly consistent replicas of this node may have lost writes, and are rebuilt as soon as the other replicas respond; start the nodes that are down, or remove them"
+        )),
+    };
+    quorum.into_iter().chain(failed).chain(suspended)
 }
 
 /// The survivor whose log has all that is committed in any of the others.

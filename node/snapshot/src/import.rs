@@ -2,6 +2,8 @@
 //!
 //! Chunks go to the old and the new replicas of their tablets. Each checks, before and after its import, that it sees the
 //! placement by which they were routed. So a move that begins later streams the rows, and any other has got them directly.
+//!
+//! Rows of a strongly consistent table bypass the Raft logs, so their newest write time goes through these first.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,8 +11,9 @@ use std::time::Duration;
 
 use cql_types::{HostId, TableId, Token, WriteTime};
 use node_cluster::{ClusterState, Tablet};
-use node_env::{Deadline, Published, offload};
+use node_env::{Deadline, NodeClock, Published, offload};
 use node_storage::{ExportChunk, ImportBatch};
+use node_strong::{Origin, StrongHandle};
 
 use crate::chunk::Chunk;
 use crate::columns::ColumnMap;
@@ -32,16 +35,21 @@ pub(crate) struct Target {
     pub(crate) restore: Id,
 }
 
-/// Imported rows bypass the Raft log, so only the clock puts later writes above them. Any replica may lead, so each checks its own.
-fn check_write_times(rows: &ExportChunk, now: WriteTime) -> Result<(), StepError> {
+/// The newest write time of some rows. All later writes to a strongly consistent tablet get a time above it, so it must not be
+/// further ahead than a clock may be: DROP of a column goes by the clock, and would leave their values.
+fn check_write_times(rows: &ExportChunk, now: WriteTime) -> Result<Option<WriteTime>, StepError> {
     let times = rows.mutations.iter().map(|one| one.update.max_timestamp());
     match times.fold(rows.rows.max_timestamp(), Ord::max) {
-        Some(newest) if newest > now => Err(StepError::Permanent(format!(
-            "a row has a write time {} s in the future, which would hide later writes to a strongly consistent table; \
+        Some(newest)
+            if newest > now && !NodeClock::is_tolerable(newest.0.saturating_sub(now.0)) =>
+        {
+            Err(StepError::Permanent(format!(
+                "a row has a write time {} s in the future, which all later writes to a strongly consistent table would have to follow; \
              repeat the restore after that time, or restore into an eventually consistent table and copy the rows with INSERT",
-            newest.0.abs_diff(now.0).div_ceil(1_000_000)
-        ))),
-        Some(_) | None => Ok(()),
+                newest.0.abs_diff(now.0).div_ceil(1_000_000)
+            )))
+        }
+        newest => Ok(newest),
     }
 }
 
@@ -100,7 +108,7 @@ impl Target {
     pub(crate) async fn import(
         self,
         snapshots: &Arc<Snapshots>,
-        states: &Published<ClusterState>,
+        (states, strong): (&Published<ClusterState>, &StrongHandle),
         placement: Id,
         columns: ColumnMap,
         chunks: &[Chunk],
@@ -117,6 +125,7 @@ impl Target {
             deadline.run(states.changed()).await.map_err(|_| moved())?;
         }
         let (mut batch, columns) = (snapshots.storage.import_batch(), Arc::new(columns));
+        let mut newest = None;
         // A job for each chunk, so that clients get the offload threads in between.
         for chunk in chunks {
             let (node, state, columns, chunk) = (
@@ -126,11 +135,27 @@ impl Target {
                 chunk.clone(),
             );
             let add = move || {
-                let now = node.env.clock.newest_time();
-                self.add(&mut batch, &state, &columns, &chunk, now)?;
-                check_disk(&node, batch.bytes() as u64).map(|()| batch)
+                let mut now = node.env.clock.newest_time();
+                if node.env.clock.is_outvoted() {
+                    // The restore has begun with a change of the schema.
+                    now = now.max(state.newest_change_time());
+                }
+                let time = self.add(&mut batch, &state, &columns, &chunk, now)?;
+                check_disk(&node, batch.bytes() as u64).map(|()| (batch, newest.max(time)))
             };
-            batch = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
+            (batch, newest) = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
+        }
+        if let Some(newest) = newest {
+            let (state, ranges) = (
+                Arc::clone(states.load()),
+                chunks.iter().map(|one| (one.first, one.last)).collect(),
+            );
+            let covered = strong.cover(&state, self.table, &ranges, (newest, Origin::Import));
+            Box::pin(covered).await.map_err(|error| {
+                StepError::Transient(format!(
+                    "a strongly consistent tablet cannot take the rows; see `messina nodetool health`: {error}"
+                ))
+            })?;
         }
         if !agrees(states.load()) {
             return Err(moved());
@@ -143,7 +168,7 @@ impl Target {
         }
     }
 
-    /// Adds the rows that belong on this node.
+    /// Adds the rows that belong on this node. For a strongly consistent table, returns their newest write time.
     fn add(
         self,
         batch: &mut ImportBatch,
@@ -151,7 +176,7 @@ impl Target {
         columns: &ColumnMap,
         chunk: &Chunk,
         now: WriteTime,
-    ) -> Result<(), StepError> {
+    ) -> Result<Option<WriteTime>, StepError> {
         // The space of a token, if it is stored here, and the last token for which that holds.
         let place = |token: Token| {
             let tablet = state.tablets.get(self.table)?.tablet(token)?;
@@ -169,9 +194,12 @@ impl Target {
         let mut rows = chunk.decode()?;
         columns.apply(&mut rows);
         let table = state.schema.table_by_id(self.table);
-        if table.is_some_and(|table| table.is_strongly_consistent) {
-            check_write_times(&rows, now)?;
-        }
+        let is_strong = table.is_some_and(|table| table.is_strongly_consistent);
+        let newest = if is_strong {
+            check_write_times(&rows, now)?
+        } else {
+            None
+        };
         for mutation in rows.mutations {
             if let (Some(space), _) = place(mutation.token)? {
                 batch.add(space, mutation);
@@ -184,6 +212,6 @@ impl Target {
                 batch.add_stored(space, part);
             }
         }
-        Ok(())
+        Ok(newest)
     }
 }

@@ -69,6 +69,8 @@ pub struct BackupService {
     pub shards: Vec<ShardHandle>,
     /// All shards, for Paxos.
     pub settlers: Vec<mpsc::Sender<Settlement>>,
+    /// The Raft groups, which must cover imported rows.
+    pub strong: node_strong::StrongHandle,
     /// The nodes that are silent.
     pub down: Published<BTreeSet<HostId>>,
     /// How long to pause after so many bytes.
@@ -198,7 +200,13 @@ impl BackupService {
                     restore,
                 };
                 target
-                    .import(snapshots, &self.states, placement, columns, chunks)
+                    .import(
+                        snapshots,
+                        (&self.states, &self.strong),
+                        placement,
+                        columns,
+                        chunks,
+                    )
                     .await?;
                 self.pause(bytes).await;
                 respond(())

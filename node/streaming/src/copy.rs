@@ -1,5 +1,7 @@
 //! The copy of a strongly consistent tablet that stands for the data of a Raft snapshot. Pure.
 
+use std::pin::Pin;
+
 use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
 use node_cluster::ClusterState;
 
@@ -23,6 +25,9 @@ pub struct TabletCopy {
     /// Its id in the group.
     pub source_member: u64,
 }
+
+/// Gets the newest write time of copied rows before they are stored, and says whether they may be.
+pub type CoverTime = dyn Fn(WriteTime) -> Pin<Box<dyn Future<Output = bool>>>;
 
 /// Whether this node has stored some tokens ever since it became a member of their groups, and no truncation came in between.
 pub(crate) fn is_member(

@@ -27,7 +27,7 @@ mod source;
 mod streams;
 mod write;
 
-pub use copy::TabletCopy;
+pub use copy::{CoverTime, TabletCopy};
 pub use receiver::{FreeSpace, StreamReceiver};
 pub use source::StreamSource;
 pub use streams::{StreamCounters, StreamStatus, Streams};

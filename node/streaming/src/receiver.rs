@@ -18,7 +18,7 @@ use node_rpc::{CallError, Peer, Peers, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
-use crate::copy::TabletCopy;
+use crate::copy::{CoverTime, TabletCopy};
 use crate::job::StreamJob;
 use crate::message::{ChunkError, ChunkRequest, decode_chunk};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
@@ -116,6 +116,9 @@ struct Stream<'s> {
     job: Arc<StreamJob>,
     active: ActiveStream,
     batch: Option<ImportBatch>,
+    /// For the copy of a strongly consistent tablet.
+    cover: Option<&'s CoverTime>,
+    covered: Option<WriteTime>,
 }
 
 impl StreamReceiver {
@@ -143,7 +146,7 @@ impl StreamReceiver {
                 continue;
             };
             let job = Arc::new(job);
-            match self.receive(&job, active, postponed).await {
+            match self.receive(&job, active, postponed, None).await {
                 Some(received) => self.report(&job, received),
                 None => {
                     tracing::debug!(session = %job.session, "the session of a stream is closed")
@@ -158,6 +161,7 @@ impl StreamReceiver {
         job: &Arc<StreamJob>,
         active: ActiveStream,
         postponed: &Postponed,
+        cover: Option<&CoverTime>,
     ) -> Option<Result<(), ReceiveError>> {
         let mut states = self.states.subscribe();
         let stream = Stream {
@@ -166,6 +170,8 @@ impl StreamReceiver {
             job: Arc::clone(job),
             active,
             batch: None,
+            cover,
+            covered: None,
         };
         let closed = async {
             while self.is_open(job, states.load()) {
@@ -183,13 +189,16 @@ impl StreamReceiver {
     ///
     /// # Cancel safety
     /// Safe: some of the rows may be in.
-    pub async fn copy_tablet(&self, copy: &TabletCopy) -> bool {
+    pub async fn copy_tablet(&self, copy: &TabletCopy, cover: &CoverTime) -> bool {
         let job = StreamJob::of_copy(&self.states.load(), copy).map(Arc::new);
         let Some((job, active)) = job.and_then(|job| Some((Arc::clone(&job), self.begin(&job)?)))
         else {
             return false;
         };
-        let error = match self.receive(&job, active, &Postponed::default()).await {
+        let error = match self
+            .receive(&job, active, &Postponed::default(), Some(cover))
+            .await
+        {
             Some(Ok(())) => {
                 self.streams.counters().completed.add(1);
                 return true;
@@ -502,6 +511,10 @@ impl Stream<'_> {
         let add = move || {
             let mut to_write = Vec::new();
             let mut chunk = decode_chunk(&chunk, &request)?;
+            let newest = job.members.and_then(|_| {
+                let times = chunk.mutations.iter().map(|one| one.update.max_timestamp());
+                times.fold(chunk.rows.max_timestamp(), Ord::max)
+            });
             for mut mutation in chunk.mutations {
                 let mut space = job
                     .range_of(mutation.token)
@@ -527,10 +540,16 @@ impl Stream<'_> {
                 let range = job.range_of(first).ok_or(ChunkError::Foreign)?;
                 batch.add_stored(range.space, chunk.rows.split_to(range.last));
             }
-            Ok::<_, ChunkError>((batch, to_write, chunk.next))
+            Ok::<_, ChunkError>((batch, to_write, chunk.next, newest))
         };
-        let (batch, to_write, next) =
+        let (batch, to_write, next, newest) =
             offload(&self.receiver.env.spawn, "decode a chunk", add).await??;
+        if let Some((cover, time)) = self.cover.zip(newest).filter(|_| newest > self.covered) {
+            if !cover(time).await {
+                return Err(ReceiveError::SessionClosed);
+            }
+            self.covered = newest;
+        }
         self.batch = Some(batch);
         if !to_write.is_empty() {
             self.write(to_write).await?;

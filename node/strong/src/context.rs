@@ -1,6 +1,7 @@
 //! What all groups of a shard share.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use cql_types::{HostId, Uuid, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use node_cluster::Tablet;
-use node_env::{InjectedBugs, Injections, NodeClock};
+use node_env::{InjectedBugs, Injections, NodeClock, Published};
 use node_raft::{Driver, GroupId, MemberId, Snapshot};
 use node_replica::{LogPosition, Replica, Route, ShardView, WriteError};
 use node_rpc::Peers;
@@ -21,7 +22,7 @@ use crate::frames::Frames;
 use crate::handle::{Request, Responder, StrongHandle};
 use crate::log_store::Identity;
 use crate::membership::replica_of;
-use crate::operation::Response;
+use crate::operation::{Outcome, Response};
 
 /// No entry is longer, so that every node can receive it.
 pub const ENTRY_BYTES_MAX: usize = 15 << 20;
@@ -57,6 +58,8 @@ pub(crate) struct CompletedRead {
 pub(crate) enum AfterSync {
     /// The write of a group with this number is.
     Persisted(GroupId, u64),
+    /// A request gets its response.
+    Respond(Responder, Outcome),
     /// The pending replica of this transition has its snapshot.
     Streamed(Uuid),
     /// A replica has the voters that this transition asks for.
@@ -75,6 +78,7 @@ pub(crate) struct Context {
     /// The state that the groups were last brought in line with.
     pub(crate) state: Rc<ShardView>,
     pub(crate) down: Arc<BTreeSet<HostId>>,
+    pub(crate) clock_skews: Published<Option<BTreeMap<IpAddr, i64>>>,
     pub(crate) is_stopping: bool,
     pub(crate) frames: Frames,
     pub(crate) after_sync: Vec<AfterSync>,
@@ -114,6 +118,20 @@ impl Context {
 
     pub(crate) fn is_member_up(&self, tablet: &Tablet, member: MemberId) -> bool {
         replica_of(tablet, member).is_some_and(|replica| self.is_up(replica.host))
+    }
+
+    /// Whether the clock of a member is known to be far from this one.
+    pub(crate) fn has_other_time(&self, tablet: &Tablet, member: MemberId) -> bool {
+        let skew = || {
+            let node = self
+                .state
+                .topology
+                .nodes
+                .get(&replica_of(tablet, member)?.host)?;
+            let skews = self.clock_skews.load();
+            (*skews).as_ref()?.get(&node.addresses?.internal).copied()
+        };
+        skew().is_some_and(|skew| !NodeClock::is_tolerable(skew))
     }
 
     /// The most bytes of an entry that this shard can store.

@@ -5,13 +5,15 @@
 //! repair, in which every replica passes a read barrier.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::Uuid;
+use cql_schema::Table;
+use cql_types::{Token, Uuid, WriteTime};
 use node_env::Deadline;
 use node_raft::{IncomingSnapshot, Snapshot};
 use node_rpc::verb;
-use node_streaming::TabletCopy;
+use node_streaming::{CoverTime, TabletCopy};
 
 use crate::command::Machine;
 use crate::context::{Completed, Context};
@@ -60,6 +62,7 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
         Rc::clone(&cx.streams),
         Rc::clone(&cx.copies),
     );
+    let cover = cover_time((table, route.truncation()), identity.last, cx);
     group.is_copying = true;
     cx.work.push(Box::pin(async move {
         let _permit = copies.acquire().await;
@@ -69,7 +72,7 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
             .await;
         let is_copied = flushed
             .is_ok_and(|response| request::decode_response(&response, &operation).is_ok())
-            && streams.copy_tablet(&copy).await;
+            && streams.copy_tablet(&copy, &*cover).await;
         Completed::Copy {
             group: offer.group,
             member: identity.member,
@@ -78,15 +81,36 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
     }));
 }
 
+/// The rows may be newer than the snapshot, and this replica may be the last one before it has their entries.
+fn cover_time(
+    (table, truncation): (&Arc<Table>, WriteTime),
+    token: Token,
+    cx: &Context,
+) -> Box<CoverTime> {
+    let (handle, shard, table) = (cx.handle.clone(), cx.replica.shard(), Arc::clone(table));
+    Box::new(move |time| {
+        let (handle, table) = (handle.clone(), Arc::clone(&table));
+        Box::pin(async move {
+            let (raise, deadline) = (
+                Arc::new(Operation::Raise(time)),
+                Deadline::after(FLUSH_TIMEOUT),
+            );
+            let raised = handle.call(shard, (&table, truncation), token, &raise, deadline);
+            raised.await.is_ok()
+        })
+    })
+}
+
 /// Takes the snapshot whose rows are here; without one the leader offers another.
 pub(crate) fn end(group: &mut Group, snapshot: Option<&Snapshot>, cx: &mut Context) {
     group.is_copying = false;
-    let Some((snapshot, machine)) =
+    let Some((snapshot, mut machine)) =
         snapshot.and_then(|one| Some((one, Machine::decode(&one.data).ok()?)))
     else {
         return cx.driver.snapshot_failed(group.id);
     };
     if snapshot.index > group.applied {
+        machine.last_time = machine.last_time.max(group.last_time());
         group.machine = Some(machine);
         (group.applied, group.applied_term) = (snapshot.index, snapshot.term);
         group.unapplied.retain(|entry| entry.index > snapshot.index);

@@ -38,5 +38,6 @@ pub(crate) struct Gauges {
     pub(crate) awake: AtomicU64,
     pub(crate) leaderless: AtomicU64,
     pub(crate) failed: AtomicU64,
+    pub(crate) suspended: AtomicU64,
     pub(crate) log_bytes: AtomicU64,
 }

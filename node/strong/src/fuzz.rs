@@ -1,6 +1,7 @@
 //! The fuzz target of all that a strongly consistent tablet reads from other nodes and from its log.
 
 use bytes::Bytes;
+use cql_types::WriteTime;
 
 use crate::command::{Command, Machine};
 use crate::envelope::Envelope;
@@ -28,6 +29,7 @@ pub fn tablet_raft(bytes: &[u8]) {
         assert_eq!(Envelope::decode(&mut &again[..]), Ok(envelope));
     }
     let mut operations = vec![Operation::Barrier, Operation::Flush(0), Operation::LogEnd];
+    operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
     if let Ok((header, token, operation)) = request::decode(bytes) {
         let again = request::decode(&request::encode(header, token, &operation));
         assert_eq!(again, Ok((header, token, operation.clone())));
@@ -48,7 +50,7 @@ pub fn tablet_raft(bytes: &[u8]) {
 mod tests {
     use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
     use cql_schema::{ColumnNumber, Table};
-    use cql_types::{CqlType, PartitionKey, Token, WriteTime};
+    use cql_types::{CqlType, PartitionKey, Token};
     use node_env::{Rng as _, SeededRng};
     use node_raft::GroupId;
 
@@ -98,6 +100,9 @@ mod tests {
             Operation::Increment(CounterUpdate(mutation.clone())),
             Operation::Logged(mutation.clone(), WriteTime(5)),
             Operation::Replay(mutation.clone()),
+            Operation::Advance(WriteTime(5)),
+            Operation::Raise(WriteTime(5)),
+            Operation::Standing,
             Operation::Barrier,
             Operation::Flush(7),
             Operation::LogEnd,
@@ -113,6 +118,8 @@ mod tests {
         });
         let outcomes = [
             Outcome::Done,
+            Outcome::Covered(WriteTime(5), Token(7)),
+            Outcome::Standing(crate::Standing::default()),
             Outcome::Time(WriteTime(5)),
             Outcome::LogEnd(LogEnd { term: 2, index: 9 }),
         ];

@@ -35,6 +35,8 @@ pub(crate) struct Group {
     pub(crate) first: Token,
     /// `None` until a new member has its first snapshot.
     pub(crate) machine: Option<Machine>,
+    /// No row that came outside the log is later; see `cover`.
+    pub(crate) covered: WriteTime,
     pub(crate) applied: u64,
     pub(crate) applied_term: u64,
     /// Committed entries that wait for a newer state of the cluster.
@@ -72,6 +74,7 @@ impl Group {
             rows: GroupRows::new(cx.replica.shard(), id),
             first: machine.map_or(identity.last, |machine| machine.first),
             machine,
+            covered: WriteTime(0),
             applied: state.applied,
             applied_term: state.snapshot.term,
             unapplied: VecDeque::new(),
@@ -118,6 +121,25 @@ impl Group {
             }
         }
         group
+    }
+
+    /// No row of this replica is later.
+    pub(crate) fn last_time(&self) -> WriteTime {
+        let applied = self.machine.map(|machine| machine.last_time);
+        applied.map_or(self.covered, |applied| applied.max(self.covered))
+    }
+
+    /// For rows up to a time that come outside the log. It is durable with the frames of this turn.
+    pub(crate) fn raise(&mut self, time: WriteTime, cx: &mut Context) {
+        if time <= self.last_time() || injected_bug!(cx.bugs, ImportOutsideTabletLog) {
+            return;
+        }
+        self.covered = time;
+        if let Some(machine) = &mut self.machine {
+            machine.last_time = time;
+        }
+        cx.frames
+            .push(self.rows.last_time(time, cx.clock.write_time()));
     }
 
     /// Ends its requests.
@@ -236,6 +258,7 @@ impl Group {
         let scope = Scope {
             group: self.id,
             first: self.first.max(machine.first),
+            last: self.identity.last,
             last_time: machine.last_time,
             barriers: &mut self.barriers,
             proposals: &self.proposals,
@@ -348,6 +371,11 @@ impl Group {
         machine: Machine,
         cx: &mut Context,
     ) {
+        debug_assert!(
+            machine.last_time >= self.covered,
+            "the snapshot of group {} does not cover its rows",
+            self.id
+        );
         let (before, at) = (cx.clock.write_time(), cx.clock.write_time());
         let rows = self.rows.snapshot(snapshot, (before, at));
         cx.frames

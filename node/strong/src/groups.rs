@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{TableId, Token};
 use node_cluster::{RaftGroup, Tablet, TabletMap};
+use node_env::injected_bug;
 use node_raft::{GroupId, GroupState, MemberId, Members};
 
 use crate::apply::{Child, apply};
@@ -11,7 +12,9 @@ use crate::command::Machine;
 use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, LoadError, Stored};
+use crate::operation::{LogEnd, Standing};
 use crate::recovery;
+use crate::suspension::Suspended;
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -26,6 +29,8 @@ pub(crate) struct Groups {
     pub(crate) behind: BTreeSet<GroupId>,
     /// Those that do not run, and must not start afresh: they would forget their votes.
     pub(crate) failed: BTreeSet<GroupId>,
+    /// Those that may have lost Raft state.
+    pub(crate) suspended: BTreeMap<GroupId, Suspended>,
     /// Whether one has started since this was last cleared.
     pub(crate) has_started: bool,
 }
@@ -52,6 +57,13 @@ fn is_wanted(id: GroupId, identity: Identity, cx: &Context) -> bool {
         .is_some_and(|(group, member)| (id_of(group), member) == (id, identity.member))
 }
 
+fn is_suspect(identity: Identity, cx: &Context) -> bool {
+    let member = (identity.table, identity.member.get());
+    (*cx.handle.suspects.load())
+        .as_ref()
+        .is_some_and(|all| all.contains(&member))
+}
+
 impl Groups {
     /// Starts the stored groups, and deletes those whose tablet has left. No published state is older than their rows.
     pub(crate) fn restore(
@@ -59,18 +71,32 @@ impl Groups {
         stored: BTreeMap<GroupId, Result<Stored, LoadError>>,
         cx: &mut Context,
     ) {
+        let is_after_loss = (*cx.handle.suspects.load())
+            .as_ref()
+            .is_some_and(|all| !all.is_empty());
         for (id, stored) in stored {
             match stored {
-                Ok(Stored { identity, state }) if is_wanted(id, identity, cx) => {
-                    match Group::start(id, identity, state, cx) {
-                        Ok(group) => self.insert(group, true, cx),
-                        Err(error) => self.fail(id, &error),
-                    }
+                Ok(stored)
+                    if is_wanted(id, stored.identity, cx) && is_suspect(stored.identity, cx) =>
+                {
+                    self.suspended.insert(id, Suspended(stored));
                 }
-                Ok(_) => cx
+                Ok(Stored {
+                    identity,
+                    state,
+                    last_time,
+                }) if is_wanted(id, identity, cx) => match Group::start(id, identity, state, cx) {
+                    Ok(mut group) => {
+                        group.covered = last_time;
+                        self.insert(group, true, cx);
+                    }
+                    Err(error) => self.fail(id, &error),
+                },
+                // After a loss all members of this node are suspect, and part of a state may be missing.
+                Err(error) if !is_after_loss => self.fail(id, &error),
+                Ok(_) | Err(_) => cx
                     .frames
                     .push(GroupRows::new(cx.replica.shard(), id).erase(cx.clock.write_time())),
-                Err(error) => self.fail(id, &error),
             }
         }
     }
@@ -91,6 +117,7 @@ impl Groups {
             .and_then(|map| map.preferred_leader(table, last));
         if may_campaign
             && group.machine.is_some()
+            && (!cx.clock.is_outvoted() || injected_bug!(cx.bugs, ImportOutsideTabletLog))
             && preferred.is_some_and(|one| one.host == cx.state.local.host_id)
         {
             cx.driver.campaign_if_voter(group.id);
@@ -109,6 +136,61 @@ impl Groups {
         self.behind.remove(&id);
         group.stop(cx);
         Some(group)
+    }
+
+    /// Stops a group that lacks entries which it has acknowledged.
+    pub(crate) fn suspend(&mut self, id: GroupId, cx: &mut Context) {
+        if let Some(group) = self.running.get(&id) {
+            tracing::error!(group = %id, table = %group.identity.table, "a replica of a strongly consistent tablet has lost Raft entries that it has acknowledged, and is rebuilt; check that the disk keeps what it has synced");
+            self.suspended.insert(id, Suspended::of(group, cx));
+            self.remove(id, cx);
+        }
+    }
+
+    /// Keeps a replica that may have lost Raft state out of its group, unless it is alone there.
+    fn suspend_or_resume(
+        &mut self,
+        id: GroupId,
+        (first, tablet): (Token, &Tablet),
+        identity: Identity,
+        cx: &mut Context,
+    ) {
+        let left = self.suspended.remove(&id);
+        let left = left.unwrap_or_else(|| Suspended::empty(identity));
+        if tablet.replicas.len() > 1 || tablet.transition.is_some() {
+            self.suspended.insert(id, left);
+        } else if left.machine().is_some() || !self.may_split_off(identity) {
+            let group = left.resume(id, first, cx);
+            self.insert(group, true, cx);
+        }
+    }
+
+    /// Where this shard's replica of a token stands; `None` if it has none, or that has failed.
+    pub(crate) fn standing(&self, table: TableId, token: Token, cx: &Context) -> Option<Standing> {
+        let tablet = cx.state.tablets.get(table)?.tablet(token)?;
+        let id = id_of(wanted(tablet, cx)?.0);
+        let log_of = |id: &GroupId| match (self.running.get(id), self.suspended.get(id)) {
+            (Some(group), _) => {
+                let at = cx.driver.position(*id)?;
+                let (term, index) = (at.last_term, at.last_index);
+                Some((group.identity, group.machine?, LogEnd { term, index }))
+            }
+            (None, left) => {
+                left.and_then(|left| Some((left.0.identity, left.machine()?, left.end())))
+            }
+        };
+        let parent = || {
+            let all = self.running.keys().chain(self.suspended.keys());
+            all.filter_map(log_of).find(|(identity, machine, _)| {
+                identity.table == table && (machine.first..=identity.last).contains(&token)
+            })
+        };
+        let own = log_of(&id);
+        (!self.failed.contains(&id)).then(|| Standing {
+            is_suspended: self.suspended.contains_key(&id),
+            has_log: own.is_some(),
+            end: own.or_else(parent).map(|(.., end)| end).unwrap_or_default(),
+        })
     }
 
     /// Brings the groups in line with the state of `cx`, for the tables whose tablets have changed.
@@ -159,6 +241,13 @@ impl Groups {
                 cx.frames.push(group.rows.erase(cx.clock.write_time()));
             }
         }
+        let has_left = |id: &GroupId, Suspended(left): &mut Suspended| {
+            left.identity.table == table && !is_wanted(*id, left.identity, cx)
+        };
+        for (id, _) in Vec::from_iter(self.suspended.extract_if(.., has_left)) {
+            cx.frames
+                .push(GroupRows::new(cx.replica.shard(), id).erase(cx.clock.write_time()));
+        }
         let Some(map) = cx
             .state
             .tablets
@@ -176,16 +265,19 @@ impl Groups {
             };
             let (id, last) = (id_of(group), tablet.last_token);
             if !self.running.contains_key(&id) && !self.failed.contains(&id) {
-                self.create(
-                    tablet,
-                    group,
-                    Identity {
-                        table,
-                        last,
-                        member,
-                    },
-                    cx,
-                );
+                let identity = Identity {
+                    table,
+                    last,
+                    member,
+                };
+                // A parent that runs has lost nothing, or has gone on alone.
+                if self.suspended.contains_key(&id)
+                    || is_suspect(identity, cx) && !self.may_split_off(identity)
+                {
+                    self.suspend_or_resume(id, (first, tablet), identity, cx);
+                } else {
+                    self.create(tablet, group, identity, cx);
+                }
             }
             self.update(id, first, tablet, cx);
         }
@@ -194,17 +286,6 @@ impl Groups {
 
     fn create(&mut self, tablet: &Tablet, group: &RaftGroup, identity: Identity, cx: &mut Context) {
         let (id, local) = (id_of(group), &cx.state.local);
-        if let Some((replica, _)) = tablet
-            .storage_on(local.host_id)
-            .filter(|(one, _)| one.shard.0 >= local.shards)
-        {
-            let why = format!(
-                "it is on shard {}; start the node with --smp {} or more",
-                replica.shard,
-                replica.shard.0 + 1
-            );
-            return self.fail(id, &why);
-        }
         let is_pending = tablet
             .pending_replica()
             .is_some_and(|one| one.host == local.host_id);
@@ -221,24 +302,36 @@ impl Groups {
             None if !is_pending && self.may_split_off(identity) => return,
             None => GroupState::joining(),
         };
-        let group = Group::create(id, identity, state, cx);
+        let mut group = Group::create(id, identity, state, cx);
+        // A member whose snapshot has skipped the split has rows that its parent has covered.
+        let parent = self.above(identity).filter(|_| group.machine.is_none());
+        if let Some(time) = parent.map(Group::last_time) {
+            group.raise(time, cx);
+        }
         self.insert(group, true, cx);
     }
 
     /// Whether a group of this shard may still apply the split that begins a tablet's group.
-    fn may_split_off(
+    fn may_split_off(&self, identity: Identity) -> bool {
+        self.above(identity).is_some_and(|parent| {
+            parent
+                .machine
+                .is_none_or(|machine| machine.first <= identity.last)
+        })
+    }
+
+    /// The next group of this shard that a tablet may have been split off from.
+    fn above(
         &self,
         Identity {
             table,
             last,
             member,
         }: Identity,
-    ) -> bool {
+    ) -> Option<&Group> {
         let above = self.by_token.range((table, last)..=(table, Token::MAX));
         let mut above = above.filter_map(|(_, id)| self.running.get(id));
-        above
-            .find(|group| group.identity.member == member)
-            .is_some_and(|parent| parent.machine.is_none_or(|machine| machine.first <= last))
+        above.find(|group| group.identity.member == member)
     }
 
     fn update(&mut self, id: GroupId, first: Token, tablet: &Tablet, cx: &mut Context) {
@@ -290,6 +383,7 @@ impl Groups {
 
     fn split_off(&mut self, child: Child, cx: &mut Context) {
         let is_known = self.running.contains_key(&child.id) || self.failed.contains(&child.id);
+        let is_known = is_known || self.suspended.contains_key(&child.id);
         if !is_known && is_wanted(child.id, child.identity, cx) {
             let group = Group::create(child.id, child.identity, child.state, cx);
             self.insert(group, false, cx);

@@ -1,13 +1,14 @@
 //! The way to the groups of a node, from any of its threads.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cql_schema::Table;
-use cql_types::{HostId, ShardId, Token, WriteTime};
+use cql_types::{HostId, ShardId, TableId, Token, WriteTime};
 use node_cluster::ClusterState;
-use node_env::{Deadline, Metric, metrics};
+use node_env::{Deadline, Metric, Published, metrics};
 use node_replica::{NoResponse, WriteCause, WriteError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
@@ -75,7 +76,11 @@ pub struct Inbox {
 pub struct StrongHandle {
     shards: Arc<[Shard]>,
     counters: Arc<StrongCounters>,
+    pub(crate) suspects: Published<Option<Suspects>>,
 }
+
+/// The member ids, by table, under which a node may have lost Raft state. A tablet that is split off keeps those of its parent.
+pub type Suspects = BTreeSet<(TableId, u64)>;
 
 impl StrongHandle {
     /// A handle, and an inbox for each of so many shards.
@@ -94,8 +99,20 @@ impl StrongHandle {
         let handle = Self {
             shards: shards.into(),
             counters: Arc::default(),
+            suspects: Published::new(Some(Suspects::new())),
         };
         (handle, inboxes)
+    }
+
+    /// The member ids under which no group may start. With `None` before the shards start, none does until they are known.
+    pub fn set_suspects(&self, suspects: Option<Suspects>) {
+        self.suspects.publish(suspects);
+    }
+
+    /// Whether no group can start, because the suspects are not known yet.
+    #[must_use]
+    pub fn awaits_suspects(&self) -> bool {
+        self.suspects.load().is_none()
     }
 
     /// The counters of the node.
@@ -135,6 +152,12 @@ impl StrongHandle {
         self.total(|gauges| &gauges.failed)
     }
 
+    /// The replicas on this node that may have lost Raft state, and take no part in their groups.
+    #[must_use]
+    pub fn suspended_groups(&self) -> u64 {
+        self.total(|gauges| &gauges.suspended)
+    }
+
     /// The metrics of the node.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
@@ -149,6 +172,8 @@ impl StrongHandle {
             Gauge "messina_strong_groups_leaderless" = self.leaderless_groups(),
             /// Those that have stopped after an error, which the log names.
             Gauge "messina_strong_groups_failed" = self.failed_groups(),
+            /// Replicas that may have lost Raft state, and wait to be rebuilt.
+            Gauge "messina_strong_groups_suspended" = self.suspended_groups(),
             /// Bytes of their Raft logs in memory.
             Gauge "messina_strong_log_bytes" = self.total(|gauges| &gauges.log_bytes),
         };
@@ -205,47 +230,60 @@ impl StrongHandle {
         host: HostId,
         deadline: Deadline,
     ) -> Option<LogEnd> {
-        let (operation, truncation) = (Arc::new(Operation::LogEnd), state.truncation(table.id));
-        let response = if host == state.local.host_id {
-            self.call(
-                state.owner(table.id, token)?,
-                (table, truncation),
-                token,
-                &operation,
-                deadline,
-            )
-            .await
-        } else {
-            let (sender, response) = oneshot::channel();
-            let request = Request {
-                table: Arc::clone(table),
-                token,
-                truncation,
-                operation,
-                responder: Responder(sender),
-            };
-            self.shards
-                .first()?
-                .events
-                .try_send(Event::Forward(host, Box::new(request), deadline))
-                .ok()?;
-            deadline.run(response).await.ok()?.ok()?
-        };
+        let operation = Arc::new(Operation::LogEnd);
+        let response = self
+            .ask(state, (table, token), host, &operation, deadline)
+            .await;
         match response {
             Ok(Outcome::LogEnd(end)) => Some(end),
             Ok(_) | Err(_) => None,
         }
     }
 
+    /// Runs an operation that writes no rows on a node's replica, from any thread.
+    pub(crate) async fn ask(
+        &self,
+        state: &ClusterState,
+        (table, token): (&Arc<Table>, Token),
+        host: HostId,
+        operation: &Arc<Operation>,
+        deadline: Deadline,
+    ) -> Response {
+        let (truncation, retry) = (state.truncation(table.id), || Refusal::Retry(None));
+        if host == state.local.host_id {
+            let shard = state.owner(table.id, token).ok_or_else(retry)?;
+            return self
+                .call(shard, (table, truncation), token, operation, deadline)
+                .await;
+        }
+        let (sender, response) = oneshot::channel();
+        let request = Request {
+            table: Arc::clone(table),
+            token,
+            truncation,
+            operation: Arc::clone(operation),
+            responder: Responder(sender),
+        };
+        let forward = Event::Forward(host, Box::new(request), deadline);
+        let events = &self.shards.first().ok_or_else(retry)?.events;
+        events.try_send(forward).map_err(|_| retry())?;
+        let response = deadline.run(response).await.ok().and_then(Result::ok);
+        response.ok_or_else(retry)?
+    }
+
     /// Queues envelopes for a shard, or drops them: Raft sends again what matters.
     pub(crate) fn deliver(&self, shard: ShardId, from: HostId, envelopes: Bytes) {
         // A body beyond a u32 exceeds the semaphore too, and is dropped.
         let kib = u32::try_from(envelopes.len().div_ceil(1 << 10)).unwrap_or(u32::MAX);
-        let sent = self.shards.get(shard.index()).and_then(|shard| {
-            let memory = Arc::clone(&shard.message_memory).try_acquire_many_owned(kib);
-            let event = Event::Messages(from, envelopes, memory.ok()?);
-            shard.events.try_send(event).ok()
-        });
+        // As `TabletReplica::shard_of`: the node may have started with fewer shards.
+        let index = shard.index().checked_rem(self.shards.len());
+        let sent = index
+            .and_then(|index| self.shards.get(index))
+            .and_then(|shard| {
+                let memory = Arc::clone(&shard.message_memory).try_acquire_many_owned(kib);
+                let event = Event::Messages(from, envelopes, memory.ok()?);
+                shard.events.try_send(event).ok()
+            });
         self.counters.messages_dropped.add(sent.is_none().into());
     }
 

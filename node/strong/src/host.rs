@@ -7,6 +7,7 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,6 +30,7 @@ use crate::context::{AfterSync, Completed, Context, ENTRY_BYTES_MAX};
 use crate::envelope::{Content, peer};
 use crate::groups::Groups;
 use crate::handle::{Event, Inbox, Request, StrongHandle};
+use crate::handover::Handover;
 use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
 use crate::operation::{LogEnd, Operation, Outcome};
@@ -79,6 +81,10 @@ pub struct HostParts {
     pub states: Reader<ClusterState>,
     /// The nodes that are marked down.
     pub down: Reader<BTreeSet<HostId>>,
+    /// By how many microseconds this clock is ahead of those of the other nodes.
+    pub clock_skews: Published<Option<BTreeMap<IpAddr, i64>>>,
+    /// That of the node.
+    pub handover: Arc<Handover>,
     /// What group 0 reports to its leader.
     pub progress: Published<LocalProgress>,
 }
@@ -91,6 +97,10 @@ pub struct GroupHost {
     inbox: Inbox,
     states: Reader<ClusterState>,
     down: Reader<BTreeSet<HostId>>,
+    clock_skews: Reader<Option<BTreeMap<IpAddr, i64>>>,
+    /// Whether the clock was outvoted when the groups last looked.
+    was_outvoted: bool,
+    handover: Arc<Handover>,
     progress: Published<LocalProgress>,
     /// The groups of the barriers in flight.
     barriers: BTreeMap<RequestId, GroupId>,
@@ -121,6 +131,7 @@ impl GroupHost {
             injections: parts.env.injections.clone(),
             driver: Driver::new(SETTINGS, rng),
             down: Arc::clone(parts.down.load()),
+            clock_skews: parts.clock_skews.clone(),
             is_stopping: false,
             frames: Default::default(),
             after_sync: Vec::new(),
@@ -139,6 +150,9 @@ impl GroupHost {
             inbox: parts.inbox,
             states: parts.states,
             down: parts.down,
+            clock_skews: parts.clock_skews.subscribe(),
+            was_outvoted: false,
+            handover: parts.handover,
             progress: parts.progress,
             barriers: BTreeMap::new(),
             reported: BTreeSet::new(),
@@ -162,17 +176,8 @@ impl GroupHost {
             }
             tokio::time::sleep(LOAD_RETRY_INTERVAL).await;
         };
-        self.cx.state = self.cx.replica.state();
-        self.groups.restore(stored, &mut self.cx);
-        self.groups.follow(&mut self.cx);
-        let error = loop {
-            if let Err(error) = self.turn().await {
-                break error;
-            }
-            if let Err(error) = self.take_input().await {
-                break error;
-            }
-        };
+        self.await_suspects().await;
+        let Err(error) = self.serve(stored).await;
         // The commit log has failed or is closed, so the node ends.
         tracing::debug!(%error, "the Raft groups of a shard have stopped");
         self.groups
@@ -181,6 +186,43 @@ impl GroupHost {
             .for_each(|group| group.end_requests());
         drop(self);
         std::future::pending().await
+    }
+
+    /// After a start that may have lost Raft state, requests go to other replicas until it is known which members that concerns.
+    async fn await_suspects(&mut self) {
+        let mut suspects = self.cx.handle.suspects.subscribe();
+        while suspects.load().is_none() {
+            tokio::select! {
+                biased;
+                _ = suspects.changed() => {}
+                Some(event) = self.inbox.events.recv() => match event {
+                    Event::Request(request) => request.responder.retry(None),
+                    Event::Forward(_, request, _) => request.responder.retry(None),
+                    Event::Messages(..) | Event::Stop(_) => {}
+                },
+            }
+        }
+    }
+
+    /// Starts the groups, and runs them until the commit log ends.
+    async fn serve(
+        &mut self,
+        found: log_store::Found,
+    ) -> Result<std::convert::Infallible, ApplyError> {
+        self.cx.state = self.cx.replica.state();
+        let stored = self.handover.exchange(found, &mut self.cx).await?;
+        self.cx.state = self.cx.replica.state();
+        self.groups.restore(stored, &mut self.cx);
+        self.groups.follow(&mut self.cx);
+        loop {
+            self.turn().await?;
+            let suspended = self.groups.suspended.len() as u64;
+            self.inbox
+                .gauges
+                .suspended
+                .store(suspended, Ordering::Relaxed);
+            self.take_input().await?;
+        }
     }
 
     /// Waits for something to do, and takes up all that is there.
@@ -203,10 +245,12 @@ impl GroupHost {
             Some(next) = self.cx.work.next() => completed = Some(next),
             _ = self.states.changed() => {}
             _ = self.down.changed() => {}
+            _ = self.clock_skews.changed(), if !needs_ticks && !self.groups.running.is_empty() => {}
             () = tokio::time::sleep_until(self.next_tick.instant()), if needs_ticks => {}
         }
         self.follow_state();
         self.follow_down();
+        self.follow_clock();
         while let Some((_, all)) = self
             .cx
             .unsynced
@@ -353,6 +397,23 @@ impl GroupHost {
             .state
             .route(request.table.id)
             .filter(|route| !route.has_replaced(&request.table));
+        let standing = matches!(*request.operation, Operation::Standing | Operation::LogEnd)
+            .then(|| self.groups.standing(request.table.id, request.token, cx))
+            .flatten()
+            .filter(|_| route.is_some());
+        match (&*request.operation, standing) {
+            // After a sync, since a replica that has gone on alone must not need its suspension again.
+            (Operation::Standing, Some(standing)) => {
+                let outcome = Outcome::Standing(standing);
+                return cx
+                    .after_sync
+                    .push(AfterSync::Respond(request.responder, outcome));
+            }
+            (Operation::LogEnd, Some(standing)) if standing.is_suspended && standing.has_log => {
+                return request.responder.respond(Ok(Outcome::LogEnd(standing.end)));
+            }
+            _ => {}
+        }
         let id = route.and_then(|route| {
             Some(GroupId(
                 route
@@ -376,9 +437,17 @@ impl GroupHost {
             | Operation::Conditional(_)
             | Operation::Increment(_)
             | Operation::Logged(..)
-            | Operation::Replay(_) => {
+            | Operation::Replay(_)
+            | Operation::Advance(_) => {
                 group.write(request, cx);
             }
+            Operation::Raise(time) => {
+                group.raise(time, cx);
+                let outcome = Outcome::Covered(time, group.identity.last);
+                cx.after_sync
+                    .push(AfterSync::Respond(request.responder, outcome));
+            }
+            Operation::Standing => request.responder.retry(None),
             Operation::Barrier => group.barrier(request, cx),
             Operation::Flush(index) => copy::flush(group, index, request, cx),
             Operation::LogEnd => {
@@ -436,6 +505,7 @@ impl GroupHost {
     fn on_synced(&mut self, synced: AfterSync) {
         match synced {
             AfterSync::Persisted(group, number) => self.cx.driver.persisted(group, number),
+            AfterSync::Respond(responder, outcome) => responder.respond(Ok(outcome)),
             AfterSync::Streamed(id) => self.report(|progress| progress.streamed.insert(id)),
             AfterSync::Reconfigured(id) => self.report(|progress| progress.reconfigured.insert(id)),
         }
@@ -485,6 +555,18 @@ impl GroupHost {
             };
             if is_concerned {
                 group.wake(cx);
+            }
+        }
+    }
+
+    /// Wakes the leaders when the clock is outvoted, so that they make way.
+    fn follow_clock(&mut self) {
+        let (is_outvoted, cx) = (self.cx.clock.is_outvoted(), &mut self.cx);
+        if !std::mem::replace(&mut self.was_outvoted, is_outvoted) && is_outvoted {
+            for group in self.groups.running.values_mut() {
+                if maintenance::has_successor(group, cx) {
+                    group.wake(cx);
+                }
             }
         }
     }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
+use cql_mutation::{ConditionalResult, Mutation, PageLimit, ReadCommand, ReadResult};
 use cql_types::{HostId, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
@@ -67,7 +67,9 @@ pub(crate) struct Scope<'s> {
     pub(crate) group: GroupId,
     /// The first token that it may write.
     pub(crate) first: Token,
-    /// Of the applied entries.
+    /// The last one.
+    pub(crate) last: Token,
+    /// Of the applied entries, and of the rows that came outside the log.
     pub(crate) last_time: WriteTime,
     pub(crate) barriers: &'s mut Barriers,
     pub(crate) proposals: &'s VecDeque<Proposal>,
@@ -345,10 +347,15 @@ impl Leader {
                 .0
                 .saturating_add(1),
         );
-        if cx.clock.is_outvoted() {
+        if !cx.clock.is_outvoted() {
+            return next.max(cx.clock.newest_time());
+        }
+        if injected_bug!(cx.bugs, ImportOutsideTabletLog) {
             return next;
         }
-        next.max(cx.clock.newest_time())
+        // Group 0 stands in for the clock. It is later than the rows that release 0.4 has restored without telling the log, and
+        // than those of a backup that is merged into this table afterwards.
+        next.max(cx.state.newest_change_time())
     }
 
     fn evaluate(
@@ -367,10 +374,25 @@ impl Leader {
             return request.responder.respond(Ok(Outcome::Done));
         }
         let (time, read_bytes) = (self.next_time(&request, scope, cx), rows.byte_count());
+        if matches!(*request.operation, Operation::Advance(_)) {
+            self.last_time = time;
+            let outcome = Outcome::Covered(time, scope.last);
+            let batch = self.batch_for(ENTRY_OVERHEAD, truncation, cx);
+            return batch.waiters.push((None, request.responder, outcome));
+        }
         let (outcome, update) =
             request
                 .operation
                 .evaluate(table, rows, time, cx.clock.expiry_seconds());
+        let hidden = ConditionalResult::Applied {
+            has_newer_cells: true,
+        };
+        debug_assert!(
+            outcome != Outcome::Conditional(Ok(hidden)) || cx.bugs.any(),
+            "group {} has a row that its last write time {:?} does not cover",
+            scope.group,
+            scope.last_time
+        );
         let Some((update, key)) = update.zip(request.operation.key()) else {
             return self.confirm(request, outcome, read_bytes, scope, cx);
         };

@@ -9,6 +9,11 @@
 //! * [`StrongClient`] finds the leader of a write, or a replica for a read, and retries what has certainly done nothing.
 //! * [`GroupHost`] runs all groups of one shard in one task, so that they share commit log frames, syncs and messages.
 //!
+//! # Invariants
+//! * A replica's last write time is not below any of its rows, and a write gets a time above it. What does not come from an
+//!   entry passes through `cover` first.
+//! * A replica that may have lost entries or votes never takes part under its member id again; see `suspension`.
+//!
 //! `docs/internals/strong-consistency.md` has the protocol and its reasons.
 
 mod apply;
@@ -18,6 +23,7 @@ mod command;
 mod context;
 mod copy;
 mod counters;
+mod cover;
 mod envelope;
 mod frames;
 #[doc(hidden)]
@@ -25,6 +31,7 @@ pub mod fuzz;
 mod group;
 mod groups;
 mod handle;
+mod handover;
 mod host;
 mod leader;
 mod log_store;
@@ -36,10 +43,13 @@ mod receive;
 mod recovery;
 mod request;
 mod service;
+mod suspension;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
 pub use counters::StrongCounters;
-pub use handle::{Inbox, StrongHandle};
+pub use cover::{LOGGED_TIMES_FEATURE, Origin};
+pub use handle::{Inbox, StrongHandle, Suspects};
+pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
-pub use operation::{LogEnd, Operation, Outcome};
+pub use operation::{LogEnd, Operation, Outcome, Standing};

@@ -29,6 +29,9 @@ pub(crate) enum LoadError {
     Entry(#[from] node_raft::DecodeError),
     #[error(transparent)]
     Fetch(#[from] FetchError),
+    /// As the shard that stores it has found.
+    #[error("{0}")]
+    Elsewhere(String),
     #[error("a member has the id 0")]
     Member,
 }
@@ -47,6 +50,8 @@ pub(crate) struct Identity {
 pub(crate) struct Stored {
     pub(crate) identity: Identity,
     pub(crate) state: GroupState,
+    /// No row that came outside its log is later. Unlike the snapshot, a new member has it too.
+    pub(crate) last_time: WriteTime,
 }
 
 /// The rows of one group on one shard.
@@ -105,6 +110,10 @@ impl GroupRows {
             last_write_time: machine.last_time.0,
         };
         groups::upsert(key!(groups, self), &row, at)
+    }
+
+    pub(crate) fn last_time(self, time: WriteTime, at: WriteTime) -> Change<ShardLocal> {
+        groups::set_last_write_time(key!(groups, self), time.0, at)
     }
 
     pub(crate) fn hard_state(self, state: HardState, at: WriteTime) -> Change<ShardLocal> {
@@ -230,29 +239,31 @@ impl GroupRows {
             last: Token(row.last_token),
             member: MemberId::new(row.member_id.cast_unsigned()).ok_or(LoadError::Member)?,
         };
-        Ok(Stored { identity, state })
+        Ok(Stored {
+            identity,
+            state,
+            last_time: WriteTime(row.last_write_time),
+        })
     }
 }
 
-/// The groups of a shard. One that is damaged keeps no other from starting.
-fn load(
-    tables: &SystemTableCache,
-    shard: ShardId,
-) -> Result<BTreeMap<GroupId, Result<Stored, LoadError>>, TableError> {
-    let own = groups::scan(tables)?
-        .into_iter()
-        .filter(|(key, _)| u32::try_from(key.shard) == Ok(shard.0));
-    let loaded = own.map(|(key, row)| {
+/// Groups, each under the number of the shard that has stored it. One that is damaged keeps no other from starting.
+pub(crate) type Found = BTreeMap<(ShardId, GroupId), Result<Stored, LoadError>>;
+
+fn load(tables: &SystemTableCache) -> Result<Found, TableError> {
+    let loaded = groups::scan(tables)?.into_iter().filter_map(|(key, row)| {
+        let shard = ShardId(key.shard.try_into().ok()?);
         let group = GroupId(key.group_id.as_u128());
-        (group, GroupRows::new(shard, group).load(tables, &row))
+        Some((
+            (shard, group),
+            GroupRows::new(shard, group).load(tables, &row),
+        ))
     });
     Ok(loaded.collect())
 }
 
-/// The groups that a shard has stored.
-pub(crate) async fn read(
-    replica: &Replica,
-) -> Result<BTreeMap<GroupId, Result<Stored, LoadError>>, LoadError> {
+/// The groups that a shard has stored. The last one also finds those of the shards that the node no longer has.
+pub(crate) async fn read(replica: &Replica) -> Result<Found, LoadError> {
     const ROWS_PER_PAGE: u64 = 256;
     let (ShardId(shard), mut tables) = (replica.shard(), SystemTableCache::default());
     let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
@@ -260,7 +271,11 @@ pub(crate) async fn read(
         start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
             Bound::Excluded(last_token(before))
         }),
-        end: Bound::Included(last_token(shard)),
+        end: if shard + 1 == replica.state().local.shards {
+            Bound::Unbounded
+        } else {
+            Bound::Included(last_token(shard))
+        },
     };
     for table in [
         groups::TABLE.schema(),
@@ -288,7 +303,7 @@ pub(crate) async fn read(
             break;
         }
     }
-    Ok(load(&tables, replica.shard())?)
+    Ok(load(&tables)?)
 }
 
 #[cfg(test)]
@@ -336,9 +351,9 @@ mod tests {
         }
 
         fn load(&self, shard: u32) -> Option<Stored> {
-            load(&self.tables, ShardId(shard))
+            load(&self.tables)
                 .unwrap()
-                .remove(&GROUP)
+                .remove(&(ShardId(shard), GROUP))
                 .map(Result::unwrap)
         }
     }

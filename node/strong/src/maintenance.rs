@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node_cluster::Tablet;
+use node_env::injected_bug;
 use node_raft::{GroupId, GroupStatus, MemberId, MembersChange};
 
 use crate::command::Split;
@@ -91,7 +92,8 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         }
         return;
     }
-    match membership::next_step(tablet, &status.members, group.identity.member) {
+    let retired = || membership::remove_retired(tablet, &status.members, cx.state.topology.version);
+    match membership::next_step(tablet, &status.members, group.identity.member).or_else(retired) {
         Some(Step::Change(steps)) => {
             let change = MembersChange {
                 steps,
@@ -104,9 +106,9 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         }
         Some(Step::TransferTo(members)) => transfer(group, &members, status, tablet, cx),
         None if tablet.transition.is_some() || status.members.is_joint() => {}
-        None => match preferred(group, tablet, cx) {
-            Some(preferred) if group.ticks.led >= LED_TICKS_MIN => {
-                transfer(group, &BTreeSet::from([preferred]), status, tablet, cx);
+        None => match better_leaders(group, status, tablet, cx) {
+            Some(better) if group.ticks.led >= LED_TICKS_MIN => {
+                transfer(group, &better, status, tablet, cx);
             }
             Some(_) => {}
             None => quiesce(group, status, tablet, cx),
@@ -136,7 +138,29 @@ fn split_of(group: &Group, cx: &Context) -> Option<Split> {
     })
 }
 
-/// The member that should lead instead of this one, if it is up.
+/// The members that should lead instead of this one, if there are any. A clock that is out of sync gives write times that are
+/// in order, but say nothing of when the writes were made.
+fn better_leaders(
+    group: &Group,
+    status: &GroupStatus,
+    tablet: &Tablet,
+    cx: &Context,
+) -> Option<BTreeSet<MemberId>> {
+    let has_other_time = |member: &MemberId| {
+        cx.has_other_time(tablet, *member) && !injected_bug!(cx.bugs, ImportOutsideTabletLog)
+    };
+    let better: BTreeSet<_> = if cx.clock.is_outvoted() {
+        let voters = status.members.voters.iter().copied();
+        let up = voters.filter(|voter| cx.is_member_up(tablet, *voter));
+        up.filter(has_other_time).collect()
+    } else {
+        let preferred = preferred(group, tablet, cx).into_iter();
+        preferred.filter(|one| !has_other_time(one)).collect()
+    };
+    (!better.is_empty()).then_some(better)
+}
+
+/// The preferred leader, if that is another member and is up.
 fn preferred(group: &Group, tablet: &Tablet, cx: &Context) -> Option<MemberId> {
     let table = group.identity.table;
     let replica = cx

@@ -8,7 +8,7 @@ use cql_mutation::{
     PartitionUpdate, ReadCommand, ReadResult,
 };
 use cql_schema::Table;
-use cql_types::{HostId, PartitionKey, Seconds, WriteTime};
+use cql_types::{HostId, PartitionKey, Seconds, Token, WriteTime};
 use node_replica::{WriteCause, WriteError};
 
 /// The log orders all increments, so a counter needs one total.
@@ -30,6 +30,12 @@ pub enum Operation {
     Logged(Mutation, WriteTime),
     /// The replay of such a part, which keeps its write time.
     Replay(Mutation),
+    /// Commits a write time above this one and all earlier writes, and writes nothing.
+    Advance(WriteTime),
+    /// Makes it durable that the replica's last write time is not below this one, before it gets such rows outside the log.
+    Raise(WriteTime),
+    /// Asks whether the replica is suspended, and how far its log goes.
+    Standing,
     /// Waits until the replica has applied all that was committed before.
     Barrier,
     /// Waits until the replica has applied this index, and flushes the tablet for a member that copies it.
@@ -47,6 +53,17 @@ pub struct LogEnd {
     pub index: u64,
 }
 
+/// Where a replica stands in its group.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// Whether it may have lost Raft state, and takes no part.
+    pub is_suspended: bool,
+    /// Whether it has a log of this tablet. Otherwise `end` is of the tablet that has yet to split it off, if there is one.
+    pub has_log: bool,
+    /// The last entry.
+    pub end: LogEnd,
+}
+
 /// The result of an [`Operation`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -56,6 +73,10 @@ pub enum Outcome {
     Conditional(Result<ConditionalResult, ConditionError>),
     /// Of a barrier: the last write time in the log.
     Time(WriteTime),
+    /// Of [`Operation::Advance`] and [`Operation::Raise`]: later writes are above this time, up to this token.
+    Covered(WriteTime, Token),
+    /// Of [`Operation::Standing`].
+    Standing(Standing),
     /// Of [`Operation::LogEnd`].
     LogEnd(LogEnd),
 }
@@ -79,7 +100,7 @@ impl Refusal {
 pub(crate) type Response = Result<Outcome, Refusal>;
 
 impl Operation {
-    /// Whether it may put an entry into the log, which only the leader can.
+    /// Whether it may put rows into the log, which only the leader can.
     pub(crate) fn is_write(&self) -> bool {
         self.key().is_some()
     }
@@ -92,6 +113,7 @@ impl Operation {
             | Self::Logged(mutation, _)
             | Self::Replay(mutation) => Some(&mutation.key),
             Self::Conditional(conditional) => Some(&conditional.key),
+            Self::Advance(_) | Self::Raise(_) | Self::Standing => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd => None,
         }
     }
@@ -107,6 +129,7 @@ impl Operation {
             Self::Conditional(conditional) => {
                 conditional.key.as_bytes().len() + conditional.write_bytes()
             }
+            Self::Advance(_) | Self::Raise(_) | Self::Standing => 0,
             Self::Barrier | Self::Flush(_) | Self::LogEnd => 0,
         }
     }
@@ -124,6 +147,9 @@ impl Operation {
             Self::Write(_)
             | Self::Logged(..)
             | Self::Replay(_)
+            | Self::Advance(_)
+            | Self::Raise(_)
+            | Self::Standing
             | Self::Barrier
             | Self::Flush(_)
             | Self::LogEnd => None,
@@ -133,11 +159,13 @@ impl Operation {
     /// Its write time must be above this.
     pub(crate) fn time_floor(&self) -> WriteTime {
         match self {
-            Self::Logged(_, time) => *time,
+            Self::Logged(_, time) | Self::Advance(time) => *time,
             Self::Replay(mutation) => mutation.update.max_timestamp().unwrap_or(WriteTime::MIN),
             Self::Write(_)
             | Self::Conditional(_)
             | Self::Increment(_)
+            | Self::Raise(_)
+            | Self::Standing
             | Self::Barrier
             | Self::Flush(_)
             | Self::LogEnd => WriteTime::MIN,
@@ -170,7 +198,12 @@ impl Operation {
                     Err(error) => (Outcome::Conditional(Err(error)), None),
                 };
             }
-            Self::Barrier | Self::Flush(_) | Self::LogEnd => {
+            Self::Advance(_)
+            | Self::Raise(_)
+            | Self::Standing
+            | Self::Barrier
+            | Self::Flush(_)
+            | Self::LogEnd => {
                 unreachable!("{self:?} is evaluated as a write")
             }
         };

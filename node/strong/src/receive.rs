@@ -4,13 +4,14 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use cql_types::HostId;
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_raft::MemberId;
 
 use crate::context::Context;
 use crate::envelope::{Content, Envelope};
 use crate::group::Group;
 use crate::groups::Groups;
+use crate::membership::replica_of;
 
 /// Other nodes may start a new group a moment earlier, so its first messages wait this long.
 const EARLY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,6 +43,10 @@ impl Receiver {
                 }
             };
             if let Some(group) = groups.running.get_mut(&envelope.group) {
+                if has_lost_entries(from, &envelope, group, cx) {
+                    groups.suspend(envelope.group, cx);
+                    continue;
+                }
                 deliver(from, envelope, group, cx);
             } else if before - body.len() <= EARLY_BYTES_MAX && self.early.len() < EARLY_MAX {
                 self.early
@@ -70,11 +75,36 @@ impl Receiver {
     pub(crate) fn deliver_early(&mut self, groups: &mut Groups, cx: &mut Context) {
         for (until, from, envelope) in std::mem::take(&mut self.early) {
             match groups.running.get_mut(&envelope.group) {
+                Some(group) if has_lost_entries(from, &envelope, group, cx) => {
+                    groups.suspend(envelope.group, cx);
+                }
                 Some(group) => deliver(from, envelope, group, cx),
                 None => self.early.push_back((until, from, envelope)),
             }
         }
     }
+}
+
+/// Whether a leader knows that this member has stored more than it has, so that its disk has gone back in time.
+fn has_lost_entries(from: HostId, envelope: &Envelope, group: &Group, cx: &Context) -> bool {
+    let Content::Raft(message) = &envelope.content else {
+        return false;
+    };
+    let lacks = |index| {
+        let position = cx.driver.position(group.id);
+        position.is_some_and(|at| at.last_index < index)
+    };
+    let is_sender = |sender| {
+        let route = cx.route(group.identity);
+        replica_of(route.tablet(group.identity.last), sender).is_some_and(|one| one.host == from)
+    };
+    message.acknowledged_index().is_some_and(lacks)
+        && message.to() == Some(group.identity.member)
+        && message.from().is_some_and(is_sender)
+        && !injected_bug!(cx.bugs, KeepMemberIdsAfterLoss)
+        // A rebuild would hide what these do.
+        && !injected_bug!(cx.bugs, AcknowledgeEntryBeforeSync)
+        && !injected_bug!(cx.bugs, ReuseMemberId)
 }
 
 fn deliver(from: HostId, envelope: Envelope, group: &mut Group, cx: &mut Context) {

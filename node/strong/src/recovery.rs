@@ -28,7 +28,9 @@ pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
 pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), InvalidState> {
     tracing::warn!(group = %group.id, table = %group.identity.table, "recovering a tablet that has lost its majority; this replica goes on alone");
     cx.handle.counters().recoveries.add(1);
-    let machine = group.machine.unwrap_or(Machine::new(group.first));
+    let mut machine = group.machine.unwrap_or(Machine::new(group.first));
+    // A member without a snapshot may have rows.
+    machine.last_time = group.last_time();
     let mut state = GroupState::initial(Members::of_voters([group.identity.member]));
     (state.snapshot.index, state.snapshot.term) = (group.applied.max(1), group.applied_term.max(1));
     (state.snapshot.data, state.applied) = (machine.encode(), state.snapshot.index);

@@ -12,7 +12,7 @@ use cql_types::{HostId, Partitioner, TableId, Token, Uuid, WriteTime, timeuuid_m
 use node_replica::messages::response::{decode_write, encode_write};
 use node_replica::{MessageError, WriteCause, WriteError};
 
-use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
+use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response, Standing};
 
 /// What the coordinator knew of a table. A replica waits until it knows as much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,6 +59,9 @@ const REPLAY: u8 = 5;
 const BARRIER: u8 = 6;
 const FLUSH: u8 = 7;
 const LOG_END: u8 = 8;
+const ADVANCE: u8 = 16;
+const RAISE: u8 = 17;
+const ASK_STANDING: u8 = 18;
 
 pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec<u8> {
     let mut out = Vec::with_capacity(64 + operation.write_bytes());
@@ -79,6 +82,9 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
             out.push(CONDITIONAL);
             conditional.encode(&mut out);
         }
+        Operation::Advance(time) => out.extend([&[ADVANCE][..], &time.0.to_le_bytes()].concat()),
+        Operation::Raise(time) => out.extend([&[RAISE][..], &time.0.to_le_bytes()].concat()),
+        Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
         Operation::Flush(index) => {
             out.push(FLUSH);
@@ -115,6 +121,9 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
             check(conditional.read.table, &conditional.update)?;
             Operation::Conditional(Arc::new(conditional))
         }
+        ADVANCE => Operation::Advance(WriteTime(bytes.try_get_i64_le()?)),
+        RAISE => Operation::Raise(WriteTime(bytes.try_get_i64_le()?)),
+        ASK_STANDING => Operation::Standing,
         BARRIER => Operation::Barrier,
         FLUSH => Operation::Flush(bytes.try_get_u64_le()?),
         LOG_END => Operation::LogEnd,
@@ -140,6 +149,8 @@ const DELETE_FROM_NULL_LIST: u8 = 6;
 const LIST_INDEX: u8 = 7;
 const TIME: u8 = 8;
 const END: u8 = 9;
+const COVERED: u8 = 16;
+const STANDING: u8 = 17;
 
 pub(crate) fn encode_response(response: Response) -> Bytes {
     let with = |kind: u8, parts: &[&[u8]]| [&[OK, kind][..], &parts.concat()].concat().into();
@@ -148,6 +159,20 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Err(Refusal::Retry(None)) => with(RETRY, &[]),
         Err(Refusal::Retry(Some(leader))) => with(RETRY, &[leader.0.as_bytes()]),
         Ok(Outcome::Done) => Bytes::from_static(&[OK, DONE]),
+        Ok(Outcome::Covered(time, last)) => {
+            with(COVERED, &[&time.0.to_le_bytes(), &last.0.to_le_bytes()])
+        }
+        Ok(Outcome::Standing(Standing {
+            is_suspended,
+            has_log,
+            end,
+        })) => {
+            let flags = [is_suspended.into(), has_log.into()];
+            with(
+                STANDING,
+                &[&flags, &end.term.to_le_bytes(), &end.index.to_le_bytes()],
+            )
+        }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
         Ok(Outcome::LogEnd(end)) => with(END, &[&end.term.to_le_bytes(), &end.index.to_le_bytes()]),
         Ok(Outcome::Conditional(result)) => match result {
@@ -196,6 +221,18 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             | Operation::Replay(_)
             | Operation::Flush(_),
         ) => Outcome::Done,
+        (COVERED, Operation::Advance(_) | Operation::Raise(_)) => Outcome::Covered(
+            WriteTime(body.try_get_i64_le()?),
+            Token(body.try_get_i64_le()?),
+        ),
+        (STANDING, Operation::Standing) => Outcome::Standing(Standing {
+            is_suspended: body.try_get_u8()? != 0,
+            has_log: body.try_get_u8()? != 0,
+            end: LogEnd {
+                term: body.try_get_u64_le()?,
+                index: body.try_get_u64_le()?,
+            },
+        }),
         (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
         (END, Operation::LogEnd) => Outcome::LogEnd(LogEnd {
             term: body.try_get_u64_le()?,

@@ -19,6 +19,7 @@ mod operations;
 mod placement;
 mod plan;
 mod removal;
+mod replica_loss;
 mod step;
 mod tablet_move;
 mod tablet_recovery;
@@ -45,6 +46,7 @@ pub use removal::{
     RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
     unreachable_factors,
 };
+pub use replica_loss::ReplicaLoss;
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
 pub use tablet_recovery::{TabletRecovery, survivors};

@@ -2,13 +2,13 @@
 
 use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, Uuid, WriteTime};
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
 use node_replica::truncation::{check_same_tables, request_truncation, tables_of};
 use node_replica::{
     ApplyError, LogError, Origin, ShardView, Unavailable, WriteBatch, WriteCause, WriteError,
 };
-use node_strong::{ENTRY_BYTES_MAX, Operation};
+use node_strong::{ENTRY_BYTES_MAX, LOGGED_TIMES_FEATURE, Operation};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -144,8 +144,8 @@ impl BatchlogManager {
 
     /// Writes a batch over several partitions of strongly consistent tables whole. Its mutations have no write time yet.
     ///
-    /// The entry has them at a time after all earlier writes. Their leaders apply them later than that, so a replay changes
-    /// only what the first attempt has missed, and overwrites nothing that was written since.
+    /// The entry has each at a time that the log of its tablet has committed. Their leaders apply them later than that, so a
+    /// replay changes only what the first attempt has missed, and overwrites nothing that was written since.
     pub(crate) async fn write_strong(
         &self,
         state: &ShardView,
@@ -167,26 +167,25 @@ impl BatchlogManager {
         {
             return Err(WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max)));
         }
-        let last = self
-            .strong
-            .last_write_time(state, &mutations, level, deadline)
+        let times = self
+            .strong_times(state, &mutations, level, deadline)
             .await?;
-        let time = WriteTime(last.max(self.clock.newest_time()).0.saturating_add(1));
-        for mutation in &mut mutations {
+        for (mutation, time) in mutations.iter_mut().zip(&times) {
             let table = state
                 .schema
                 .table_by_id(mutation.table)
                 .ok_or_else(|| WriteError::no_table(mutation.table))?;
-            mutation.update = mutation.update.at_time(table, time);
+            mutation.update = mutation.update.at_time(table, *time);
         }
         let entry = self.new_entry(&mutations, self.clock.write_time());
-        let logged = |mutation| {
+        let logged = |(mutation, time)| {
             StrongWrite::new(state, mutation, |_, mutation| {
                 Operation::Logged(mutation, time)
             })
         };
         let writes = mutations
             .into_iter()
+            .zip(times)
             .map(logged)
             .collect::<Result<_, _>>()?;
         self.local.note(|| "Writing the batchlog entry".to_owned());
@@ -194,6 +193,35 @@ impl BatchlogManager {
             self.strong.write(writes, level, deadline).await
         })
         .await
+    }
+
+    /// The write time of each mutation of a strongly consistent batch.
+    async fn strong_times(
+        &self,
+        state: &ShardView,
+        mutations: &[Mutation],
+        level: Consistency,
+        deadline: Deadline,
+    ) -> Result<Vec<WriteTime>, WriteError> {
+        let strong = &self.strong;
+        // A leader of release 0.4 commits no time without a write.
+        if !state.feature_enabled(LOGGED_TIMES_FEATURE)
+            || injected_bug!(state.local.bugs, BatchTimeOutsideTabletLog)
+        {
+            let last = strong
+                .last_write_time(state, mutations, level, deadline)
+                .await?;
+            let time = WriteTime(last.max(self.clock.newest_time()).0.saturating_add(1));
+            return Ok(vec![time; mutations.len()]);
+        }
+        let times = strong
+            .reserve_times(state, mutations, level, deadline)
+            .await?;
+        let time_of = |one: &Mutation| match times.get(&(one.table, one.token)) {
+            Some(time) => *time,
+            None => unreachable!("no Raft log covers the write to {:?}", one.token),
+        };
+        Ok(mutations.iter().map(time_of).collect())
     }
 
     /// Stores the entry of a batch on other nodes, has it applied, and removes the entry.

@@ -182,6 +182,9 @@ pub(super) fn propose(
                 .filter(|action| may_split || !matches!(action.change, TabletChange::Split(_)));
             actions.for_each(|action| rows.add_action(action));
         }),
+        ChangeKind::GiveUpReplicas(all) => {
+            tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all))
+        }
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }

@@ -437,6 +437,31 @@ impl<'s> TabletRows<'s> {
         true
     }
 
+    /// Takes replicas that may have lost Raft state from their tablets, and retires their member ids.
+    pub(crate) fn add_losses(&mut self, losses: &[node_topology::ReplicaLoss]) {
+        for loss in losses {
+            let (table, tablet, at) = (loss.table, &loss.tablet, self.at);
+            let map = self.state.tablets.get(table);
+            if map.and_then(|map| map.tablet(tablet.last_token)) != Some(tablet)
+                || !self.claim(table, tablet, TRANSITION_BYTES)
+            {
+                continue;
+            }
+            assert!(!loss.replicas.is_empty(), "{loss:?} leaves no replica");
+            let (key, row) = keys(table, tablet.last_token);
+            if let Some(new) = &loss.new_replicas {
+                let kept = [&loss.replicas[..], new].concat();
+                let rows = tablets::set_replicas(&key, &row, &stored(&loss.replicas), at)
+                    .and(tablets::set_new_replicas(&key, &row, &stored(new), at));
+                self.rows
+                    .add(rows.and(kept_member_rows(table, tablet, &kept, at)));
+            } else {
+                self.rows.add(tablets::clear_session(&key, &row, at));
+                self.settle(table, tablet, &loss.replicas);
+            }
+        }
+    }
+
     /// Leaves a tablet with these replicas, and without a transition.
     fn settle(&mut self, table: TableId, tablet: &Tablet, replicas: &[TabletReplica]) {
         let ((key, row), at) = (keys(table, tablet.last_token), self.at);

@@ -75,6 +75,7 @@ pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
         shards: node.requests.clone(),
         settlers,
         has_authenticator: node.config.load().options.authenticator != Authenticator::AllowAll,
+        strong: node.strong.clone(),
         down: node.down.clone(),
         throttle: Box::new(move |bytes| {
             streams.throttle(bytes, options.load().stream_bytes_per_second)

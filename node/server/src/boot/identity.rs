@@ -71,6 +71,7 @@ pub const VERSIONS: Versions = Versions {
         node_auth::VERSION_1_FEATURE,
         node_cluster::STRONG_CONSISTENCY_FEATURE,
         "table_incarnations",
+        node_strong::LOGGED_TIMES_FEATURE,
         "topology_barrier",
         "traces",
         "truncation_fence",

@@ -15,7 +15,7 @@ use cql_types::{HostId, timeuuid_micros};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Published, injected_bug};
 use node_group0::recovery::{Id, Markers};
-use node_group0::{MembershipStore, Refusal, group_id, is_standalone};
+use node_group0::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
 use node_rpc::{Endpoint, Generation, MisdirectedCall};
 use tokio::sync::Notify;
 
@@ -48,6 +48,9 @@ impl MembershipGuard {
         const ACTION: &str = "use the data directory";
         let mut store = MembershipStore::new(&opened.store, env);
         let force_start = options.config.options.force_start.as_deref();
+        if forces_older_copy(&opened.system_cache, force_start).context(ACTION)? {
+            opened.raft_loss.create().context(ACTION)?;
+        }
         let loaded = store.load(&mut opened.system_cache, force_start, endpoint.membership());
         loaded.await.context(ACTION)?;
         Ok(Self {

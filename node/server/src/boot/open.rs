@@ -14,6 +14,7 @@ use node_storage::{Storage, StorageOptions};
 use super::backups::open_snapshots;
 use super::clock_file::ClockFile;
 use super::error::{BootContext, BootError, spawn_until_stopped};
+use super::raft_loss_file::RaftLossFile;
 
 /// A node's opened storage and tables, before it agrees with other nodes.
 pub(super) struct Opened {
@@ -24,6 +25,7 @@ pub(super) struct Opened {
     /// Their content, and the definitions of all system tables.
     pub(super) system_cache: SystemTableCache,
     pub(super) clock_file: ClockFile,
+    pub(super) raft_loss: RaftLossFile,
 }
 
 pub(super) async fn open(
@@ -35,6 +37,7 @@ pub(super) async fn open(
     env.clock.expect_peers();
     let storage =
         Storage::open(env, options.clone(), factory).context("open the data directory")?;
+    let raft_loss = RaftLossFile::open(env, options).context("record the loss of a commit log")?;
     let (local_store, report) = storage
         .open_local()
         .await
@@ -71,6 +74,7 @@ pub(super) async fn open(
         store,
         system_cache,
         clock_file,
+        raft_loss,
     })
 }
 

@@ -14,7 +14,7 @@ use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
 use node_snapshot::Snapshots;
 use node_storage::{Owner, ReplayReport, Replayed, Storage};
 use node_streaming::{StreamReceiver, StreamSource};
-use node_strong::{GroupHost, HostParts, StrongHandle};
+use node_strong::{GroupHost, Handover, HostParts, StrongHandle};
 use tokio::sync::mpsc;
 
 use super::backups::ShardBackups;
@@ -69,6 +69,7 @@ pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
     groups: node_strong::Inbox,
+    handover: Arc<Handover>,
     incoming: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
@@ -86,6 +87,7 @@ pub(super) struct ShardSenders {
 pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
     let mut senders = ShardSenders::default();
     let (strong, groups) = StrongHandle::new(shards);
+    let handover = Arc::new(Handover::new(shards));
     let inboxes = ShardId::all(shards).zip(groups).map(|(number, groups)| {
         let (handle, others) = ShardHandle::new();
         let (connections, incoming) = mpsc::channel(peers::CONNECTIONS_QUEUED_MAX);
@@ -99,6 +101,7 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
             number,
             others,
             groups,
+            handover: Arc::clone(&handover),
             incoming,
             events,
             counters,
@@ -251,6 +254,8 @@ impl ShardInit {
             streams,
             handle: shared.strong.clone(),
             inbox: inbox.groups,
+            handover: inbox.handover,
+            clock_skews: shared.clock_skews.clone(),
             states: shared.published.subscribe(),
             down: shared.down.subscribe(),
             progress: shared.group0.reports().progress.clone(),

@@ -18,7 +18,12 @@ use crate::machine::run;
 const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
 const SCAN: &str = "SELECT p FROM k.t";
 
-async fn strong_with(bugs: InjectedBugs, nodes: u8, factor: usize, tablets: usize) -> Cluster {
+pub(super) async fn strong_with(
+    bugs: InjectedBugs,
+    nodes: u8,
+    factor: usize,
+    tablets: usize,
+) -> Cluster {
     let cluster = Cluster::with_bugs(bugs, nodes, factor, "DROP KEYSPACE k").await;
     let keyspace = format!(
         "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': {tablets}}} AND consistency = 'global'",
@@ -446,30 +451,44 @@ fn only_the_raft_tables_have_their_shard_in_their_tokens() {
 }
 
 #[test]
-fn a_node_starts_with_more_shards_and_not_with_fewer() {
-    run(1, async {
-        let mut cluster = strong(1, 1).await;
-        cluster.fill(One).await;
-        let shards = "SELECT blobAsInt(0x00000001) FROM system.raft_groups_snapshots WHERE shard = 1 LIMIT 1 ALLOW FILTERING";
-        assert_eq!(cluster.node(1).run(One, shards).await, [1]);
-        let mut machine = cluster.kill(1).await;
-        let error = machine.boot(1).await.err().unwrap().to_string();
-        assert!(
-            error.contains("k.t keeps Raft state on shard 1") && error.contains("--smp 2"),
-            "{error}"
-        );
-        machine
-            .crash(None, node_env::files::Crash::Process, 0)
-            .await;
-        let node = machine.boot(4).await.unwrap();
-        let member = Member {
-            number: 1,
-            machine,
-            node,
-        };
-        assert_eq!(member.run(Quorum, SCAN).await, all_keys());
-        member.insert(One, "k.t", KEYS).await.unwrap();
-    });
+fn raft_state_follows_its_tablets_through_any_number_of_shards() {
+    for nodes in [1, 3] {
+        run(1, async {
+            let mut cluster = strong(nodes, nodes.into()).await;
+            cluster.fill(One).await;
+            let groups = tablets::tablets(&cluster.node(1).state()).len();
+            for (shards, value) in [1, 4, 1, 2].into_iter().zip(0..) {
+                let mut machine = cluster.kill(1).await;
+                let node = machine.boot(shards).await.unwrap();
+                cluster.members.push(Member {
+                    number: 1,
+                    machine,
+                    node,
+                });
+                sleep(3 * SECOND).await;
+                // The vote and the log of the first node are needed.
+                let absent = match nodes {
+                    1 => None,
+                    _ => Some(cluster.kill(2).await),
+                };
+                sleep(3 * SECOND).await;
+                let first = cluster.node(1);
+                assert_eq!(first.run(Quorum, SCAN).await, all_keys());
+                for key in all_keys() {
+                    let update = format!("UPDATE k.t SET v = {value} WHERE p = {key}");
+                    first.run(One, &update).await;
+                }
+                let values = first.run(Quorum, "SELECT v FROM k.t").await;
+                assert_eq!(values, vec![value; all_keys().len()]);
+                assert_eq!(first.own_rows("raft_groups_snapshots").await, groups);
+                let strong = &first.node.shared.strong;
+                assert_eq!(strong.failed_groups() + strong.suspended_groups(), 0);
+                if let Some(machine) = absent {
+                    cluster.start(2, machine).await;
+                }
+            }
+        });
+    }
 }
 
 #[test]

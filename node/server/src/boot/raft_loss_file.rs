@@ -1,0 +1,87 @@
+//! The file `RAFT_LOSS`: that a start may have lost Raft state of strongly consistent tablets, and that an operator has accepted
+//! this. It is durable before the evidence goes, and stays until no replica of the node is suspended.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use node_env::files::{Access, read_all};
+use node_env::{Env, FileError, Files, SyncPoint, injected_bug};
+use node_storage::StorageOptions;
+
+const FILE: &str = "RAFT_LOSS";
+
+/// The commit logs whose loss is dealt with, one a line, so that an option that is left behind rebuilds nothing again.
+const DONE_FILE: &str = "RAFT_LOSS.done";
+const DONE_BYTES_MAX: u64 = 1 << 20;
+
+const SYNC: SyncPoint = SyncPoint("raft_loss.file");
+
+/// All its methods block.
+#[derive(Clone)]
+pub(super) struct RaftLossFile {
+    files: Arc<dyn Files>,
+    directory: PathBuf,
+    /// The commit logs that this start does without.
+    logs: Vec<String>,
+    is_ignored: bool,
+    pub(super) exists: bool,
+}
+
+impl RaftLossFile {
+    /// Creates it if this start is the first without some commit log.
+    pub(super) fn open(env: &Env, options: &StorageOptions) -> Result<Self, FileError> {
+        let mut file = Self {
+            files: Arc::clone(&env.files),
+            directory: options.directory.clone(),
+            logs: options
+                .start_without
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            is_ignored: injected_bug!(env.bugs, KeepMemberIdsAfterLoss),
+            exists: env.files.entry(&options.directory.join(FILE))?.is_some(),
+        };
+        if !file.logs.is_empty() && !file.are_logs_done()? {
+            file.create()?;
+        }
+        Ok(file)
+    }
+
+    fn are_logs_done(&self) -> Result<bool, FileError> {
+        let path = self.directory.join(DONE_FILE);
+        if self.files.entry(&path)?.is_none() {
+            return Ok(false);
+        }
+        let done = read_all(&*self.files.open(&path, Access::Read)?, DONE_BYTES_MAX)?;
+        let done = String::from_utf8_lossy(&done);
+        Ok(self
+            .logs
+            .iter()
+            .all(|log| done.lines().any(|one| one == log)))
+    }
+
+    pub(super) fn create(&mut self) -> Result<(), FileError> {
+        if self.is_ignored {
+            return Ok(());
+        }
+        if !self.exists {
+            self.files.create(&self.directory.join(FILE), 0, SYNC)?;
+            self.exists = true;
+        }
+        self.files.sync_dir(&self.directory, SYNC)
+    }
+
+    /// If it returns after a crash, the replicas are rebuilt once more.
+    pub(super) fn remove(&self) -> Result<(), FileError> {
+        let path = self.directory.join(FILE);
+        if self.logs.is_empty() {
+            self.files.remove(&path)?;
+        } else {
+            let file = self.files.open(&path, Access::ReadWrite)?;
+            file.write_at(0, (self.logs.join("\n") + "\n").as_bytes())?;
+            file.sync_data(SYNC)?;
+            self.files.rename(&path, &self.directory.join(DONE_FILE))?;
+        }
+        self.files.sync_dir(&self.directory, SYNC)
+    }
+}

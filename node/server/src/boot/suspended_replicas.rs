@@ -1,0 +1,170 @@
+//! Gives up this node's replicas of strongly consistent tablets that may have lost Raft state, so that they are rebuilt under new
+//! member ids. [`ReplicaLoss`] has the rules.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::Table;
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use node_cluster::{ClusterState, Tablet};
+use node_env::{Deadline, offload};
+use node_strong::Suspects;
+use node_topology::ReplicaLoss;
+use tokio::time::sleep;
+
+use super::raft_loss_file::RaftLossFile;
+use super::shared::NodeShared;
+
+/// Between two rounds that change nothing.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// How long a replica has to respond; enough for an election.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+const TABLETS_AT_ONCE: usize = 256;
+
+/// What a round finds of one replica of this node.
+enum Finding {
+    Sound,
+    /// It is suspended or does not say, and nothing can be done yet.
+    Waiting,
+    Lost(ReplicaLoss),
+}
+
+/// The strongly consistent tablets that this node stores.
+fn own_tablets(state: &ClusterState) -> impl Iterator<Item = (&Arc<Table>, &Tablet)> {
+    let tables = state.tablets.strongly_consistent();
+    let maps = tables.filter_map(|id| state.schema.table_by_id(id).zip(state.tablets.get(id)));
+    maps.flat_map(|(table, map)| map.tablets().iter().map(move |tablet| (table, tablet)))
+        .filter(|(_, tablet)| tablet.storage_on(state.local.host_id).is_some())
+}
+
+fn suspects(state: &ClusterState) -> Suspects {
+    let members = own_tablets(state).filter_map(|(table, tablet)| {
+        let group = tablet.raft_group.as_ref()?;
+        Some((table.id, group.member(state.local.host_id)?))
+    });
+    members.collect()
+}
+
+/// To be called before the shards start. The future never ends.
+pub(super) fn run(node: NodeShared, file: RaftLossFile) -> impl Future<Output = ()> {
+    if file.exists {
+        node.strong.set_suspects(None);
+    }
+    async move {
+        if file.exists {
+            // The node may have been a member of more groups than its own tables tell.
+            while node.group0.read_barrier(TIMEOUT).await.is_err() {
+                sleep(INTERVAL).await;
+            }
+            node.strong
+                .set_suspects(Some(suspects(&node.published.load())));
+            while !give_up(&node, true).await {}
+            // A group that is founded anew has the same ids.
+            node.strong.set_suspects(Some(Suspects::new()));
+            let removed = offload(&node.env.spawn, "remove RAFT_LOSS", move || file.remove());
+            if let Ok(Err(error)) = removed.await {
+                tracing::warn!(%error, "failed to remove the file RAFT_LOSS; the next start will rebuild the strongly consistent replicas again");
+            }
+        }
+        loop {
+            sleep(INTERVAL).await;
+            if node.strong.suspended_groups() > 0 {
+                give_up(&node, false).await;
+            }
+        }
+    }
+}
+
+/// One round over all replicas; returns whether none is suspended.
+async fn give_up(node: &NodeShared, accepts_loss: bool) -> bool {
+    let (state, mut losses, mut is_waiting) = (node.published.load(), Vec::new(), false);
+    let mut findings = stream::iter(own_tablets(&state))
+        .map(|(table, tablet)| examine(node, &state, table, tablet, accepts_loss))
+        .buffered(TABLETS_AT_ONCE);
+    while let Some(finding) = findings.next().await {
+        match finding {
+            Finding::Sound => {}
+            Finding::Waiting => is_waiting = true,
+            Finding::Lost(loss) => losses.push(loss),
+        }
+    }
+    let is_done = losses.is_empty() && !is_waiting;
+    if !losses.is_empty() {
+        tracing::warn!(
+            tablets = losses.len(),
+            "this node may have lost Raft state of strongly consistent tablets; their replicas are rebuilt"
+        );
+    }
+    while !losses.is_empty() {
+        if let Err(error) = node.group0.give_up_replicas(losses.clone()).await {
+            tracing::warn!(%error, "failed to give up strongly consistent replicas; retrying");
+        }
+        let (state, before) = (node.published.load(), losses.len());
+        losses.retain(|loss| {
+            let map = state.tablets.get(loss.table);
+            map.and_then(|map| map.tablet(loss.tablet.last_token)) == Some(&loss.tablet)
+        });
+        if losses.len() == before {
+            break;
+        }
+    }
+    if is_waiting || !losses.is_empty() {
+        sleep(INTERVAL).await;
+    }
+    is_done
+}
+
+async fn examine(
+    node: &NodeShared,
+    state: &ClusterState,
+    table: &Arc<Table>,
+    tablet: &Tablet,
+    accepts_loss: bool,
+) -> Finding {
+    let (local, target, strong) = (
+        state.local.host_id,
+        (table, tablet.last_token),
+        &node.strong,
+    );
+    let ask = async |host| {
+        let standing = strong.standing(state, target, host, Deadline::after(TIMEOUT));
+        let standing = standing.await?;
+        Some((
+            host,
+            (standing.is_suspended, (standing.has_log, standing.end)),
+        ))
+    };
+    match ask(local).await {
+        Some((_, (true, _))) => {}
+        Some(_) => return Finding::Sound,
+        None => return Finding::Waiting,
+    }
+    let found = |loss: Option<ReplicaLoss>| loss.map_or(Finding::Waiting, Finding::Lost);
+    let (holders, down) = (
+        ReplicaLoss::holders(tablet, &state.topology),
+        node.down.load(),
+    );
+    if !holders.contains(&local) {
+        // It is still receiving the tablet, and has no vote.
+        return found(ReplicaLoss::without(table.id, tablet, local));
+    }
+    let up = holders.into_iter().filter(|host| !down.contains(host));
+    let logs = BTreeMap::from_iter(join_all(up.map(ask)).await.into_iter().flatten());
+    let sound = logs.iter().filter(|(_, (is_suspended, _))| !is_suspended);
+    let majority = tablet.replica_sets().write.len() / 2 + 1;
+    if sound.clone().count() >= majority {
+        let deadline = Deadline::after(TIMEOUT);
+        let barriers = sound.map(|(host, _)| strong.passes_barrier(state, target, *host, deadline));
+        let passed = join_all(barriers).await.into_iter();
+        if passed.filter(|has_passed| *has_passed).count() >= majority {
+            return found(ReplicaLoss::without(table.id, tablet, local));
+        }
+    }
+    let best = ReplicaLoss::keeping_best(table.id, tablet, &state.topology, &logs, accepts_loss);
+    // The only replica goes on by itself, as soon as its shard has seen the state.
+    found(best.filter(|best| best.replicas != tablet.replicas || tablet.transition.is_some()))
+}
