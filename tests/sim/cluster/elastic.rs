@@ -6,6 +6,8 @@ mod nodes;
 mod repair;
 mod streams;
 mod strong;
+mod strong_loss;
+mod strong_times;
 mod vectors;
 mod view_check;
 mod views;

@@ -23,20 +23,20 @@ const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A data directory at one moment.
-struct Backup(SimFiles, MemoryDisk);
+pub(super) struct Backup(SimFiles, MemoryDisk);
 
 impl Backup {
-    fn of(machine: &Machine) -> Self {
+    pub(super) fn of(machine: &Machine) -> Self {
         Self(machine.sim.files.copy(), machine.disk.copy())
     }
 
-    fn restore(&self, machine: &mut Machine) {
+    pub(super) fn restore(&self, machine: &mut Machine) {
         (machine.sim.files, machine.disk) = (self.0.copy(), self.1.copy());
     }
 }
 
 /// Why a node ends, at its start or soon after.
-async fn rejection(machine: &mut Machine) -> String {
+pub(super) async fn rejection(machine: &mut Machine) -> String {
     let (node, why) = match timeout(HEAL_TIMEOUT, machine.boot(1)).await.unwrap() {
         Ok(node) => {
             let fail_stop = node.shared.env.fail_stop.clone();
@@ -51,7 +51,7 @@ async fn rejection(machine: &mut Machine) -> String {
 }
 
 /// Does what a refusal says.
-fn force(machine: &mut Machine, why: &str) {
+pub(super) fn force(machine: &mut Machine, why: &str) {
     let (_, rest) = why.split_once("--force-start ").unwrap();
     machine.options.config.options.force_start = rest.split(' ').next().map(str::to_owned);
 }

@@ -1,0 +1,226 @@
+//! Replicas of strongly consistent tablets after a start that has lost Raft state.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use cql_types::Consistency::{One, Quorum};
+use messina_sim::tablets;
+use node_env::injection::Action;
+use node_env::{Files as _, InjectedBug, InjectedBugs};
+use node_storage::LogId;
+use system_tables::types::TabletStage;
+use tokio::time::sleep;
+
+use super::super::node_identity::{Backup, force, rejection};
+use super::injected_bugs::assert_needed;
+use super::strong::strong_with;
+use super::{Cluster, HOLD, SECOND, all_keys, begin_move, until};
+use crate::machine::{Machine, run};
+
+const VALUES: &str = "SELECT v FROM k.t";
+
+fn all(value: i32) -> Vec<i32> {
+    vec![value; all_keys().len()]
+}
+
+/// Deletes the commit logs of the shards, and accepts that.
+fn lose_logs(machine: &mut Machine) {
+    let (files, directory) = (&machine.sim.files, Path::new("/node/log"));
+    for entry in files.list(directory).unwrap() {
+        let log = entry.name.rsplit_once('-');
+        let log = log.and_then(|(log, _)| LogId::parse(log));
+        if let Some(log) = log.filter(|log| log.shard != LogId::LOCAL) {
+            files.remove(&directory.join(&entry.name)).unwrap();
+            machine.options.storage.start_without.push(log);
+        }
+    }
+}
+
+impl Cluster {
+    async fn set_all(&self, value: i32) {
+        for key in all_keys() {
+            let update = format!("UPDATE k.t SET v = {value} WHERE p = {key}");
+            self.members[0].run(One, &update).await;
+        }
+        sleep(SECOND).await;
+    }
+
+    async fn flush_shards(&self) {
+        for member in &self.members {
+            for shard in &member.node.shared.requests {
+                shard.flush().await.unwrap();
+            }
+        }
+    }
+
+    /// The member ids of a node.
+    fn member_ids(&self, number: u8) -> BTreeSet<u64> {
+        let (state, host) = (self.node(number).state(), self.node(number).host());
+        let groups = tablets::tablets(&state).iter();
+        groups
+            .filter_map(|tablet| tablet.raft_group.as_ref()?.member(host))
+            .collect()
+    }
+
+    async fn restart_without_logs(&mut self, numbers: &[u8]) {
+        let mut machines = Vec::new();
+        for number in numbers {
+            machines.push((*number, self.kill(*number).await));
+        }
+        for (number, mut machine) in machines {
+            lose_logs(&mut machine);
+            self.start(number, machine).await;
+        }
+    }
+
+    /// Waits until no replica is suspended and the tablets are at rest; returns whether all nodes then read this value.
+    async fn heals(&self, factor: usize, value: i32) -> bool {
+        sleep(10 * SECOND).await;
+        let groups = || self.members.iter().map(|member| &member.node.shared.strong);
+        until("no replica is suspended", || {
+            groups().all(|strong| strong.suspended_groups() == 0)
+        })
+        .await;
+        self.settle(factor).await;
+        let mut is_healed = groups().all(|strong| strong.failed_groups() == 0);
+        for level in [Quorum, One] {
+            for member in &self.members {
+                is_healed &= member.request(level, VALUES).await.ok() == Some(all(value));
+            }
+        }
+        is_healed
+    }
+}
+
+#[test]
+fn a_forced_copy_is_rebuilt_under_new_member_ids() {
+    assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
+        let mut cluster = strong_with(bugs, 3, 3, 2).await;
+        cluster.set_all(0).await;
+        let (old, machine) = (cluster.member_ids(2), cluster.kill(2).await);
+        let backup = Backup::of(&machine);
+        cluster.start(2, machine).await;
+        sleep(3 * SECOND).await;
+        cluster.set_all(1).await;
+        let mut machine = cluster.kill(2).await;
+        backup.restore(&mut machine);
+        let why = rejection(&mut machine).await;
+        force(&mut machine, &why);
+        cluster.start(2, machine).await;
+        if !cluster.heals(3, 1).await || !cluster.member_ids(2).is_disjoint(&old) {
+            return false;
+        }
+        // Its vote counts again.
+        cluster.lose(3).await;
+        sleep(3 * SECOND).await;
+        cluster.set_all(2).await;
+        cluster.node(2).run(Quorum, VALUES).await == all(2)
+    });
+}
+
+#[test]
+fn a_member_that_has_lost_entries_elects_no_leader_that_lacks_them() {
+    assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
+        // Two more nodes keep the quorum of group 0.
+        let mut cluster = strong_with(bugs, 5, 3, 2).await;
+        cluster.stop_balancer().await;
+        cluster.set_all(0).await;
+        cluster.flush_shards().await;
+        let replicas = Vec::from_iter(cluster.replicas(0).0.iter().map(|one| one.number));
+        let [lagging, losing, whole] = replicas[..] else {
+            panic!("{replicas:?}")
+        };
+        let (_, machine) = cluster.lose(lagging).await;
+        sleep(3 * SECOND).await;
+        let update = "UPDATE k.t SET v = 1 WHERE p = 0";
+        cluster.node(whole).run(One, update).await;
+        let absent = cluster.kill(whole).await;
+        cluster.start(lagging, machine).await;
+        cluster.restart_without_logs(&[losing]).await;
+        sleep(15 * SECOND).await;
+        let select = "SELECT v FROM k.t WHERE p = 0";
+        if let Ok(values) = cluster.node(lagging).request(Quorum, select).await {
+            return values == [1];
+        }
+        cluster.start(whole, absent).await;
+        sleep(15 * SECOND).await;
+        cluster.settle(3).await;
+        cluster.node(losing).run(Quorum, select).await == [1]
+    });
+}
+
+#[test]
+fn tablets_go_on_from_their_best_replica_if_no_majority_is_sound() {
+    // Nodes, which of them lose their logs, and the value that survives.
+    for (nodes, losing, value) in [
+        (1, &[1][..], 0),
+        (2, &[2], 1),
+        (3, &[2, 3], 1),
+        (3, &[1, 2, 3], 0),
+    ] {
+        run(1, async {
+            let mut cluster = strong_with(InjectedBugs::NONE, nodes, nodes.into(), 2).await;
+            cluster.set_all(0).await;
+            cluster.flush_shards().await;
+            cluster.set_all(1).await;
+            cluster.restart_without_logs(losing).await;
+            assert!(cluster.heals(nodes.into(), value).await, "{losing:?}");
+            cluster.set_all(2).await;
+
+            // The option that is left behind gives up nothing again.
+            let (ids, machine) = (cluster.member_ids(nodes), cluster.kill(nodes).await);
+            cluster.start(nodes, machine).await;
+            assert!(cluster.heals(nodes.into(), 2).await, "{losing:?}");
+            assert_eq!(cluster.member_ids(nodes), ids);
+        });
+    }
+}
+
+#[test]
+fn a_loss_during_a_move_ends_neither_the_tablet_nor_its_writes() {
+    // Which node loses its logs: the leaving replica, one that stays, or the new one.
+    for (stage, point) in [
+        (TabletStage::Streaming, "stream_before_fetch"),
+        (TabletStage::UseNew, "tablet_before_applying_members"),
+    ] {
+        for role in 0..3 {
+            run(1, async {
+                let mut cluster = strong_with(InjectedBugs::NONE, 4, 3, 2).await;
+                cluster.stop_balancer().await;
+                cluster.set_all(1).await;
+                let (old, others) = cluster.replicas(0);
+                let (to, losing) = (others[0], [old[0], old[1], others[0]][role].number);
+                let action = match stage {
+                    TabletStage::Streaming => HOLD,
+                    _ => Action::Fail,
+                };
+                to.inject(point, action);
+                begin_move(0, old[0], to).await;
+                to.reach(0, Some(stage)).await;
+                sleep(SECOND).await;
+                let to = to.number;
+                cluster.restart_without_logs(&[losing]).await;
+                sleep(3 * SECOND).await;
+                cluster.node(to).end_injections();
+                assert!(cluster.heals(3, 1).await, "{stage:?} {role}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_replica_whose_disk_has_gone_back_unnoticed_is_rebuilt() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
+        cluster.set_all(0).await;
+        let (old, backup) = (cluster.member_ids(2), Backup::of(&cluster.node(2).machine));
+        cluster.set_all(1).await;
+        let mut machine = cluster.kill(2).await;
+        backup.restore(&mut machine);
+        cluster.start(2, machine).await;
+        sleep(3 * SECOND).await;
+        cluster.set_all(2).await;
+        assert!(cluster.heals(3, 2).await);
+        assert_ne!(cluster.member_ids(2), old);
+    });
+}
