@@ -182,9 +182,7 @@ pub(super) fn propose(
                 .filter(|action| may_split || !matches!(action.change, TabletChange::Split(_)));
             actions.for_each(|action| rows.add_action(action));
         }),
-        ChangeKind::GiveUpReplicas(all) => {
-            tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all))
-        }
+        ChangeKind::GiveUpReplicas(all) => loss_draft(all, state, state_id, frame_max),
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }
@@ -218,6 +216,15 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+fn loss_draft(
+    all: &[node_topology::ReplicaLoss],
+    state: &ClusterState,
+    state_id: Uuid,
+    frame_max: usize,
+) -> Draft {
+    tablet_draft(state, state_id, frame_max, |rows| rows.add_losses(all))
 }
 
 fn recovery_draft(

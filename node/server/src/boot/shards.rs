@@ -68,8 +68,7 @@ impl Shard {
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
-    groups: node_strong::Inbox,
-    handover: Arc<Handover>,
+    groups: (node_strong::Inbox, Arc<Handover>),
     incoming: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
@@ -100,8 +99,7 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
         Inbox {
             number,
             others,
-            groups,
-            handover: Arc::clone(&handover),
+            groups: (groups, Arc::clone(&handover)),
             incoming,
             events,
             counters,
@@ -247,19 +245,7 @@ impl ShardInit {
         let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
         let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
-        let groups = GroupHost::new(HostParts {
-            env: env.clone(),
-            replica: Rc::clone(&replica),
-            peers,
-            streams,
-            handle: shared.strong.clone(),
-            inbox: inbox.groups,
-            handover: inbox.handover,
-            clock_skews: shared.clock_skews.clone(),
-            states: shared.published.subscribe(),
-            down: shared.down.subscribe(),
-            progress: shared.group0.reports().progress.clone(),
-        });
+        let groups = group_host(&shared, &replica, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
@@ -288,6 +274,29 @@ impl ShardInit {
             batchlog_pin: Cell::new(batchlog_pin),
         })
     }
+}
+
+/// The Raft groups of a shard's strongly consistent tablets.
+fn group_host(
+    shared: &NodeShared,
+    replica: &Rc<Replica>,
+    peers: Rc<Peers>,
+    streams: Rc<StreamReceiver>,
+    (inbox, handover): (node_strong::Inbox, Arc<Handover>),
+) -> GroupHost {
+    GroupHost::new(HostParts {
+        env: shared.env.clone(),
+        replica: Rc::clone(replica),
+        peers,
+        streams,
+        handle: shared.strong.clone(),
+        inbox,
+        handover,
+        clock_skews: shared.clock_skews.clone(),
+        states: shared.published.subscribe(),
+        down: shared.down.subscribe(),
+        progress: shared.group0.reports().progress.clone(),
+    })
 }
 
 /// Each takes its turns as a service level with all shares would.

@@ -36,84 +36,87 @@ fn lose_logs(machine: &mut Machine) {
     }
 }
 
-impl Cluster {
-    async fn set_all(&self, value: i32) {
-        for key in all_keys() {
-            let update = format!("UPDATE k.t SET v = {value} WHERE p = {key}");
-            self.members[0].run(One, &update).await;
-        }
-        sleep(SECOND).await;
+async fn set_all(cluster: &Cluster, value: i32) {
+    for key in all_keys() {
+        let update = format!("UPDATE k.t SET v = {value} WHERE p = {key}");
+        cluster.members[0].run(One, &update).await;
     }
+    sleep(SECOND).await;
+}
 
-    async fn flush_shards(&self) {
-        for member in &self.members {
-            for shard in &member.node.shared.requests {
-                shard.flush().await.unwrap();
-            }
+async fn flush_shards(cluster: &Cluster) {
+    for member in &cluster.members {
+        for shard in &member.node.shared.requests {
+            shard.flush().await.unwrap();
         }
     }
+}
 
-    /// The member ids of a node.
-    fn member_ids(&self, number: u8) -> BTreeSet<u64> {
-        let (state, host) = (self.node(number).state(), self.node(number).host());
-        let groups = tablets::tablets(&state).iter();
-        groups
-            .filter_map(|tablet| tablet.raft_group.as_ref()?.member(host))
-            .collect()
-    }
+/// The member ids of a node.
+fn member_ids(cluster: &Cluster, number: u8) -> BTreeSet<u64> {
+    let (state, host) = (cluster.node(number).state(), cluster.node(number).host());
+    let groups = tablets::tablets(&state).iter();
+    groups
+        .filter_map(|tablet| tablet.raft_group.as_ref()?.member(host))
+        .collect()
+}
 
-    async fn restart_without_logs(&mut self, numbers: &[u8]) {
-        let mut machines = Vec::new();
-        for number in numbers {
-            machines.push((*number, self.kill(*number).await));
-        }
-        for (number, mut machine) in machines {
-            lose_logs(&mut machine);
-            self.start(number, machine).await;
-        }
+async fn restart_without_logs(cluster: &mut Cluster, numbers: &[u8]) {
+    let mut machines = Vec::new();
+    for number in numbers {
+        machines.push((*number, cluster.kill(*number).await));
     }
+    for (number, mut machine) in machines {
+        lose_logs(&mut machine);
+        cluster.start(number, machine).await;
+    }
+}
 
-    /// Waits until no replica is suspended and the tablets are at rest; returns whether all nodes then read this value.
-    async fn heals(&self, factor: usize, value: i32) -> bool {
-        sleep(10 * SECOND).await;
-        let groups = || self.members.iter().map(|member| &member.node.shared.strong);
-        until("no replica is suspended", || {
-            groups().all(|strong| strong.suspended_groups() == 0)
-        })
-        .await;
-        self.settle(factor).await;
-        let mut is_healed = groups().all(|strong| strong.failed_groups() == 0);
-        for level in [Quorum, One] {
-            for member in &self.members {
-                is_healed &= member.request(level, VALUES).await.ok() == Some(all(value));
-            }
+/// Waits until no replica is suspended and the tablets are at rest; returns whether all nodes then read this value.
+async fn heals(cluster: &Cluster, factor: usize, value: i32) -> bool {
+    sleep(10 * SECOND).await;
+    let groups = || {
+        cluster
+            .members
+            .iter()
+            .map(|member| &member.node.shared.strong)
+    };
+    until("no replica is suspended", || {
+        groups().all(|strong| strong.suspended_groups() == 0)
+    })
+    .await;
+    cluster.settle(factor).await;
+    let mut is_healed = groups().all(|strong| strong.failed_groups() == 0);
+    for level in [Quorum, One] {
+        for member in &cluster.members {
+            is_healed &= member.request(level, VALUES).await.ok() == Some(all(value));
         }
-        is_healed
     }
+    is_healed
 }
 
 #[test]
 fn a_forced_copy_is_rebuilt_under_new_member_ids() {
     assert_needed(InjectedBug::KeepMemberIdsAfterLoss, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
-        cluster.set_all(0).await;
-        let (old, machine) = (cluster.member_ids(2), cluster.kill(2).await);
+        set_all(&cluster, 0).await;
+        let (old, machine) = (member_ids(&cluster, 2), cluster.kill(2).await);
         let backup = Backup::of(&machine);
         cluster.start(2, machine).await;
         sleep(3 * SECOND).await;
-        cluster.set_all(1).await;
+        set_all(&cluster, 1).await;
         let mut machine = cluster.kill(2).await;
         backup.restore(&mut machine);
         let why = rejection(&mut machine).await;
         force(&mut machine, &why);
         cluster.start(2, machine).await;
-        if !cluster.heals(3, 1).await || !cluster.member_ids(2).is_disjoint(&old) {
+        if !heals(&cluster, 3, 1).await || !member_ids(&cluster, 2).is_disjoint(&old) {
             return false;
         }
         // Its vote counts again.
         cluster.lose(3).await;
         sleep(3 * SECOND).await;
-        cluster.set_all(2).await;
+        set_all(&cluster, 2).await;
         cluster.node(2).run(Quorum, VALUES).await == all(2)
     });
 }
@@ -124,8 +127,8 @@ fn a_member_that_has_lost_entries_elects_no_leader_that_lacks_them() {
         // Two more nodes keep the quorum of group 0.
         let mut cluster = strong_with(bugs, 5, 3, 2).await;
         cluster.stop_balancer().await;
-        cluster.set_all(0).await;
-        cluster.flush_shards().await;
+        set_all(&cluster, 0).await;
+        flush_shards(&cluster).await;
         let replicas = Vec::from_iter(cluster.replicas(0).0.iter().map(|one| one.number));
         let [lagging, losing, whole] = replicas[..] else {
             panic!("{replicas:?}")
@@ -136,7 +139,7 @@ fn a_member_that_has_lost_entries_elects_no_leader_that_lacks_them() {
         cluster.node(whole).run(One, update).await;
         let absent = cluster.kill(whole).await;
         cluster.start(lagging, machine).await;
-        cluster.restart_without_logs(&[losing]).await;
+        restart_without_logs(&mut cluster, &[losing]).await;
         sleep(15 * SECOND).await;
         let select = "SELECT v FROM k.t WHERE p = 0";
         if let Ok(values) = cluster.node(lagging).request(Quorum, select).await {
@@ -160,18 +163,18 @@ fn tablets_go_on_from_their_best_replica_if_no_majority_is_sound() {
     ] {
         run(1, async {
             let mut cluster = strong_with(InjectedBugs::NONE, nodes, nodes.into(), 2).await;
-            cluster.set_all(0).await;
-            cluster.flush_shards().await;
-            cluster.set_all(1).await;
-            cluster.restart_without_logs(losing).await;
-            assert!(cluster.heals(nodes.into(), value).await, "{losing:?}");
-            cluster.set_all(2).await;
+            set_all(&cluster, 0).await;
+            flush_shards(&cluster).await;
+            set_all(&cluster, 1).await;
+            restart_without_logs(&mut cluster, losing).await;
+            assert!(heals(&cluster, nodes.into(), value).await, "{losing:?}");
+            set_all(&cluster, 2).await;
 
             // The option that is left behind gives up nothing again.
-            let (ids, machine) = (cluster.member_ids(nodes), cluster.kill(nodes).await);
+            let (ids, machine) = (member_ids(&cluster, nodes), cluster.kill(nodes).await);
             cluster.start(nodes, machine).await;
-            assert!(cluster.heals(nodes.into(), 2).await, "{losing:?}");
-            assert_eq!(cluster.member_ids(nodes), ids);
+            assert!(heals(&cluster, nodes.into(), 2).await, "{losing:?}");
+            assert_eq!(member_ids(&cluster, nodes), ids);
         });
     }
 }
@@ -187,7 +190,7 @@ fn a_loss_during_a_move_ends_neither_the_tablet_nor_its_writes() {
             run(1, async {
                 let mut cluster = strong_with(InjectedBugs::NONE, 4, 3, 2).await;
                 cluster.stop_balancer().await;
-                cluster.set_all(1).await;
+                set_all(&cluster, 1).await;
                 let (old, others) = cluster.replicas(0);
                 let (to, losing) = (others[0], [old[0], old[1], others[0]][role].number);
                 let action = match stage {
@@ -199,10 +202,10 @@ fn a_loss_during_a_move_ends_neither_the_tablet_nor_its_writes() {
                 to.reach(0, Some(stage)).await;
                 sleep(SECOND).await;
                 let to = to.number;
-                cluster.restart_without_logs(&[losing]).await;
+                restart_without_logs(&mut cluster, &[losing]).await;
                 sleep(3 * SECOND).await;
                 cluster.node(to).end_injections();
-                assert!(cluster.heals(3, 1).await, "{stage:?} {role}");
+                assert!(heals(&cluster, 3, 1).await, "{stage:?} {role}");
             });
         }
     }
@@ -212,15 +215,18 @@ fn a_loss_during_a_move_ends_neither_the_tablet_nor_its_writes() {
 fn a_replica_whose_disk_has_gone_back_unnoticed_is_rebuilt() {
     run(1, async {
         let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
-        cluster.set_all(0).await;
-        let (old, backup) = (cluster.member_ids(2), Backup::of(&cluster.node(2).machine));
-        cluster.set_all(1).await;
+        set_all(&cluster, 0).await;
+        let (old, backup) = (
+            member_ids(&cluster, 2),
+            Backup::of(&cluster.node(2).machine),
+        );
+        set_all(&cluster, 1).await;
         let mut machine = cluster.kill(2).await;
         backup.restore(&mut machine);
         cluster.start(2, machine).await;
         sleep(3 * SECOND).await;
-        cluster.set_all(2).await;
-        assert!(cluster.heals(3, 2).await);
-        assert_ne!(cluster.member_ids(2), old);
+        set_all(&cluster, 2).await;
+        assert!(heals(&cluster, 3, 2).await);
+        assert_ne!(member_ids(&cluster, 2), old);
     });
 }

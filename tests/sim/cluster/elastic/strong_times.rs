@@ -23,14 +23,12 @@ const HOUR: i64 = 3_600_000_000;
 /// A difference that the cluster tolerates.
 const SKEW: i64 = 8_000_000;
 
-impl Member {
-    /// The encoded response to a step of a backup or restore.
-    async fn backup_step(&self, step: Step, chunks: &[Chunk]) -> bytes::Bytes {
-        let (shared, hosts) = (&self.node.shared, Vec::new());
-        let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
-        let request = Message::encode(&Request { hosts, step }, chunks);
-        route(shared.backups(), &peers, request).await
-    }
+/// The encoded response to a step of a backup or restore.
+async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::Bytes {
+    let (shared, hosts) = (&member.node.shared, Vec::new());
+    let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
+    let request = Message::encode(&Request { hosts, step }, chunks);
+    route(shared.backups(), &peers, request).await
 }
 
 /// The result in such a response, and its chunks.
@@ -41,79 +39,80 @@ macro_rules! decode {
     }};
 }
 
-impl Cluster {
-    /// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
-    async fn restore_rows(&self, ahead: i64) {
-        let (node, id) = (self.node(1), Id::checksum(b""));
-        let marker = RestoreMarker { id, done: 0 };
-        for statement in [
-            format!("CREATE KEYSPACE e WITH {}", replication(self.members.len())),
-            "CREATE TABLE e.t (p int PRIMARY KEY, v int)".to_owned(),
-            format!("ALTER TABLE k.t WITH comment = '{marker}'"),
-        ] {
-            node.run(One, &statement).await;
-        }
-        let time = node.machine.sim.clock.wall_micros() + ahead;
-        for key in all_keys() {
-            let insert = format!("INSERT INTO e.t (p, v) VALUES ({key}, 0) USING TIMESTAMP {time}");
-            node.run(All, &insert).await;
-        }
-        let take = Step::Take(Take {
-            tag: "saved".to_owned(),
-            names: Names(vec!["e".to_owned()]),
-            ttl: 0,
-            skip_flush: false,
-        });
-        let (manifest, _) = decode!(Manifest, node.backup_step(take, &[]).await);
-        let (saved, state) = (&manifest.catalog.tables[0], node.state());
-        let table = state.schema.table("k", "t").unwrap().id;
-        for range in &saved.ranges {
-            let export = Step::Export {
-                host: range.host,
-                tag: manifest.tag.clone(),
-                table: saved.id,
-                first: range.first,
-                cursor: None,
-                known: Some(Vec::new()),
-            };
-            let (_, chunks) = decode!(Exported, node.backup_step(export, &[]).await);
-            let import = Step::Import {
-                table: table.0.into(),
-                truncation: state.truncation(table).0,
-                restore: id,
-                columns: ColumnMap::new(saved, saved).unwrap(),
-                placement: None,
-            };
-            decode!((), node.backup_step(import, &chunks).await);
-        }
-        node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
-        assert_eq!(node.run(Quorum, "SELECT p FROM k.t").await, all_keys());
+/// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
+async fn restore_rows(cluster: &Cluster, ahead: i64) {
+    let (node, id) = (cluster.node(1), Id::checksum(b""));
+    let marker = RestoreMarker { id, done: 0 };
+    for statement in [
+        format!(
+            "CREATE KEYSPACE e WITH {}",
+            replication(cluster.members.len())
+        ),
+        "CREATE TABLE e.t (p int PRIMARY KEY, v int)".to_owned(),
+        format!("ALTER TABLE k.t WITH comment = '{marker}'"),
+    ] {
+        node.run(One, &statement).await;
     }
-
-    async fn restart_with_clock(&mut self, number: u8, jump: i64, bugs: InjectedBugs) {
-        let mut machine = self.kill(number).await;
-        machine.sim.clock.jump_wall_micros(jump);
-        machine.bugs = bugs;
-        self.start(number, machine).await;
-        sleep(3 * SECOND).await;
+    let time = node.machine.sim.clock.wall_micros() + ahead;
+    for key in all_keys() {
+        let insert = format!("INSERT INTO e.t (p, v) VALUES ({key}, 0) USING TIMESTAMP {time}");
+        node.run(All, &insert).await;
     }
-
-    /// Whether an acknowledged update of each key is visible.
-    async fn keeps_updates(&self) -> bool {
-        let node = self.node(1);
-        for key in all_keys() {
-            node.run(One, &format!("UPDATE k.t SET v = 1 WHERE p = {key}"))
-                .await;
-        }
-        node.run(Quorum, "SELECT v FROM k.t").await == vec![1; all_keys().len()]
+    let take = Step::Take(Take {
+        tag: "saved".to_owned(),
+        names: Names(vec!["e".to_owned()]),
+        ttl: 0,
+        skip_flush: false,
+    });
+    let (manifest, _) = decode!(Manifest, backup_step(node, take, &[]).await);
+    let (saved, state) = (&manifest.catalog.tables[0], node.state());
+    let table = state.schema.table("k", "t").unwrap().id;
+    for range in &saved.ranges {
+        let export = Step::Export {
+            host: range.host,
+            tag: manifest.tag.clone(),
+            table: saved.id,
+            first: range.first,
+            cursor: None,
+            known: Some(Vec::new()),
+        };
+        let (_, chunks) = decode!(Exported, backup_step(node, export, &[]).await);
+        let import = Step::Import {
+            table: table.0.into(),
+            truncation: state.truncation(table).0,
+            restore: id,
+            columns: ColumnMap::new(saved, saved).unwrap(),
+            placement: None,
+        };
+        decode!((), backup_step(node, import, &chunks).await);
     }
+    node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
+    assert_eq!(node.run(Quorum, "SELECT p FROM k.t").await, all_keys());
+}
 
-    /// Lets the groups find their leaders.
-    async fn wake_groups(&self) {
-        for _ in 0..8 {
-            let _may_lack_leader = self.node(1).request(Quorum, "SELECT p FROM k.t").await;
-            sleep(SECOND).await;
-        }
+async fn restart_with_clock(cluster: &mut Cluster, number: u8, jump: i64, bugs: InjectedBugs) {
+    let mut machine = cluster.kill(number).await;
+    machine.sim.clock.jump_wall_micros(jump);
+    machine.bugs = bugs;
+    cluster.start(number, machine).await;
+    sleep(3 * SECOND).await;
+}
+
+/// Whether an acknowledged update of each key is visible.
+async fn keeps_updates(cluster: &Cluster) -> bool {
+    let node = cluster.node(1);
+    for key in all_keys() {
+        node.run(One, &format!("UPDATE k.t SET v = 1 WHERE p = {key}"))
+            .await;
+    }
+    node.run(Quorum, "SELECT v FROM k.t").await == vec![1; all_keys().len()]
+}
+
+/// Lets the groups find their leaders.
+async fn wake_groups(cluster: &Cluster) {
+    for _ in 0..8 {
+        let _may_lack_leader = cluster.node(1).request(Quorum, "SELECT p FROM k.t").await;
+        sleep(SECOND).await;
     }
 }
 
@@ -121,8 +120,8 @@ impl Cluster {
 fn writes_follow_restored_rows_that_are_ahead_of_the_clocks() {
     assert_needed(InjectedBug::ImportOutsideTabletLog, async |bugs| {
         let cluster = strong_with(bugs, 3, 3, 2).await;
-        cluster.restore_rows(SKEW).await;
-        cluster.keeps_updates().await
+        restore_rows(&cluster, SKEW).await;
+        keeps_updates(&cluster).await
     });
 }
 
@@ -131,9 +130,9 @@ fn an_outvoted_leader_writes_above_restored_rows() {
     assert_needed(InjectedBug::ImportOutsideTabletLog, async |bugs| {
         // A sole replica cannot make way for another.
         let mut cluster = strong_with(bugs, 3, 1, 8).await;
-        cluster.restore_rows(0).await;
-        cluster.restart_with_clock(3, HOUR, bugs).await;
-        cluster.keeps_updates().await
+        restore_rows(&cluster, 0).await;
+        restart_with_clock(&mut cluster, 3, HOUR, bugs).await;
+        keeps_updates(&cluster).await
     });
 }
 
@@ -142,11 +141,9 @@ fn an_outvoted_leader_writes_above_rows_that_an_older_release_has_restored() {
     run(1, async {
         let older = InjectedBugs::only(InjectedBug::ImportOutsideTabletLog);
         let mut cluster = strong_with(older, 3, 1, 8).await;
-        cluster.restore_rows(0).await;
-        cluster
-            .restart_with_clock(3, HOUR, InjectedBugs::NONE)
-            .await;
-        assert!(cluster.keeps_updates().await);
+        restore_rows(&cluster, 0).await;
+        restart_with_clock(&mut cluster, 3, HOUR, InjectedBugs::NONE).await;
+        assert!(keeps_updates(&cluster).await);
     });
 }
 
@@ -155,17 +152,17 @@ fn an_outvoted_node_leads_no_tablet_until_its_clock_is_right() {
     run(1, async {
         let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 4).await;
         let led = |cluster: &Cluster| cluster.node(3).node.shared.strong.led_groups();
-        cluster.restart_with_clock(3, HOUR, cluster.bugs).await;
-        cluster.wake_groups().await;
+        restart_with_clock(&mut cluster, 3, HOUR, InjectedBugs::NONE).await;
+        wake_groups(&cluster).await;
         assert_eq!(led(&cluster), 0);
-        assert!(cluster.keeps_updates().await);
+        assert!(keeps_updates(&cluster).await);
         sleep(5 * SECOND).await;
         for member in &cluster.members {
             assert_eq!(member.node.shared.strong.awake_groups(), 0);
         }
 
-        cluster.restart_with_clock(3, -HOUR, cluster.bugs).await;
-        cluster.wake_groups().await;
+        restart_with_clock(&mut cluster, 3, -HOUR, InjectedBugs::NONE).await;
+        wake_groups(&cluster).await;
         let groups = tablets::tablets(&cluster.node(1).state()).len() as u64;
         assert!(led(&cluster) >= groups / 3);
     });
@@ -175,8 +172,8 @@ fn an_outvoted_node_leads_no_tablet_until_its_clock_is_right() {
 fn the_replay_of_a_batch_overwrites_no_later_write() {
     assert_needed(InjectedBug::BatchTimeOutsideTabletLog, async |bugs| {
         let mut cluster = strong_with(bugs, 3, 3, 2).await;
-        cluster.restart_with_clock(3, SKEW, bugs).await;
-        cluster.wake_groups().await;
+        restart_with_clock(&mut cluster, 3, SKEW, bugs).await;
+        wake_groups(&cluster).await;
         let (node, ahead) = (cluster.node(1), cluster.node(3));
         ahead.inject("batch_logged", Action::Fail);
         let inserts = all_keys()
