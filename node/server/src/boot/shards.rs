@@ -14,7 +14,7 @@ use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
 use node_snapshot::Snapshots;
 use node_storage::{Owner, ReplayReport, Replayed, Storage};
 use node_streaming::{StreamReceiver, StreamSource};
-use node_strong::{GroupHost, HostParts, StrongHandle};
+use node_strong::{GroupHost, Handover, HostParts, StrongHandle};
 use tokio::sync::mpsc;
 
 use super::backups::ShardBackups;
@@ -68,7 +68,7 @@ impl Shard {
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
-    groups: node_strong::Inbox,
+    groups: (node_strong::Inbox, Arc<Handover>),
     incoming: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
@@ -86,6 +86,7 @@ pub(super) struct ShardSenders {
 pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
     let mut senders = ShardSenders::default();
     let (strong, groups) = StrongHandle::new(shards);
+    let handover = Arc::new(Handover::new(shards));
     let inboxes = ShardId::all(shards).zip(groups).map(|(number, groups)| {
         let (handle, others) = ShardHandle::new();
         let (connections, incoming) = mpsc::channel(peers::CONNECTIONS_QUEUED_MAX);
@@ -98,7 +99,7 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, StrongHandle, Vec<Inbox>) {
         Inbox {
             number,
             others,
-            groups,
+            groups: (groups, Arc::clone(&handover)),
             incoming,
             events,
             counters,
@@ -244,17 +245,7 @@ impl ShardInit {
         let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
         let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
-        let groups = GroupHost::new(HostParts {
-            env: env.clone(),
-            replica: Rc::clone(&replica),
-            peers,
-            streams,
-            handle: shared.strong.clone(),
-            inbox: inbox.groups,
-            states: shared.published.subscribe(),
-            down: shared.down.subscribe(),
-            progress: shared.group0.reports().progress.clone(),
-        });
+        let groups = group_host(&shared, &replica, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
@@ -283,6 +274,29 @@ impl ShardInit {
             batchlog_pin: Cell::new(batchlog_pin),
         })
     }
+}
+
+/// The Raft groups of a shard's strongly consistent tablets.
+fn group_host(
+    shared: &NodeShared,
+    replica: &Rc<Replica>,
+    peers: Rc<Peers>,
+    streams: Rc<StreamReceiver>,
+    (inbox, handover): (node_strong::Inbox, Arc<Handover>),
+) -> GroupHost {
+    GroupHost::new(HostParts {
+        env: shared.env.clone(),
+        replica: Rc::clone(replica),
+        peers,
+        streams,
+        handle: shared.strong.clone(),
+        inbox,
+        handover,
+        clock_skews: shared.clock_skews.clone(),
+        states: shared.published.subscribe(),
+        down: shared.down.subscribe(),
+        progress: shared.group0.reports().progress.clone(),
+    })
 }
 
 /// Each takes its turns as a service level with all shares would.
