@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod content;
+mod deleted_replicas;
 mod faults;
 mod formats;
 mod s3;

@@ -16,7 +16,9 @@ use node_env::{Published, Sampling};
 use serde::Serialize;
 
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
-use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
+use crate::operations::{
+    DryRun, Operation, Stakes, Stream, StreamTotals, Task, TaskModule, TopologyStatus,
+};
 use crate::recovery::{LostTablet, RecoveryStatus};
 use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
@@ -172,6 +174,12 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// What a change would do, by this node's view of the cluster. Nothing changes.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: it is invalid, or no flag would make it acceptable.
+    fn dry_run(&self, change: &DryRun) -> Result<Stakes, AdminError>;
 
     /// The strongly consistent tablets that have lost their Raft majority; with `force`, each goes on from one replica.
     ///

@@ -46,7 +46,8 @@ pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use operations::{
-    Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
+    DryRun, Operation, Progress, Removal, Stakes, Stream, StreamTotals, Task, TaskModule,
+    TaskState, TopologyStatus,
 };
 pub use recovery::{LostTablet, RecoveryNode, RecoveryStatus};
 pub use repair::{RepairId, RepairRequest, RepairTablets};

@@ -16,6 +16,7 @@ mod progress;
 mod recover;
 mod recover_tablets;
 pub mod remote;
+mod removal;
 mod repair;
 mod roles;
 mod settings;
@@ -70,6 +71,7 @@ pub fn command() -> Command {
         .subcommand(roles::command())
         .subcommands(settings::commands())
         .subcommands(operations::commands())
+        .subcommands(removal::commands())
         .subcommand(repair::command())
         .mut_subcommand("cluster", |cluster| {
             cluster.subcommand(repair::cluster_command())
@@ -147,6 +149,7 @@ async fn dispatch(
         "toppartitions" => top_partitions::run(node, given).await,
         "recover" => recover::run(node, given).await,
         "recovertablets" => recover_tablets::run(node, given).await,
+        "removenode" | "previewalter" => removal::run(node, name, given, console).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,
         _ if is_in(&placement::commands()) => placement::run(node, name, given).await,

@@ -12,14 +12,7 @@ pub enum Operation {
         force: bool,
     },
     /// A dead node is removed, and its replicas are rebuilt.
-    RemoveNode {
-        /// That node.
-        host: HostId,
-        /// Host ids or addresses of other dead nodes.
-        ignore: Vec<String>,
-        /// Also if tablets then have fewer replicas than their factor, or lose data.
-        force: bool,
-    },
+    RemoveNode(Removal),
     /// Waits until every tablet has the replicas that its keyspace asks for.
     Rebuild,
     /// Waits until the disk space of tablets that have moved away is free.
@@ -35,6 +28,37 @@ pub enum Operation {
     Quiesce,
     /// Takes back the request of an abortable task.
     Abort(Uuid),
+}
+
+/// The removal of a dead node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Removal {
+    /// That node.
+    pub host: HostId,
+    /// Host ids or addresses of other dead nodes.
+    pub ignore: Vec<String>,
+    /// Also if tablets then have fewer replicas than their factor.
+    pub allows_fewer_replicas: bool,
+    /// Also if acknowledged writes are lost.
+    pub accepts_data_loss: bool,
+}
+
+/// A change whose effects an operator wants to see first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DryRun {
+    /// Of a dead node.
+    RemoveNode(Removal),
+    /// This statement.
+    AlterKeyspace(String),
+}
+
+/// What a change would do.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stakes {
+    /// Its effects, as sentences.
+    pub effects: Vec<String>,
+    /// Why it would be refused without further flags.
+    pub refusal: Option<String>,
 }
 
 /// A family of tasks.

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_snapshot::{Catalog, Chunk, Id, Names, SavedRange, SavedTable, covers};
+use node_snapshot::{
+    Catalog, Chunk, Id, Names, SavedRange, SavedTable, covers, is_of_deleted_replicas,
+};
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE};
 use crate::repository::Repository;
@@ -54,9 +56,10 @@ impl Source {
                 });
             }
         }
+        let must_cover = matches!(&origin, Origin::Snapshot(tags) if !tags.values().any(|tag| is_of_deleted_replicas(tag)));
         for table in &mut catalog.tables {
             table.ranges.sort_by_key(|range| range.first);
-            if matches!(origin, Origin::Snapshot(_)) && !covers(&table.ranges, i64::MIN, i64::MAX) {
+            if must_cover && !covers(&table.ranges, i64::MIN, i64::MAX) {
                 return Err(format!(
                     "{name} lacks tablets of {}: it was not taken on all nodes, or some have cleared it or left",
                     table.full_name()
@@ -98,6 +101,9 @@ impl Source {
         names: &Names,
     ) -> Result<Self, String> {
         let (tag, found) = snapshots::find(cluster, tag, names).await?;
+        if is_of_deleted_replicas(&tag) {
+            cluster.warn("this snapshot has only the replicas that an ALTER KEYSPACE deleted, each as it was at that moment; other tablets and later writes are not in it");
+        }
         let mut tags = Tags::new();
         // The last schema stays: it knows all columns.
         let (mut keyspaces, mut tables) = (BTreeMap::new(), BTreeMap::<_, SavedTable>::new());

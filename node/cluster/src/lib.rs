@@ -39,7 +39,7 @@ pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
 pub use load::{SCHEMA_VERSION_KEY, load};
 pub use load_error::LoadError;
-pub use load_topology::FORCED;
+pub use load_topology::{CANCELLED, FORCED};
 pub use node_load::NodeLoad;
 pub use raft_group::{Founding, RaftGroup, STRONG_CONSISTENCY_FEATURE};
 pub use reload::{Reloaded, reload};
@@ -58,6 +58,9 @@ pub use tablet::{
     shard_for_tablet,
 };
 pub use token_ranges::TokenRanges;
-pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
+pub use topology::{
+    CANCELLED_REMOVALS_FEATURE, ClusterNode, NodeAddresses, ReplicationChange, Topology,
+    topology_key,
+};
 pub use transition::{Completeness, MIGRATION_FEATURE, ReplicaSets, StreamPlan, Transition};
 pub use view_builds::ViewBuild;

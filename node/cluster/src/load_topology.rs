@@ -1,5 +1,6 @@
 //! From rows to nodes, tablets and spaces; see [`crate::load`].
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_schema::{Replication, Table};
@@ -17,6 +18,9 @@ use crate::transition::Transition;
 
 /// The `rebuild_option` of a node whose request was forced.
 pub const FORCED: &str = "force";
+
+/// The `rebuild_option` of a node whose removal was cancelled.
+pub const CANCELLED: &str = "cancelled";
 
 pub(crate) fn load_tablets(
     system_cache: &SystemTableCache,
@@ -145,6 +149,12 @@ pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topol
     let Some((statics, rows)) = system::topology::read(system_cache, &topology_key())? else {
         return Ok(Arc::default());
     };
+    let cancelled = rows
+        .iter()
+        .filter(|row| row.rebuild_option.as_deref() == Some(CANCELLED))
+        .map(|row| row.host_id)
+        .filter(|host| rows.iter().all(|row| row.replaced_id != Some(*host)));
+    let cancelled_removals = BTreeSet::from_iter(cancelled.map(HostId));
     let nodes = rows.into_iter().map(|row| {
         let host = HostId(row.host_id);
         let is_ignored = statics.ignore_nodes.contains(&row.host_id);
@@ -156,6 +166,7 @@ pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topol
     Ok(Arc::new(Topology {
         is_balancing_disabled: statics.tablet_balancing_enabled == Some(false),
         replication_changes: changes.collect::<Result<_, LoadError>>()?,
+        cancelled_removals,
         version: statics.version,
         fence_version: statics.fence_version,
         requests: statics.global_requests,
@@ -172,6 +183,7 @@ fn load_replication_change(
     let name = || format!("the replication change {request}");
     let key = system::topology_requests::Key { id: request };
     let row = system::topology_requests::read(system_cache, &key)?;
+    let started = row.as_ref().and_then(|row| row.start_time);
     let (keyspace, goal) = row
         .and_then(|row| {
             row.new_keyspace_rf_change_ks_name
@@ -182,7 +194,21 @@ fn load_replication_change(
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()));
     let goal = Replication::from_map(goal).map_err(|error| invalid(name(), error))?;
-    Ok((keyspace, ReplicationChange { request, goal }))
+    // One command has ended the other and begun this one.
+    let replaces_another =
+        system::topology_requests::scan(system_cache)?
+            .iter()
+            .any(|(_, other)| {
+                other.new_keyspace_rf_change_ks_name.as_ref() == Some(&keyspace)
+                    && other.error.is_some()
+                    && other.end_time == started
+            });
+    let change = ReplicationChange {
+        request,
+        goal,
+        replaces_another,
+    };
+    Ok((keyspace, change))
 }
 
 /// The tokens of a node, checked against its state.

@@ -36,6 +36,8 @@ pub struct LocalProgress {
     pub streamed: BTreeSet<Uuid>,
     /// The sessions whose data it cannot receive, and why.
     pub failed: BTreeMap<Uuid, String>,
+    /// The nodes that its streams cannot read at the moment, each with the last error.
+    pub failing_sources: BTreeMap<HostId, String>,
     /// The transitions of strongly consistent tablets whose new voters it has stored.
     pub reconfigured: BTreeSet<Uuid>,
     /// Whether it is being decommissioned, and has handed over its hints and logged batches.

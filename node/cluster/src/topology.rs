@@ -4,9 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use cql_schema::Replication;
-use cql_types::{HostId, Token, Uuid};
+use cql_types::{HostId, Token, Uuid, timeuuid_micros};
 use system_tables::system;
 use system_tables::types::{NodeRequest, NodeState};
+
+/// The cluster feature with which an operator can stop the rebuild of a removed node's replicas.
+pub const CANCELLED_REMOVALS_FEATURE: &str = "cancelled_removals";
 
 /// The nodes of the cluster, and what it agrees on besides tables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,6 +30,8 @@ pub struct Topology {
     pub is_balancing_disabled: bool,
     /// The keyspaces whose tablets are on their way to another replication.
     pub replication_changes: BTreeMap<String, ReplicationChange>,
+    /// Excluded nodes whose replicas are not rebuilt until an operator removes or replaces them again.
+    pub cancelled_removals: BTreeSet<HostId>,
 }
 
 /// A pending `ALTER KEYSPACE`. The keyspace keeps its replication until all tablets have the new one.
@@ -36,6 +41,31 @@ pub struct ReplicationChange {
     pub request: Uuid,
     /// The replication afterwards.
     pub goal: Replication,
+    /// Whether it took the place of a change that was under way.
+    pub replaces_another: bool,
+}
+
+impl ReplicationChange {
+    /// How the tags of the snapshots of deleted replicas begin.
+    pub const TAG_PREFIX: &str = "altered-";
+
+    /// The tag under which all nodes keep the replicas that they delete for a request.
+    #[must_use]
+    pub fn snapshot_tag(request: Uuid, keyspace: &str) -> String {
+        let began = timeuuid_micros(&request).unwrap_or(0);
+        format!("{}{began}-{keyspace:.100}", Self::TAG_PREFIX)
+    }
+
+    /// A tablet has no fewer replicas than both this and the keyspace's replication. A replaced change may have left only one.
+    #[must_use]
+    pub fn floor(&self) -> &Replication {
+        static ONE: Replication = Replication::Simple { rf: 1 };
+        if self.replaces_another {
+            &ONE
+        } else {
+            &self.goal
+        }
+    }
 }
 
 /// A node, as the others know it.
@@ -140,6 +170,20 @@ impl Topology {
         named
             .min_by_key(|(host, _)| !self.is_member(*host))
             .map(|(host, _)| host)
+    }
+
+    /// The node that has taken the place of this one, or is about to, after any number of replacements.
+    #[must_use]
+    pub fn successor(&self, host: HostId) -> Option<HostId> {
+        let successors = self.nodes.iter();
+        let mut successors = successors.filter(|(_, node)| node.replaces == Some(host));
+        successors.find_map(|(next, node)| {
+            if node.state == NodeState::Left {
+                self.successor(*next)
+            } else {
+                Some(*next)
+            }
+        })
     }
 
     /// See [`ClusterNode::is_excluded`]. So is a node that the topology does not know.

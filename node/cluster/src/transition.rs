@@ -7,7 +7,8 @@
 //!                                                                   └─► revert_migration
 //! ```
 //!
-//! A barrier separates the stages, so a coordinator and a replica differ by one at most.
+//! A barrier separates the stages, so a coordinator and a replica differ by one at most. Two more steps keep the last copy of a
+//! tablet whose other replicas are excluded: from `use_new` to `cleanup_target`, and from the fallback to `write_both_read_new`.
 
 use std::sync::Arc;
 

@@ -206,7 +206,7 @@ impl Quorum {
         let replication = if injected_bug!(bugs, CountFromNewFactor) {
             change.goal.clone()
         } else {
-            replication_in_change(replication, &change.goal, data_centers)
+            replication_in_change(replication, change.floor(), data_centers)
         };
         Some(Self::new(
             level,
@@ -498,7 +498,11 @@ pub(crate) fn check_single_replica(
     let (host, local_dc) = (state.local.host_id, &*state.local.data_center);
     let change = state.topology.replication_changes.get(&*table.keyspace);
     let changing = change.map(|change| {
-        replication_in_change(&keyspace.replication, &change.goal, [local_dc].into_iter())
+        replication_in_change(
+            &keyspace.replication,
+            change.floor(),
+            [local_dc].into_iter(),
+        )
     });
     let replication = changing.as_ref().unwrap_or(&keyspace.replication);
     Quorum::new(level, replication, local_dc, [(host, local_dc)]).check_alive(|_| true)

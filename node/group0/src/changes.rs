@@ -26,6 +26,8 @@ use system_tables::TableError;
 
 pub use self::migration::preview_import;
 use self::prepare::{CommandBuilder, Preparation, Prepared};
+pub use self::propose::preview_schema_change;
+pub use self::topology::sets_replication;
 use self::truncate::{PendingTruncate, check_replicas_up};
 use crate::context::Context;
 use crate::error::{Group0Error, Rejection, TimeoutCause};

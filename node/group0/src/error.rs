@@ -131,11 +131,6 @@ pub enum TimeoutCause {
     /// The node has stopped its group.
     #[error("the node has entered recovery mode")]
     Recovery,
-    /// The tablets of a keyspace take longer to reach its new replication.
-    #[error(
-        "the replicas are still being streamed, which goes on; repeat the statement to wait again, or see `nodetool tasks`"
-    )]
-    ReplicationChange,
 }
 
 /// A Raft operation has timed out. The text is the Raft driver's, and names the dead voters if they are the cause.

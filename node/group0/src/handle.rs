@@ -12,9 +12,10 @@ use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::error::{Group0Error, RaftTimeout, StopCause, TimeoutCause};
+use crate::error::{Group0Error, RaftTimeout, StopCause};
 use crate::options::ChangeTimeouts;
 use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
+use crate::replication_warnings::unfinished_warning;
 use crate::reports::Reports;
 use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep};
 use crate::rows::history;
@@ -121,7 +122,8 @@ impl Group0Handle {
         &self.leader
     }
 
-    /// Changes the schema; when it returns, every shard of this node has the new state.
+    /// Changes the schema; when it returns, every shard of this node has the new state. A change of replication that takes
+    /// longer than the timeout goes on, and succeeds with a warning.
     ///
     /// # Errors
     /// [`Group0Error`] if the change is invalid, is rejected or times out, or if the node stops.
@@ -135,20 +137,24 @@ impl Group0Handle {
         author: Author,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
+        let down = author.downtimes.keys().copied().collect();
         let kind = ChangeKind::Schema(Box::new(change), author);
         let timeout = self.timeouts.load().change;
         let deadline = Deadline::after(timeout);
-        let outcome = self.request(kind, description, timeout).await?;
-        if let Some(request) = outcome.pending {
-            let late = Group0Error::Timeout {
-                cause: TimeoutCause::ReplicationChange,
-                may_commit: true,
-            };
-            let done = deadline
-                .run(self.await_request(request))
-                .await
-                .map_err(|_| late)?;
+        let mut outcome = self.request(kind, description, timeout).await?;
+        let Some(request) = outcome.pending else {
+            return Ok(outcome);
+        };
+        // A client that gives up before the response never sees them.
+        for warning in &outcome.warnings {
+            tracing::warn!(%request, "{warning}");
+        }
+        if let Ok(done) = deadline.run(self.await_request(request)).await {
             done.map_err(SchemaError::invalid)?;
+        } else {
+            let (state, obstacles) = (self.states.load(), self.reports.obstacles.load());
+            let warning = unfinished_warning(&state, request, &obstacles, down);
+            outcome.warnings.push(warning);
         }
         Ok(outcome)
     }

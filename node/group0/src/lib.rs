@@ -55,6 +55,7 @@ mod options;
 mod peers;
 mod raft_group;
 pub mod recovery;
+mod replication_warnings;
 mod reports;
 mod request;
 mod retention;
@@ -72,7 +73,7 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-pub use changes::preview_import;
+pub use changes::{preview_import, preview_schema_change, sets_replication};
 pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome};
 pub use effect_runner::SchemaListener;
@@ -83,7 +84,7 @@ pub use error::{
 pub use features::COMMAND_FORMAT_2;
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, group_id, is_standalone};
-pub use node_topology::{NodeOperation, TabletMove};
+pub use node_topology::{Force, NodeOperation, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
 pub use reports::Reports;
 pub use request::{Author, ChangeOutcome, MigrationStep};

@@ -104,6 +104,8 @@ pub(crate) struct Progress {
     pub(crate) streamed: Vec<u128>,
     pub(crate) failed: Vec<(u128, String)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) failing_sources: Vec<(u128, String)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) reconfigured: Vec<u128>,
     pub(crate) is_ready_to_leave: bool,
 }

@@ -79,6 +79,7 @@ impl From<&NodeReport> for Progress {
         let LocalProgress {
             streamed,
             failed,
+            failing_sources,
             reconfigured,
             is_ready_to_leave,
         } = &report.progress;
@@ -90,6 +91,10 @@ impl From<&NodeReport> for Progress {
             failed: failed
                 .iter()
                 .map(|(session, cause)| (session.as_u128(), cause.clone()))
+                .collect(),
+            failing_sources: failing_sources
+                .iter()
+                .map(|(host, error)| (host.0.as_u128(), error.clone()))
                 .collect(),
             reconfigured: reconfigured.iter().map(Uuid::as_u128).collect(),
             is_ready_to_leave: *is_ready_to_leave,
@@ -121,6 +126,11 @@ impl From<Status> for NodeReport {
                 streamed: progress.streamed.into_iter().map(Uuid::from_u128).collect(),
                 failed: failed
                     .map(|(session, cause)| (Uuid::from_u128(session), cause))
+                    .collect(),
+                failing_sources: progress
+                    .failing_sources
+                    .into_iter()
+                    .map(|(host, error)| (HostId(Uuid::from_u128(host)), error))
                     .collect(),
                 reconfigured: progress
                     .reconfigured

@@ -359,7 +359,7 @@ impl Group0Task {
             biased;
             event = wait_for(&mut self.discarding) => event,
             _ = self.kept.spaces.changed() => {
-                self.kept.release(None, &mut self.runner.dead);
+                self.kept.release(&*self.runner.retention, None, &mut self.runner.dead);
                 return true;
             }
             event = wait_for(&mut self.space) => event,
@@ -588,7 +588,10 @@ impl Group0Task {
                 }
                 Effect::NotifyClients(changes) => (self.runner.listener)(&changes),
                 Effect::Respond(result) => self.respond(result),
-                Effect::Discard(dead) => self.kept.release(Some(dead), &mut self.runner.dead),
+                Effect::Discard(dead) => {
+                    self.kept
+                        .release(&*self.runner.retention, Some(dead), &mut self.runner.dead)
+                }
                 Effect::Send { to, message } => (self.transport.outbox)(to, message),
                 Effect::PublishLoad(host, load) => {
                     self.reports

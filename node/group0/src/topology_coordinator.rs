@@ -220,6 +220,7 @@ impl TopologyCoordinator {
             long_down: cx.peers.silent(state, tick, LONG_DOWN_TICKS),
             overdue_version: overdue.map(|(version, _)| *version).max().unwrap_or(0),
             skips_barriers: injected_bug!(cx.machine.bugs, SkipTabletBarrier),
+            ignores_exclusions: injected_bug!(cx.machine.bugs, IgnoreExcludedReplicas),
         }
     }
 
@@ -240,6 +241,8 @@ impl TopologyCoordinator {
                     (host, "finish the reads and writes of an earlier stage")
                 }
                 Obstacle::Stream(host) => (host, "receive the data"),
+                Obstacle::Source(host) => (host, "send the data"),
+                Obstacle::Majority(host) => (host, "give their Raft groups a majority again"),
                 Obstacle::Voters(host) => (host, "apply the new members of its Raft group"),
                 Obstacle::Recovery(host) => (
                     host,
@@ -260,7 +263,14 @@ impl TopologyCoordinator {
             } else {
                 "tablets have"
             };
-            let text = format!("{count} {have} waited {seconds} s for node {node}{down} to {what}");
+            let mut reports = self.reports.values();
+            let error = reports
+                .find_map(|report| report.progress.failing_sources.get(&host))
+                .filter(|_| down.is_empty() && obstacle == Obstacle::Source(host))
+                .map(|error| format!("; the last request failed: {error}"))
+                .unwrap_or_default();
+            let text =
+                format!("{count} {have} waited {seconds} s for node {node}{down} to {what}{error}");
             // A stream takes its time, and shows its progress elsewhere.
             let is_streaming = down.is_empty() && matches!(obstacle, Obstacle::Stream(_));
             if warns && ticks >= WARNING_TICKS && !is_streaming {

@@ -355,11 +355,7 @@ impl AdminApi for NodeAdmin {
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => operations::decommission(&node, force).await,
-                Operation::RemoveNode {
-                    host,
-                    ignore,
-                    force,
-                } => operations::remove_node(&node, host, &ignore, force).await,
+                Operation::RemoveNode(removal) => operations::remove_node(&node, &removal).await,
                 Operation::Rebuild => operations::rebuild(&node).await,
                 Operation::Cleanup { is_global } => operations::cleanup(&node, is_global).await,
                 Operation::SetBalancing(is_enabled) => {
@@ -369,6 +365,10 @@ impl AdminApi for NodeAdmin {
                 Operation::Abort(id) => operations::request(&node, NodeOperation::Cancel(id)).await,
             }
         })
+    }
+
+    fn dry_run(&self, change: &node_api::DryRun) -> Result<node_api::Stakes, AdminError> {
+        crate::dry_runs::dry_run(&self.node, change)
     }
 
     fn recover_tablets(
@@ -444,6 +444,7 @@ impl AdminApi for NodeAdmin {
 
     fn topology(&self) -> BoxedFuture<TopologyStatus> {
         let (node, plan_waits) = (self.node.clone(), Arc::clone(&self.plan_waits));
+        let rollbacks = self.task_log.recent_rollbacks();
         Box::pin(async move {
             let mut plan_waits = plan_waits.lock().await;
             if plan_waits
@@ -469,6 +470,8 @@ impl AdminApi for NodeAdmin {
                     .iter()
                     .chain(waiting)
                     .cloned()
+                    .chain(crate::waits::of_requests(&node, &state))
+                    .chain(rollbacks)
                     .chain(unreachable_factors(&state))
                     .collect(),
             }

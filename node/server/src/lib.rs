@@ -15,6 +15,7 @@ mod client_tunnels;
 mod compactions;
 mod completions;
 mod config_reload;
+mod dry_runs;
 mod estimates;
 pub mod health;
 mod hosts;
@@ -54,6 +55,7 @@ mod tasks;
 mod verify;
 mod view_checks;
 mod virtual_tables;
+mod waits;
 
 pub use backend_engines::engines;
 pub use policy::policy;

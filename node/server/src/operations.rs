@@ -3,16 +3,17 @@
 //! The cluster adds missing replicas and deletes moved data by itself, so `rebuild` and `cleanup` only wait.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid};
-use node_api::AdminError;
+use node_api::{AdminError, Removal};
 use node_cluster::{ClusterState, MIGRATION_FEATURE};
 use node_env::Deadline;
 use node_group0::recovery::UpgradeState;
 use node_group0::{NodeOperation, Reports};
 use node_storage::Storage;
-use node_topology::{OperationError, check_operation, missing_replicas, unreachable_factors};
+use node_topology::{Force, check_operation, find_node, missing_replicas, unreachable_factors};
 use system_tables::types::NodeState;
 
 use crate::boot::NodeShared;
@@ -38,35 +39,44 @@ pub(crate) async fn decommission(node: &NodeShared, force: bool) -> Result<(), A
     }
 }
 
-pub(crate) async fn remove_node(
+/// The request for a removal, and all nodes that it excludes.
+pub(crate) fn removal_request(
     node: &NodeShared,
-    host: HostId,
-    ignore: &[String],
-    force: bool,
-) -> Result<(), AdminError> {
-    let find = |name: &String| {
-        let found = node.published.load().topology.find_node(name);
-        found.ok_or_else(|| AdminError::Rejected {
-            why: OperationError::UnknownNode(name.clone()).to_string(),
-        })
-    };
-    let ignore: BTreeSet<_> = ignore.iter().map(find).collect::<Result<_, _>>()?;
-    let down = BTreeSet::clone(&node.down.load());
-    let dead = &ignore | &BTreeSet::from([host]);
-    let removal = NodeOperation::Remove {
-        host,
+    removal: &Removal,
+) -> Result<(NodeOperation, BTreeSet<HostId>), AdminError> {
+    let topology = Arc::clone(&node.published.load().topology);
+    let ignore = removal.ignore.iter().map(|name| find_node(&topology, name));
+    let ignore: BTreeSet<_> = ignore.collect::<Result<_, _>>().map_err(rejected)?;
+    let dead = &ignore | &BTreeSet::from([removal.host]);
+    let operation = NodeOperation::Remove {
+        host: removal.host,
         ignore,
-        force,
-        down,
+        force: force_of(removal),
+        down: BTreeSet::clone(&node.down.load()),
     };
-    if UpgradeState::of(&node.published.load().system_cache) != UpgradeState::Recovery {
-        return request(node, removal).await;
+    Ok((operation, dead))
+}
+
+const fn force_of(removal: &Removal) -> Force {
+    Force {
+        fewer_replicas: removal.allows_fewer_replicas,
+        data_loss: removal.accepts_data_loss,
     }
-    let rejected = |error: OperationError| AdminError::Rejected {
+}
+
+pub(crate) fn rejected(error: impl ToString) -> AdminError {
+    AdminError::Rejected {
         why: error.to_string(),
-    };
-    check_operation(&node.published.load(), &removal).map_err(rejected)?;
-    node.recovery.mark_removed(dead, force).await
+    }
+}
+
+pub(crate) async fn remove_node(node: &NodeShared, removal: &Removal) -> Result<(), AdminError> {
+    let (operation, dead) = removal_request(node, removal)?;
+    if UpgradeState::of(&node.published.load().system_cache) != UpgradeState::Recovery {
+        return request(node, operation).await;
+    }
+    check_operation(&node.published.load(), &operation).map_err(rejected)?;
+    node.recovery.mark_removed(dead, force_of(removal)).await
 }
 
 /// Records a request, and waits for its end.

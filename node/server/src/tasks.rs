@@ -10,13 +10,20 @@ use cql_schema::Replication;
 use cql_types::{HostId, TableId, Token, Uuid};
 use node_api::{Progress, Task, TaskModule, TaskState};
 use node_cluster::{ClusterState, StreamPlan, Tablet, TabletReplica, TopologyRequest, Transition};
+use node_topology::{cancellation, missing_replicas};
 use parking_lot::Mutex;
-use system_tables::types::{NodeRequest, NodeState, TabletStage};
+use system_tables::types::TabletStage;
 
 use crate::boot::NodeShared;
 
 /// How many ended transitions are remembered.
 const ENDED_MAX: usize = 1_000;
+
+/// A rollback explains a wait for so long: the balancer lets its tablet rest for up to five minutes.
+const ROLLBACK_SHOWN_MILLIS: i64 = 360_000;
+
+/// So many different reasons are shown.
+const ROLLBACK_REASONS_MAX: usize = 5;
 
 /// A transition, as it was last seen.
 #[derive(Clone)]
@@ -190,6 +197,41 @@ impl TaskLog {
         tasks
     }
 
+    /// Why tablets that must change have not: a line for each reason of a recent rollback that no later move has made good.
+    pub(crate) fn recent_rollbacks(&self) -> Vec<String> {
+        let state = self.node.published.load();
+        let since = self.node.env.clock.request_time().millis() - ROLLBACK_SHOWN_MILLIS;
+        let mut reasons = BTreeMap::<String, usize>::new();
+        {
+            let (seen, mut tablets) = (self.seen.lock(), BTreeSet::new());
+            for one in seen
+                .ended
+                .iter()
+                .rev()
+                .take_while(|one| one.ended > Some(since))
+            {
+                if tablets.insert((one.table, one.last_token))
+                    && let TaskState::Failed(reason) = &one.state
+                    && state.tablets.get(one.table).is_some()
+                {
+                    *reasons.entry(reason.clone()).or_default() += 1;
+                }
+            }
+        }
+        let has_request = state
+            .topology
+            .nodes
+            .values()
+            .any(|node| node.request.is_some());
+        if reasons.is_empty() || !has_request && missing_replicas(&state) == 0 {
+            return Vec::new();
+        }
+        let lines = reasons.into_iter().take(ROLLBACK_REASONS_MAX);
+        lines
+            .map(|(reason, count)| format!("the last move of {count} tablets, which is repeated if it is needed, was {reason}"))
+            .collect()
+    }
+
     /// Expires the finished tasks of a module.
     pub(crate) fn drain(&self, module: TaskModule) {
         let tasks = self.list(module).into_iter();
@@ -223,7 +265,16 @@ impl TaskLog {
                 format!("{} replaces {subject}", names(state, request.initiator)),
             ),
             other if !keyspace.is_empty() => {
-                (other, format!("the replication of {keyspace} changes"))
+                let change = state.topology.replication_changes.get(&keyspace);
+                let goal = change.filter(|change| change.request == request.id);
+                let goal = goal.map(|change| format!(" to {:?}", change.goal.to_map()));
+                (
+                    other,
+                    format!(
+                        "the replication of {keyspace} changes{}",
+                        goal.unwrap_or_default()
+                    ),
+                )
             }
             other => (other, format!("requested by {subject}")),
         };
@@ -238,21 +289,10 @@ impl TaskLog {
                 total: *total,
             }
         });
-        let target = request
-            .target
-            .and_then(|host| state.topology.nodes.get(&host));
-        let is_draining = target.is_some_and(|node| {
-            (node.state, node.request, node.request_id)
-                == (
-                    NodeState::Normal,
-                    Some(NodeRequest::Leave),
-                    Some(request.id),
-                )
-        });
         Task {
             id: request.id,
             kind: kind.to_owned(),
-            is_abortable: is_pending && is_draining,
+            is_abortable: is_pending && cancellation(state, request.id).is_some(),
             state: request.outcome.map_or(TaskState::Running, ended),
             started: request.started.map(|time| time.0),
             ended: request.ended.map(|time| time.0),
@@ -308,6 +348,7 @@ impl TaskLog {
             id: Uuid::from_u128(id.as_u128() ^ local.0.as_u128()),
             parent: Some(id),
             kind: "stream".to_owned(),
+            is_abortable: false,
             state: outcome,
             description: format!(
                 "{}.{} from {}",
@@ -341,6 +382,8 @@ impl SeenTransition {
             id: self.transition.id,
             kind: self.transition.kind.stored().to_owned(),
             state: self.state.clone(),
+            is_abortable: self.state == TaskState::Running
+                && cancellation(state, self.transition.id).is_some(),
             started: Some(self.transition.started.millis()),
             ended: self.ended,
             description: format!("{keyspace}.{table}{from}{to}: {}{stage}", self.reason),

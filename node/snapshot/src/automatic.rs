@@ -11,11 +11,13 @@ use node_cluster::ClusterState;
 use node_env::{Deadline, Reader};
 use node_group0::Retention;
 use node_local::LocalFrame;
+use node_storage::SpaceRange;
 use node_storage::watermark::WatermarkPin;
 use system_tables::system::{messina_spaces, tablets};
 use system_tables::types::SpaceState;
 
-use crate::catalog::{Catalog, Names, local_ranges};
+use crate::catalog::{Catalog, Names, SavedRange, local_ranges};
+use crate::deleted_replicas::grown_manifests;
 use crate::error::StepError;
 use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
 use crate::marker::RestoreMarker;
@@ -44,11 +46,7 @@ impl AutoSnapshots {
 
     /// The snapshot of what a frame drops or truncates.
     fn manifest(&self, before: &ClusterState, frame: &LocalFrame) -> Option<Manifest> {
-        let spaces = messina_spaces::TABLE.schema().id;
-        let changed = frame.mutations().iter().filter(|one| one.table == spaces);
-        let changed = BTreeSet::from_iter(
-            changed.filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok()),
-        );
+        let changed = changed_tables(frame);
         changed.first()?;
         let ttl = (self.ttl)()?;
         let after = ClusterState {
@@ -98,6 +96,70 @@ impl AutoSnapshots {
             catalog,
         })
     }
+
+    /// The snapshots of the replicas that a frame deletes for changes of replication.
+    fn deleted_replicas(&self, before: &ClusterState, frame: &LocalFrame) -> Vec<Manifest> {
+        let is_changing = !before.topology.replication_changes.is_empty();
+        let Some(ttl) = is_changing.then(&self.ttl).flatten() else {
+            return Vec::new();
+        };
+        let after = ClusterState {
+            system_cache: Arc::new(frame.system_cache().clone()),
+            ..before.clone()
+        };
+        let is_live = |table: TableId, range: &SavedRange| {
+            let key = messina_spaces::Key { table_id: table.0 };
+            let rows = messina_spaces::read(frame.system_cache(), &key).unwrap_or_default();
+            rows.iter().any(|row| {
+                row.state != SpaceState::Dead
+                    && row.space == i64::from(range.space)
+                    && (row.first_token..=row.last_token).contains(&range.first)
+            })
+        };
+        let changed = changed_tables(frame).into_iter().map(TableId);
+        grown_manifests(&self.snapshots, (before, &after), changed, is_live, ttl)
+    }
+
+    /// Keeps the ranges of a manifest, also if the disk has no room for it.
+    async fn keep(&self, manifest: Arc<Manifest>) {
+        let (snapshots, tag) = (Arc::clone(&self.snapshots), manifest.tag.clone());
+        let is_new = snapshots.get(&tag).is_none();
+        snapshots.register(&manifest);
+        let (done, saved) = tokio::sync::oneshot::channel();
+        let save = move || {
+            // It may have grown or been cleared while this job waited.
+            if let Some(newest) = snapshots.get(&manifest.tag)
+                && let Err(error) = snapshots.save(&newest)
+            {
+                warn_unsaved(&manifest.tag, &error.into());
+            }
+            let _is_awaited = done.send(());
+        };
+        if let Err(error) = self
+            .snapshots
+            .env
+            .spawn
+            .offload_job("save a snapshot", Box::new(save))
+        {
+            warn_unsaved(&tag, &error.into());
+        }
+        let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
+        if is_new {
+            tracing::info!(
+                tag,
+                "took an automatic snapshot; `nodetool clearsnapshot` frees its disk space"
+            );
+        }
+    }
+}
+
+/// The ids of the tables whose spaces a frame changes.
+fn changed_tables(frame: &LocalFrame) -> BTreeSet<Uuid> {
+    let spaces = messina_spaces::TABLE.schema().id;
+    let changed = frame.mutations().iter().filter(|one| one.table == spaces);
+    changed
+        .filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok())
+        .collect()
 }
 
 impl Retention for AutoSnapshots {
@@ -107,31 +169,13 @@ impl Retention for AutoSnapshots {
         frame: &'a LocalFrame,
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
-            let Some(manifest) = self.manifest(before, frame).map(Arc::new) else {
-                return;
-            };
-            let (snapshots, tag) = (Arc::clone(&self.snapshots), manifest.tag.clone());
-            snapshots.register(&manifest);
-            let (done, saved) = tokio::sync::oneshot::channel();
-            let save = move || {
-                if let Err(error) = snapshots.save(&manifest) {
-                    warn_unsaved(&manifest.tag, &error.into());
-                }
-                let _is_awaited = done.send(());
-            };
-            if let Err(error) = self
-                .snapshots
-                .env
-                .spawn
-                .offload_job("save a snapshot", Box::new(save))
+            let dropped = self.manifest(before, frame);
+            for manifest in dropped
+                .into_iter()
+                .chain(self.deleted_replicas(before, frame))
             {
-                warn_unsaved(&tag, &error.into());
+                self.keep(Arc::new(manifest)).await;
             }
-            let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
-            tracing::info!(
-                tag,
-                "took an automatic snapshot; `nodetool clearsnapshot` frees its disk space"
-            );
         })
     }
 
@@ -160,6 +204,13 @@ impl Retention for AutoSnapshots {
 
     fn kept(&self) -> Reader<BTreeSet<Space>> {
         self.snapshots.kept().subscribe()
+    }
+
+    fn kept_ranges(&self) -> Vec<SpaceRange> {
+        let all = self.snapshots.all();
+        let kept = all.iter().filter(|one| one.content == Content::Kept);
+        kept.flat_map(|one| one.catalog.ranges().map(SavedRange::stored))
+            .collect()
     }
 }
 

@@ -14,6 +14,7 @@ mod automatic;
 mod catalog;
 mod chunk;
 mod columns;
+mod deleted_replicas;
 mod engine_files;
 mod error;
 mod execute;
@@ -38,6 +39,7 @@ pub use catalog::{
 };
 pub use chunk::{Chunk, ChunkInfo};
 pub use columns::ColumnMap;
+pub use deleted_replicas::is_of_deleted_replicas;
 pub use error::StepError;
 pub use format::{FormatError, Id, decode_document, encode_document};
 pub use manifest::{Content, Manifest};

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use backend::{Engine, Factory, KeepAll, OpenOptions};
 use cql_types::Space;
+use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
 use node_storage::Storage;
@@ -51,6 +52,8 @@ pub struct Snapshots {
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
     open: Mutex<BTreeMap<String, OpenCheckpoint>>,
+    /// Held while a manifest is written: two writers of one tag would share its temporary file.
+    saving: Mutex<()>,
 }
 
 fn unless_missing<T: Default>(result: Result<T, FileError>) -> Result<T, FileError> {
@@ -79,6 +82,7 @@ impl Snapshots {
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
             open: Mutex::default(),
+            saving: Mutex::default(),
         };
         let mut manifests = BTreeMap::new();
         let entries = unless_missing(env.files.list(&this.directory))?;
@@ -126,8 +130,11 @@ impl Snapshots {
     pub fn forget_stale(&self, dead: &BTreeSet<Space>) -> Result<(), StepError> {
         for manifest in self.all().iter().filter(|one| one.content == Content::Kept) {
             let mut ranges = manifest.catalog.ranges().map(|range| range.stored());
+            // The departure of its newest ranges may have yet to be applied again.
+            let grows = manifest.tag.starts_with(ReplicationChange::TAG_PREFIX);
             if ranges.any(|range| {
-                !dead.contains(&range.space) || self.storage.is_dead(range.space, range.first)
+                !grows && !dead.contains(&range.space)
+                    || self.storage.is_dead(range.space, range.first)
             }) {
                 self.remove(&manifest.tag)?;
             }
@@ -142,6 +149,9 @@ impl Snapshots {
     pub(crate) fn kept_tables(&self, names: &Names) -> Vec<KeptTable> {
         let mut found = Vec::new();
         for one in self.all().iter().filter(|one| one.content == Content::Kept) {
+            if one.tag.starts_with(ReplicationChange::TAG_PREFIX) {
+                continue;
+            }
             let tables = one.catalog.tables.iter();
             let named = tables.filter(|table| names.has(&table.keyspace, Some(&table.name)));
             found.extend(named.map(|table| KeptTable {
@@ -189,6 +199,7 @@ impl Snapshots {
 
     /// Makes a manifest durable. Blocks.
     pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
+        let _alone = self.saving.lock();
         let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
         self.write_file(&new, &encode_document(manifest))?;

@@ -1,5 +1,6 @@
 //! The disk space of snapshots.
 
+use crate::deleted_replicas::{estimate_bytes, is_of_deleted_replicas};
 use crate::engine_files::files;
 use crate::manifest::Content;
 use crate::store::Snapshots;
@@ -45,6 +46,7 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
             let live = match own_bytes {
                 Some(bytes) => u64::try_from(bytes * (u128::from(table.disk_bytes) + 1) / weights)
                     .unwrap_or(u64::MAX),
+                None if is_of_deleted_replicas(&manifest.tag) => estimate_bytes(storage, table),
                 None => table
                     .spaces()
                     .into_iter()

@@ -56,6 +56,9 @@ const RETRIES_BEFORE_YIELDING: u32 = 6;
 /// A stream fails when its source has refused so many requests in a row.
 const REFUSALS_MAX: u32 = 60;
 
+/// So much of a source's error is reported to the other nodes.
+const ERROR_CHARS_MAX: usize = 300;
+
 /// The bytes that the data disk has left; `None` if that is not known. It may block.
 pub type FreeSpace = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
 
@@ -292,6 +295,17 @@ impl StreamReceiver {
         }
     }
 
+    /// Tells the operator why a source cannot be read, or with `None` that it can again.
+    pub fn report_source(&self, source: HostId, error: Option<&str>) {
+        let error = error.map(|error| format!("{error:.ERROR_CHARS_MAX$}"));
+        if self.progress.load().failing_sources.get(&source) != error.as_ref() {
+            self.change_progress(|progress| match error {
+                Some(error) => drop(progress.failing_sources.insert(source, error)),
+                None => drop(progress.failing_sources.remove(&source)),
+            });
+        }
+    }
+
     fn change_progress(&self, change: impl FnOnce(&mut LocalProgress)) {
         self.progress.publish_with(|old| {
             let mut progress = LocalProgress::clone(old);
@@ -307,6 +321,9 @@ impl StreamReceiver {
             states.changed().await;
             // Before the state: a session that another shard reports later may be in a newer one.
             let progress = self.progress.load();
+            if !progress.failing_sources.is_empty() && !states.load().tablets.has_transitions() {
+                self.change_progress(|progress| progress.failing_sources.clear());
+            }
             let mut closed = BTreeSet::from_iter(
                 progress
                     .streamed
@@ -459,12 +476,19 @@ impl Stream<'_> {
                     )
                     .await
                 {
-                    Ok(chunk) => return Ok(chunk),
+                    Ok(chunk) => {
+                        receiver.report_source(source, None);
+                        return Ok(chunk);
+                    }
                     Err(error @ CallError::Remote(_)) if refusals == REFUSALS_MAX => {
                         return Err(ReceiveError::Refused(error));
                     }
                     Err(error) => {
                         tracing::debug!(%source, table = %self.job.table, %error, "failed to fetch a chunk; retrying");
+                        // One failure is usual while the nodes apply a stage, unless it has taken long.
+                        if retries > 0 || matches!(error, CallError::Timeout) {
+                            receiver.report_source(source, Some(&error.to_string()));
+                        }
                         refusals += u32::from(matches!(error, CallError::Remote(_)));
                     }
                 }

@@ -67,9 +67,13 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
         let flushed = peers
             .call(peer, &verb::TABLET_OPERATION, &flush, deadline)
             .await;
-        let is_copied = flushed
-            .is_ok_and(|response| request::decode_response(&response, &operation).is_ok())
-            && streams.copy_tablet(&copy).await;
+        let is_flushed =
+            flushed.is_ok_and(|response| request::decode_response(&response, &operation).is_ok());
+        if !is_flushed {
+            let cause = "it does not flush the tablet; check its disk with `nodetool health`";
+            streams.report_source(copy.source, Some(cause));
+        }
+        let is_copied = is_flushed && streams.copy_tablet(&copy).await;
         Completed::Copy {
             group: offer.group,
             member: identity.member,

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use system_tables::types::{NodeRequest, NodeState};
 
 use crate::member::member_id;
-use crate::operations::{OperationError, check_dead};
+use crate::operations::{OperationError, check_dead, check_not_replaced, find_node};
 use crate::removal::{RemovalError, check_data_loss};
 use crate::tokens::{TokenError, parse_tokens};
 
@@ -204,11 +204,7 @@ impl JoinRequest {
         let Some(replace) = &self.replace else {
             return Ok((None, BTreeSet::new()));
         };
-        let find = |name: &String| {
-            topology
-                .find_node(name)
-                .ok_or_else(|| OperationError::UnknownNode(name.clone()))
-        };
+        let find = |name: &String| find_node(topology, name);
         let all = self.ignore_nodes.iter().chain([replace]).map(find);
         Ok((Some(find(replace)?), all.collect::<Result<_, _>>()?))
     }
@@ -303,21 +299,11 @@ fn check_place(
     };
     dead.iter()
         .try_for_each(|host| check_dead(topology, *host, down))?;
-    let busy = |host, request: NodeRequest| {
-        OperationError::Busy(
-            topology.format_addresses([host]).unwrap_or_default(),
-            request.stored(),
-        )
-    };
     if old.request == Some(NodeRequest::Remove) {
-        return Err(busy(replaced, NodeRequest::Remove).into());
+        let name = topology.format_addresses([replaced]).unwrap_or_default();
+        return Err(OperationError::Busy(name, NodeRequest::Remove.stored()).into());
     }
-    if let Some((other, _)) = topology
-        .present()
-        .find(|(_, node)| node.replaces == Some(replaced))
-    {
-        return Err(busy(other, NodeRequest::Replace).into());
-    }
+    check_not_replaced(topology, replaced)?;
     if (&old.data_center, &old.rack) != (&request.data_center, &request.rack) {
         let (data_center, rack) = (old.data_center.clone(), old.rack.clone());
         return Err(JoinRejection::OtherRack { data_center, rack });

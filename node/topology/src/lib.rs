@@ -11,6 +11,7 @@
 mod admission;
 mod balance;
 mod balancer;
+mod cancellation;
 mod completion;
 mod features;
 mod member;
@@ -19,6 +20,7 @@ mod operations;
 mod placement;
 mod plan;
 mod removal;
+mod stakes;
 mod step;
 mod tablet_move;
 mod tablet_recovery;
@@ -32,23 +34,26 @@ mod fixtures;
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::balance_shards;
 pub use balancer::{BalancerInput, plan};
+pub use cancellation::{Cancellation, cancellation};
 pub use completion::{node_request_step, request_steps};
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{
     PlacementLimits, TABLET_BYTES, check_replication_change, tablets_for_new_table,
 };
-pub use operations::{Accepted, NodeOperation, OperationError, check_operation};
+pub use operations::{Accepted, Force, NodeOperation, OperationError, check_operation, find_node};
 pub use placement::PlacementError;
 pub use plan::{Action, Plan, ReplicaChange, TabletChange};
 pub use removal::{
     RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
     unreachable_factors,
 };
+pub use stakes::{ReplicationStakes, removal_stakes, replication_stakes};
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
 pub use tablet_recovery::{TabletRecovery, survivors};
 pub use tokens::{TokenError, allocate_tokens, parse_tokens};
 pub use transitions::{
-    NodeReport, Obstacle, StageChange, TabletStep, TransitionView, next_tablet_step, obstacles,
+    NodeReport, Obstacle, StageChange, TabletStep, TransitionView, abandons_last_copy,
+    next_tablet_step, obstacles,
 };

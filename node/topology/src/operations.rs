@@ -12,7 +12,54 @@ use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterNode, ClusterState, Topology};
 use system_tables::types::{NodeRequest, NodeState};
 
-use crate::removal::{RemovalError, check_removal};
+use crate::cancellation::{CANCELLABLE, cancellation};
+use crate::removal::{RemovalError, check_data_loss, check_removal, lacking_factors};
+
+/// What an operator accepts of a removal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Force {
+    /// Keyspaces are left with fewer replicas than their factor.
+    pub fewer_replicas: bool,
+    /// Writes that only the dead nodes had are lost.
+    pub data_loss: bool,
+}
+
+impl From<bool> for Force {
+    /// Both, or neither.
+    fn from(force: bool) -> Self {
+        Self {
+            fewer_replicas: force,
+            data_loss: force,
+        }
+    }
+}
+
+impl Force {
+    /// Checks the removal of dead nodes, except for what is accepted.
+    ///
+    /// # Errors
+    /// All that stands against it, so that the operator needs only one more attempt.
+    pub fn check(
+        self,
+        state: &ClusterState,
+        dead: &BTreeSet<HostId>,
+    ) -> Result<(), OperationError> {
+        let mut risks = Vec::new();
+        if !self.data_loss
+            && let Err(loss) = check_data_loss(state, dead)
+        {
+            risks.push(format!("{loss} (with --accept-data-loss)"));
+        }
+        if !self.fewer_replicas {
+            let lacking = lacking_factors(state, dead, true);
+            risks.extend(lacking.first().map(ToString::to_string));
+        }
+        if risks.is_empty() {
+            return Ok(());
+        }
+        Err(OperationError::Unforced(risks))
+    }
+}
 
 /// A request of an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,12 +75,12 @@ pub enum NodeOperation {
         host: HostId,
         /// Other dead nodes, which are excluded too, and must be removed or replaced afterwards.
         ignore: BTreeSet<HostId>,
-        /// Also if tablets then have fewer replicas than their factor, or lose data.
-        force: bool,
+        /// What may happen to the tablets.
+        force: Force,
         /// The nodes that are down for the node that is asked.
         down: BTreeSet<HostId>,
     },
-    /// Takes back a decommission whose node still has tablets.
+    /// Takes back the request or transition with this id, as far as [`Cancellation`](crate::Cancellation) says.
     Cancel(Uuid),
     /// Starts or stops the balancer.
     SetBalancing(bool),
@@ -45,6 +92,22 @@ pub enum OperationError {
     /// The host id or address is not that of a member.
     #[error("there is no node {0} in this cluster; `nodetool status` lists the nodes")]
     UnknownNode(String),
+    /// It has left, and no node has its place.
+    #[error(
+        "node {0} has already left the cluster, and cannot be removed or replaced again; start a new node without naming it"
+    )]
+    Left(String),
+    /// It has left, and another node has its place.
+    #[error(
+        "node {0} was replaced by node {1} at {2}; if that one is dead or has lost its disk, name {1} instead"
+    )]
+    Replaced(String, HostId, String),
+    /// Another node is joining in its place.
+    #[error(
+        "node {0} is being replaced by node {1} at {2}, which is still joining; if that one is gone, its join is given up \
+         15 minutes after it fell silent, and this can be repeated"
+    )]
+    BeingReplaced(String, HostId, String),
     /// It must be dead.
     #[error("node {0} is up; decommission it, or stop it first")]
     Alive(String),
@@ -65,10 +128,11 @@ pub enum OperationError {
     /// Tablets would suffer.
     #[error(transparent)]
     Removal(#[from] RemovalError),
+    /// A removal needs the operator's consent to these risks.
+    #[error("{}. --dry-run lists all that is at stake", .0.join(". Also, "))]
+    Unforced(Vec<String>),
     /// The request is done, or cannot be taken back.
-    #[error(
-        "request {0} cannot be cancelled: only a decommission can, until its node has no tablets left"
-    )]
+    #[error("task {0} cannot be cancelled: {CANCELLABLE}")]
     NotCancellable(Uuid),
 }
 
@@ -106,19 +170,10 @@ pub fn check_operation(
             .get(&host)
             .ok_or_else(|| OperationError::UnknownNode(host.to_string()))
     };
-    let (leaving, force, are_dead) = match operation {
-        NodeOperation::SetBalancing(_) => return Ok(Accepted::New),
+    match operation {
+        NodeOperation::SetBalancing(_) => {}
         NodeOperation::Cancel(id) => {
-            let is_draining = |node: &ClusterNode| {
-                node.state == NodeState::Normal
-                    && pending(node, NodeRequest::Leave) == Some(Accepted::Pending(*id))
-            };
-            return topology
-                .nodes
-                .values()
-                .any(is_draining)
-                .then_some(Accepted::New)
-                .ok_or(OperationError::NotCancellable(*id));
+            cancellation(state, *id).ok_or(OperationError::NotCancellable(*id))?;
         }
         NodeOperation::Decommission { force } => {
             let (host, node) = (state.local.host_id, find(state.local.host_id)?);
@@ -126,7 +181,11 @@ pub fn check_operation(
                 return pending(node, NodeRequest::Leave)
                     .ok_or_else(|| OperationError::Busy(name(topology, host), request.stored()));
             }
-            (BTreeSet::from([host]), *force, false)
+            let leaving = BTreeSet::from([host]);
+            check_others_stay(topology, &leaving)?;
+            if !force {
+                check_removal(state, &leaving, false)?;
+            }
         }
         NodeOperation::Remove {
             host,
@@ -144,29 +203,73 @@ pub fn check_operation(
                     )),
                 };
             }
-            let mut nodes = topology.present();
-            if let Some((other, _)) = nodes.find(|(_, node)| node.replaces == Some(*host)) {
-                return Err(OperationError::Busy(
-                    name(topology, other),
-                    NodeRequest::Replace.stored(),
-                ));
-            }
+            check_not_replaced(topology, *host)?;
             let dead = ignore | &BTreeSet::from([*host]);
-            dead.iter()
-                .try_for_each(|host| check_dead(topology, *host, down))?;
-            (dead, *force, true)
+            // The node of a cancelled removal has usually left by now.
+            let mut unchecked = dead
+                .iter()
+                .filter(|host| !topology.cancelled_removals.contains(host));
+            unchecked.try_for_each(|host| check_dead(topology, *host, down))?;
+            check_others_stay(topology, &dead)?;
+            force.check(state, &dead)?;
         }
-    };
+    }
+    Ok(Accepted::New)
+}
+
+fn check_others_stay(
+    topology: &Topology,
+    leaving: &BTreeSet<HostId>,
+) -> Result<(), OperationError> {
     let mut others = topology
         .present()
         .filter(|(host, _)| !leaving.contains(host));
-    if !others.any(|(_, node)| node.accepts_tablets()) {
-        return Err(OperationError::LastNode);
+    let is_any = others.any(|(_, node)| node.accepts_tablets());
+    is_any.then_some(()).ok_or(OperationError::LastNode)
+}
+
+/// Checks that no node has taken the place of this one, or is about to.
+pub(crate) fn check_not_replaced(topology: &Topology, host: HostId) -> Result<(), OperationError> {
+    let Some(successor) = topology.successor(host) else {
+        return Ok(());
+    };
+    let (old, address) = (host.to_string(), name(topology, successor));
+    Err(if topology.is_member(successor) {
+        OperationError::Replaced(old, successor, address)
+    } else {
+        OperationError::BeingReplaced(old, successor, address)
+    })
+}
+
+/// The node that has this host id or address, and has not left.
+///
+/// # Errors
+/// What has become of it, if the cluster ever had it.
+pub fn find_node(topology: &Topology, name: &str) -> Result<HostId, OperationError> {
+    if let Some(host) = topology.find_node(name) {
+        return Ok(host);
     }
-    if !force {
-        check_removal(state, &leaving, are_dead)?;
-    }
-    Ok(Accepted::New)
+    let is_named = |(host, node): &(&HostId, &ClusterNode)| {
+        name.parse() == Ok(host.0)
+            || node
+                .addresses
+                .is_some_and(|at| name.parse() == Ok(at.internal))
+    };
+    let former = Vec::from_iter(
+        topology
+            .nodes
+            .iter()
+            .filter(is_named)
+            .map(|(host, _)| *host),
+    );
+    former
+        .iter()
+        .try_for_each(|host| check_not_replaced(topology, *host))?;
+    Err(if former.is_empty() {
+        OperationError::UnknownNode(name.to_owned())
+    } else {
+        OperationError::Left(name.to_owned())
+    })
 }
 
 /// Checks that a node may be excluded.
@@ -176,7 +279,8 @@ pub(crate) fn check_dead(
     down: &BTreeSet<HostId>,
 ) -> Result<(), OperationError> {
     match topology.nodes.get(&host).map(|node| node.state) {
-        None | Some(NodeState::Left) => Err(OperationError::UnknownNode(host.to_string())),
+        None => Err(OperationError::UnknownNode(host.to_string())),
+        Some(NodeState::Left) => Err(OperationError::Left(host.to_string())),
         Some(_) if !topology.is_member(host) => Err(OperationError::Joining(name(topology, host))),
         Some(_) if !down.contains(&host) && !topology.is_excluded(host) => {
             Err(OperationError::Alive(name(topology, host)))

@@ -15,19 +15,25 @@ use crate::balancer::view::{tablet_maps, user_keyspaces};
 pub enum RemovalError {
     /// A keyspace would fall below its replication factor.
     #[error(
-        "keyspace {keyspace} has replication factor {factor}, but {} would be left with {nodes} of the {factor} nodes that it needs; \
-         lower the factor, add a node, or pass --force",
-        .data_center.as_ref().map_or("the cluster".to_owned(), |name| format!("data center {name}"))
+        "keyspace {keyspace} has replication factor {factor}, but {} would be left with {nodes} of the {factor} nodes that it needs; {}",
+        .data_center.as_ref().map_or("the cluster".to_owned(), |name| format!("data center {name}")),
+        if *.are_dead {
+            "replace the node, add one, lower the factor and repeat this command while that ALTER KEYSPACE waits, or pass --allow-fewer-replicas"
+        } else {
+            "lower the factor, add a node, or pass --force"
+        }
     )]
     TooFewNodes {
         /// Its name.
         keyspace: String,
         /// Where the nodes are counted; `None` for the whole cluster.
         data_center: Option<String>,
-        /// Its factor there, now or after a pending change.
+        /// Its factor there, after a pending change.
         factor: usize,
         /// The nodes that would accept tablets.
         nodes: usize,
+        /// Whether the nodes are removed, and not decommissioned.
+        are_dead: bool,
     },
     /// All replicas of a tablet are gone.
     #[error(
@@ -131,6 +137,18 @@ pub fn check_removal(
     if are_dead {
         check_data_loss(state, leaving)?;
     }
+    let first = lacking_factors(state, leaving, are_dead).into_iter().next();
+    first.map_or(Ok(()), Err)
+}
+
+/// A [`RemovalError::TooFewNodes`] for each keyspace that needs these nodes.
+///
+/// Only the goal of a pending change counts: it may wait for these very nodes to go.
+pub(crate) fn lacking_factors(
+    state: &ClusterState,
+    leaving: &BTreeSet<HostId>,
+    are_dead: bool,
+) -> Vec<RemovalError> {
     let topology = &*state.topology;
     // Whatever their requests, so that the check gives the same once they have one.
     let counts = |node: &&ClusterNode| {
@@ -142,27 +160,26 @@ pub fn check_removal(
             .filter_map(|host| topology.nodes.get(host))
             .filter(counts),
     );
-    for keyspace in user_keyspaces(state) {
-        for replication in [&keyspace.replication, goal_of(topology, keyspace)] {
-            let rules = Rules::new(topology, keyspace, replication);
-            for domain in rules.domains.iter().chain([&rules.anywhere]) {
-                let nodes = domain
-                    .nodes
-                    .iter()
-                    .filter(|(host, _)| !leaving.contains(host))
-                    .count();
-                if nodes < domain.factor && lost.iter().any(|node| domain.covers(node)) {
-                    return Err(RemovalError::TooFewNodes {
-                        keyspace: keyspace.name.to_string(),
-                        data_center: domain.data_center.map(str::to_owned),
-                        factor: domain.factor,
-                        nodes,
-                    });
-                }
-            }
-        }
-    }
-    Ok(())
+    let errors = user_keyspaces(state).filter_map(|keyspace| {
+        let rules = Rules::new(topology, keyspace, goal_of(topology, keyspace));
+        let mut domains = rules.domains.iter().chain([&rules.anywhere]);
+        domains.find_map(|domain| {
+            let nodes = domain
+                .nodes
+                .iter()
+                .filter(|(host, _)| !leaving.contains(host))
+                .count();
+            let is_short = nodes < domain.factor && lost.iter().any(|node| domain.covers(node));
+            is_short.then(|| RemovalError::TooFewNodes {
+                keyspace: keyspace.name.to_string(),
+                data_center: domain.data_center.map(str::to_owned),
+                factor: domain.factor,
+                nodes,
+                are_dead,
+            })
+        })
+    });
+    errors.collect()
 }
 
 /// Checks that the data of dead nodes can be rebuilt from others.

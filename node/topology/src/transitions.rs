@@ -3,12 +3,25 @@
 //! A stage's barrier is passed when every replica of the tablet has applied the stage, and no request of an earlier stage can
 //! reach one any more: all coordinators have drained those, or the replicas have applied a fence. So a node that is down stalls
 //! only its own tablets.
+//!
+//! # Invariants
+//! * The last complete copy on a node that is not excluded is never deleted; see [`abandons_last_copy`].
+//! * A copy that has not been streamed to its end never becomes a replica.
+//! * Whoever is excluded, a transition ends, or waits for `recovertablets` with a replica to recover from.
+
+mod reversal;
+#[cfg(test)]
+mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, LocalProgress, Tablet, Topology, Transition};
-use system_tables::types::{TabletStage, TabletTransition};
+use node_cluster::{ClusterState, Completeness, LocalProgress, Tablet, Topology, Transition};
+use system_tables::types::TabletStage;
+
+pub use self::reversal::abandons_last_copy;
+pub(crate) use self::reversal::first_stage_back;
+use self::reversal::{awaited_keeper, reversal};
 
 /// What a node has last said of itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,6 +51,8 @@ pub struct TransitionView<'a> {
     pub overdue_version: i64,
     /// For simulations only: every barrier counts as passed.
     pub skips_barriers: bool,
+    /// For simulations only: a transition goes on although the replicas that it depends on are excluded.
+    pub ignores_exclusions: bool,
 }
 
 /// One tablet's next stage.
@@ -77,6 +92,10 @@ pub enum Obstacle {
     Requests(HostId),
     /// This node is still receiving the data.
     Stream(HostId),
+    /// This node is down, or fails the requests of a stream.
+    Source(HostId),
+    /// This replica of a strongly consistent tablet is down, and its Raft group has no majority without it.
+    Majority(HostId),
     /// This replica of a strongly consistent tablet does not have the new voters of its Raft group yet.
     Voters(HostId),
     /// This replica of a strongly consistent tablet is left without a majority.
@@ -99,8 +118,8 @@ pub fn next_tablet_step(state: &ClusterState, view: &TransitionView<'_>) -> Opti
             ballot_floor: None,
             failure: None,
         };
-        if let Some((stage, failure)) = rollback(tablet, transition, topology, view) {
-            (change.to, change.failure) = (Some(stage), Some(failure));
+        if let Some((stage, failure)) = reversal(state, table, tablet, transition, view) {
+            (change.to, change.failure) = (Some(stage), failure);
             step.changes.push(change);
             continue;
         }
@@ -108,6 +127,10 @@ pub fn next_tablet_step(state: &ClusterState, view: &TransitionView<'_>) -> Opti
         match find_obstacle(tablet, transition, topology, view, &drained) {
             None => {
                 change.to = next_stage(transition.stage);
+                assert!(
+                    view.ignores_exclusions || !abandons_last_copy(tablet, change.to, topology),
+                    "a transition would delete the last copy of {tablet:?}"
+                );
                 if let ([only], TabletStage::WriteBothReadOld) =
                     (&tablet.replicas[..], transition.stage)
                 {
@@ -131,6 +154,8 @@ pub fn next_tablet_step(state: &ClusterState, view: &TransitionView<'_>) -> Opti
                 Obstacle::Replica(_)
                 | Obstacle::Requests(_)
                 | Obstacle::Stream(_)
+                | Obstacle::Source(_)
+                | Obstacle::Majority(_)
                 | Obstacle::Voters(_)
                 | Obstacle::Recovery(_),
             ) => {}
@@ -201,22 +226,24 @@ fn find_obstacle(
     let reports = |host: &HostId, holds: &dyn Fn(&NodeReport) -> bool| {
         view.reports.get(host).is_some_and(holds)
     };
-    let or_recovery = |obstacle| {
-        let mut survivors = tablet
-            .replicas
-            .iter()
-            .filter(|one| !topology.is_excluded(one.host));
-        let survivor = survivors
-            .next()
-            .filter(|_| tablet.has_lost_majority(topology));
-        survivor.map_or(obstacle, |one| Obstacle::Recovery(one.host))
-    };
+    let or_majority = |obstacle| lacking_majority(tablet, topology, view).unwrap_or(obstacle);
     if transition.stage == TabletStage::Streaming {
-        let mut receivers = tablet.stream_plan(topology).receivers.into_iter();
+        let plan = tablet.stream_plan(topology);
         let is_done = |report: &NodeReport| report.progress.streamed.contains(&transition.id);
-        return receivers
-            .find(|host| !reports(host, &is_done))
-            .map(|host| or_recovery(Obstacle::Stream(host)));
+        let mut receivers = plan.receivers.into_iter();
+        let receiver = receivers.find(|host| !reports(host, &is_done))?;
+        // A Raft group sends from whichever replica leads.
+        let fails = |source: &HostId| {
+            tablet.raft_group.is_none() && view.down.contains(source)
+                || reports(&receiver, &|report| {
+                    report.progress.failing_sources.contains_key(source)
+                })
+        };
+        let source = plan.sources.into_iter().find(fails);
+        let source = source.filter(|_| !view.down.contains(&receiver));
+        return Some(or_majority(
+            source.map_or(Obstacle::Stream(receiver), Obstacle::Source),
+        ));
     }
     if transition.stage == TabletStage::UseNew && tablet.raft_group.is_some() {
         let mut new = transition
@@ -226,7 +253,17 @@ fn find_obstacle(
             .filter(|host| !topology.is_excluded(*host));
         let is_done = |report: &NodeReport| report.progress.reconfigured.contains(&transition.id);
         if let Some(host) = new.find(|host| !reports(host, &is_done)) {
-            return Some(or_recovery(Obstacle::Voters(host)));
+            return Some(or_majority(Obstacle::Voters(host)));
+        }
+    }
+    let next = next_stage(transition.stage);
+    if !view.ignores_exclusions {
+        if abandons_last_copy(tablet, next, topology) {
+            // Only a Raft group gets here. Its voters may have changed already, so it cannot go back by itself.
+            return lacking_majority(tablet, topology, view);
+        }
+        if let Some(host) = awaited_keeper(tablet, next, topology, &view.down) {
+            return Some(Obstacle::Replica(host));
         }
     }
     if view.skips_barriers {
@@ -258,59 +295,24 @@ fn find_obstacle(
         .map(Obstacle::Replica)
 }
 
-/// The first stage of the way back and its reason, if the transition must be given up. From `use_new` on it never is.
-fn rollback(
+/// What the Raft group of a tablet waits for, if it has no majority.
+fn lacking_majority(
     tablet: &Tablet,
-    transition: &Transition,
     topology: &Topology,
     view: &TransitionView<'_>,
-) -> Option<(TabletStage, String)> {
-    let (stage, has_streamed) = match transition.stage {
-        TabletStage::AllowWriteBothReadOld
-        | TabletStage::WriteBothReadOld
-        | TabletStage::Streaming => (TabletStage::CleanupTarget, false),
-        TabletStage::WriteBothReadNew => (TabletStage::WriteBothReadOldFallbackCleanup, true),
-        _ => return None,
-    };
-    let name = |host| topology.format_addresses([host]).unwrap_or_default();
-    let failure = || {
-        if let Some(pending) = tablet.pending_replica().map(|replica| replica.host) {
-            if topology.is_excluded(pending) {
-                return Some(format!("its new replica {} was removed", name(pending)));
-            }
-            if view.long_down.contains(&pending) {
-                return Some(format!(
-                    "its new replica {} has been down for a minute",
-                    name(pending)
-                ));
-            }
-        } else if transition
-            .new_replicas
-            .iter()
-            .all(|replica| topology.is_excluded(replica.host))
-        {
-            return Some("all replicas that would stay were removed".to_owned());
-        }
-        if has_streamed {
-            return None;
-        }
-        let source = tablet
-            .leaving_replica()
-            .filter(|_| transition.kind == TabletTransition::Migration);
-        if let Some(source) = source.filter(|source| topology.is_excluded(source.host)) {
-            return Some(format!("its source {} was removed", name(source.host)));
-        }
-        transition.new_replicas.iter().find_map(|replica| {
-            let cause = view
-                .reports
-                .get(&replica.host)?
-                .progress
-                .failed
-                .get(&transition.id)?;
-            Some(format!("{} cannot receive it: {cause}", name(replica.host)))
-        })
-    };
-    failure().map(|failure| (stage, failure))
+) -> Option<Obstacle> {
+    let is_complete = |host| matches!(tablet.storage_on(host), Some((_, Completeness::Complete)));
+    let hosts = tablet.all_replicas().map(|replica| replica.host);
+    let mut survivors = hosts.filter(|host| !topology.is_excluded(*host) && is_complete(*host));
+    if tablet.has_lost_majority(topology) {
+        survivors.next().map(Obstacle::Recovery)
+    } else if tablet.lacks_majority(|host| topology.is_excluded(host) || view.down.contains(&host))
+    {
+        let down = survivors.find(|host| view.down.contains(host));
+        down.map(Obstacle::Majority)
+    } else {
+        None
+    }
 }
 
 fn next_stage(stage: TabletStage) -> Option<TabletStage> {
@@ -337,8 +339,8 @@ fn next_stage(stage: TabletStage) -> Option<TabletStage> {
 mod tests {
     use cql_types::ShardId;
     use node_cluster::{TabletMap, TabletReplica};
-    use system_tables::types::NodeState;
     use system_tables::types::TabletStage::*;
+    use system_tables::types::{NodeState, TabletTransition};
 
     use super::*;
     use crate::fixtures::{cluster, host};
@@ -449,6 +451,7 @@ mod tests {
                 long_down,
                 overdue_version,
                 skips_barriers: false,
+                ignores_exclusions: false,
             };
             match next_tablet_step(&state, &view)
                 .map(|step| step.changes.first().map(|change| change.to))
@@ -544,15 +547,16 @@ mod tests {
             excluded(3, &[1, 2]),
             FORWARD.replacen("old streaming new use_new", back, 1)
         );
-        let before_the_data = FORWARD.replacen(
-            "old streaming new",
-            "cleanup_target cleanup_target cleanup_target",
-            1,
+        let with_the_session =
+            FORWARD.replacen("streaming new", "cleanup_target cleanup_target", 1);
+        assert_eq!(
+            excluded(2, &[1, 3]),
+            FORWARD.replacen("old streaming", "cleanup_target cleanup_target", 1),
+            "a finished stream needs its source no more"
         );
-        assert_eq!(excluded(2, &[1, 3]), before_the_data);
         assert_eq!(
             steps(|case| case.report(3).progress.failed = [(SESSION, "full".into())].into()),
-            before_the_data
+            with_the_session
         );
     }
 }

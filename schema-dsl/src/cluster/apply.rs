@@ -50,7 +50,8 @@ pub(super) async fn apply(
         if !run.may_follow(&plan, &first) {
             write!(console.out, "{plan}")?;
             console.error(
-                "the cluster still differs from the files, as shown above. Someone else has changed the schema, \
+                "the cluster still differs from the files, as shown above. A change of replication is still running, \
+                 which a warning above says how to follow, or someone else has changed the schema, \
                  or the cluster spells a value in another way, which `import` shows",
             )?;
             return Ok(Outcome::Found);

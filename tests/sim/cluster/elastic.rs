@@ -1,9 +1,12 @@
 //! Clusters whose nodes come and go, and whose tablets move between nodes.
 
+mod cancellations;
 mod injected_bugs;
+mod last_copy;
 mod moves;
 mod nodes;
 mod repair;
+mod replication_changes;
 mod streams;
 mod strong;
 mod vectors;
@@ -104,7 +107,7 @@ impl Member {
         NodeOperation::Remove {
             host,
             ignore,
-            force,
+            force: force.into(),
             down,
         }
     }

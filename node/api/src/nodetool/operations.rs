@@ -18,7 +18,7 @@ use crate::rest::tasks::TaskStatus;
 /// Between two looks at a running operation.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
-pub(super) fn commands() -> [Command; 9] {
+pub(super) fn commands() -> [Command; 8] {
     let of_ttl = |name, about| {
         Command::new(name)
             .about(about)
@@ -33,13 +33,6 @@ pub(super) fn commands() -> [Command; 9] {
         Command::new("decommission")
             .about("Move this node's tablets to the others, and make it leave the cluster")
             .arg(flag("force", "Also if keyspaces then have fewer replicas than their factor").short('f')),
-        Command::new("removenode").about("Remove a dead node, and rebuild its replicas on the others").args([
-            Arg::new("host_id").required(true).help("As `nodetool status` prints it; the word `status` lists the running removals"),
-            Arg::new("nodes")
-                .long("ignore-dead-nodes")
-                .help("Comma-separated host IDs or addresses of other dead nodes; remove or replace them afterwards"),
-            flag("force", "Also if keyspaces then have fewer replicas than their factor, or lose data").short('f'),
-        ]),
         Command::new("rebuild")
             .about("Wait until every tablet has the replicas that its keyspace asks for")
             .arg(Arg::new("source_dc").help("Accepted for compatibility; all replicas are read")),
@@ -75,7 +68,7 @@ pub(super) fn commands() -> [Command; 9] {
                 of_ttl("user-ttl", "Print or set how long finished topology requests are listed"),
                 of_task("wait", "Wait until a task has ended; exit with 1 if it has failed")
                     .arg(Arg::new("timeout").long("timeout").help("Seconds to wait; default: unlimited")),
-                of_task("abort", "Cancel a view check, or a decommission whose node still has tablets"),
+                of_task("abort", "Cancel a repair, view check, decommission, removal, change of replication or move"),
             ]),
     ]
 }
@@ -111,26 +104,6 @@ pub(super) async fn run(
             )
             .await?;
             "The node has left the cluster, and stops."
-        }
-        "removenode" if text(given, "host_id") == "status" => return removal_status(node).await,
-        "removenode" if text(given, "host_id") == "force" => {
-            return Err(
-                "a removal cannot be cut short; `netstats` shows what it waits for".to_owned(),
-            );
-        }
-        "removenode" => {
-            let host = text(given, "host_id");
-            let (ignored, force) = (escaped(text(given, "nodes")), given.get_flag("force"));
-            let path = format!(
-                "remove_node?host_id={}&ignore_nodes={ignored}&force={force}",
-                escaped(host)
-            );
-            post(path, Watched::Request("remove node", host)).await?;
-            if force {
-                "The node is removed. If tablets have lost their last replica, the log of the Raft leader names their token ranges."
-            } else {
-                "The node is removed."
-            }
         }
         "rebuild" => {
             post("rebuild".to_owned(), Watched::MissingReplicas).await?;
@@ -171,7 +144,7 @@ pub(super) async fn run(
     Ok(Output::message(done))
 }
 
-async fn removal_status(node: &Client<'_>) -> Result<Output, String> {
+pub(super) async fn removal_status(node: &Client<'_>) -> Result<Output, String> {
     let mut tasks = list(node, TaskModule::NodeOps.as_str()).await?;
     tasks.retain(|task| task.is_running() && task.task_type == "remove node");
     let lines = tasks.iter().map(|task| {
@@ -417,13 +390,32 @@ async fn tasks(
             Ok(Output::silent())
         }
         "ttl" | "user-ttl" => task_ttl(node, &name.replace('-', "_"), given).await,
-        "abort" => {
-            node.wait(Method::POST, &format!("/task_manager/abort_task/{id}"))
-                .await?;
-            Ok(Output::message("The task is aborted."))
-        }
+        "abort" => abort(node, &id).await,
         other => unreachable!("unknown command `tasks {other}`"),
     }
+}
+
+/// Cancels a task, and says what remains of it.
+async fn abort(node: &Client<'_>, id: &str) -> Result<Output, String> {
+    let task: TaskStatus = node.get(&format!("/task_manager/task_status/{id}")).await?;
+    node.wait(Method::POST, &format!("/task_manager/abort_task/{id}"))
+        .await?;
+    let rest = match task.task_type.as_str() {
+        "remove node" => format!(
+            " The node stays excluded, and can never return. Moves that have begun go on; its other replicas are not rebuilt, \
+             so their tablets tolerate fewer failures, until `nodetool removenode {}` is repeated.",
+            task.entity
+        ),
+        "keyspace_rf_change" => format!(
+            " The tablets of {} return to the replication that the schema shows; `nodetool tasks` lists that as a new task.",
+            task.keyspace
+        ),
+        "migration" | "rebuild" => {
+            " The move is rolled back. The balancer begins it again if it is needed.".to_owned()
+        }
+        _ => String::new(),
+    };
+    Ok(Output::message(&format!("The task is aborted.{rest}")))
 }
 
 async fn task_ttl(node: &Client<'_>, name: &str, given: &ArgMatches) -> Result<Output, String> {

@@ -62,7 +62,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[Parameter::optional("timeout", "seconds to wait; default: unlimited")]),
     Endpoint::post(
         "/task_manager/abort_task/{task_id}",
-        "cancels a view check, or a decommission whose node still has tablets; 403 for any other task",
+        "cancels a task whose `is_abortable` is true: a repair, view check, decommission, removal, change of replication or move; 403 for any other",
         Handler::LongRunning(|services, arguments| operate(services, abort(services, arguments))),
     ),
     Endpoint::get(
@@ -320,7 +320,7 @@ fn abort(services: &Services, arguments: &Arguments) -> Result<Operation, ApiErr
         return Ok(Operation::Abort(task.id));
     }
     Err(ApiError::forbidden(format!(
-        "task {} cannot be aborted: only a running view check can, and a decommission until its node has no tablets left",
+        "task {} cannot be aborted: a repair, view check, removal or change of replication can while it runs, a decommission until its node has no tablets left, and a move until its stage `use_new`",
         task.id
     )))
 }

@@ -10,7 +10,24 @@ use super::services::Services;
 use super::storage_service::{TABLES, finished, target};
 use crate::admin::Membership;
 use crate::error::ApiError;
-use crate::operations::Operation;
+use crate::operations::{DryRun, Operation, Removal};
+
+const REMOVAL: &[Parameter] = &[
+    Parameter::required("host_id", "host ID of the dead node"),
+    Parameter::optional(
+        "ignore_nodes",
+        "comma-separated host IDs or addresses of other dead nodes, which must be removed or replaced afterwards",
+    ),
+    Parameter::optional(
+        "allow_fewer_replicas",
+        "`true` to go below a replication factor",
+    ),
+    Parameter::optional(
+        "accept_data_loss",
+        "`true` to lose acknowledged writes that only the dead nodes had",
+    ),
+    Parameter::optional("force", "`true` for both"),
+];
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
@@ -24,16 +41,24 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/storage_service/remove_node",
         "removes a dead node for good; returns when its replicas are rebuilt",
-        Handler::Waiting(|services, arguments| operate(services, removal(arguments))),
+        Handler::Waiting(|services, arguments| operate(services, removal(arguments).map(Operation::RemoveNode))),
     )
-    .with(&[
-        Parameter::required("host_id", "host ID of the dead node"),
-        Parameter::optional(
-            "ignore_nodes",
-            "comma-separated host IDs or addresses of other dead nodes, which must be removed or replaced afterwards",
-        ),
-        Parameter::optional("force", "`true` to go below a replication factor, or to lose data"),
-    ]),
+    .with(REMOVAL),
+    Endpoint::get(
+        "/messina/dry_run/remove_node",
+        "the `effects` that this removal would have, and its `refusal` if it needs further parameters; changes nothing",
+        Handler::Sync(|services, arguments| json(services.admin().dry_run(&DryRun::RemoveNode(removal(arguments)?))?)),
+    )
+    .with(REMOVAL),
+    Endpoint::get(
+        "/messina/dry_run/alter_keyspace",
+        "the `effects` that an `ALTER KEYSPACE` would have on the replicas; changes nothing",
+        Handler::Sync(|services, arguments| {
+            let statement = arguments.required("statement")?.to_owned();
+            json(services.admin().dry_run(&DryRun::AlterKeyspace(statement))?)
+        }),
+    )
+    .with(&[Parameter::required("statement", "the statement, in CQL")]),
     Endpoint::post(
         "/storage_service/rebuild",
         "waits until every tablet has the replicas that its keyspace asks for; the cluster adds them by itself. Fails if a factor exceeds the nodes",
@@ -130,7 +155,7 @@ pub(super) fn operate(
     }
 }
 
-fn removal(arguments: &Arguments) -> Result<Operation, ApiError> {
+fn removal(arguments: &Arguments) -> Result<Removal, ApiError> {
     let ignored = arguments
         .optional("ignore_nodes")
         .unwrap_or_default()
@@ -141,14 +166,16 @@ fn removal(arguments: &Arguments) -> Result<Operation, ApiError> {
             "`{name}` is not a host ID; `nodetool status` lists them"
         ))
     })?;
-    Ok(Operation::RemoveNode {
+    let force = arguments.parsed("force", false)?;
+    Ok(Removal {
         host: HostId(host),
         ignore: ignored
             .map(str::trim)
             .filter(|name| !name.is_empty())
             .map(str::to_owned)
             .collect(),
-        force: arguments.parsed("force", false)?,
+        allows_fewer_replicas: arguments.parsed("allow_fewer_replicas", false)? || force,
+        accepts_data_loss: arguments.parsed("accept_data_loss", false)? || force,
     })
 }
 

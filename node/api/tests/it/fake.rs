@@ -369,6 +369,14 @@ impl AdminApi for FakeNode {
         self.work(format!("{operation:?}"))
     }
 
+    fn dry_run(&self, change: &node_api::DryRun) -> Result<node_api::Stakes, AdminError> {
+        let is_refused = matches!(change, node_api::DryRun::RemoveNode(removal) if !removal.allows_fewer_replicas);
+        Ok(node_api::Stakes {
+            effects: vec![format!("{change:?}")],
+            refusal: is_refused.then(|| "too few nodes".to_owned()),
+        })
+    }
+
     fn recover_tablets(
         &self,
         force: bool,

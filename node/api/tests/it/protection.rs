@@ -36,13 +36,15 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 11] = [
+const PROTECTED_READS: [&str; 13] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
     "/messina/cluster/slow_queries",
     "/messina/cluster/clients",
     "/messina/cluster/warnings",
+    "/messina/dry_run/alter_keyspace",
+    "/messina/dry_run/remove_node",
     "/messina/schema/{keyspace}/{table}",
     "/messina/top_partitions",
     "/raft/tablet_recovery",

@@ -186,7 +186,7 @@ pub(super) fn propose(
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }
         ChangeKind::RecoverTablets(all) => recovery_draft(all, state, state_id, frame_max),
-        ChangeKind::Operation(operation) => return operation_proposal(operation, state, state_id),
+        ChangeKind::Operation(one) => return operation_proposal(one, state, state_id, frame_max),
         // The requester has seen by now what is committed.
         ChangeKind::Barrier
         | ChangeKind::Snapshot
@@ -304,6 +304,23 @@ fn truncation(
     }
     draft.rows.add(requests::truncation(state, base, state_id)?);
     Ok(Proposal::Change(draft))
+}
+
+/// What a change would do to the schema. New objects get arbitrary ids.
+///
+/// # Errors
+/// The change is invalid.
+pub fn preview_schema_change(
+    change: &cql_schema::Change,
+    state: &ClusterState,
+) -> Result<Delta, Group0Error> {
+    let mut ids = Ids {
+        state,
+        requested_at: WriteTime(0),
+        state_id: state.schema.version(),
+        rng: &mut SeededRng::new(0),
+    };
+    Ok(apply(change, &state.schema, &mut ids)?)
 }
 
 /// What a change does to the schema, unless a guardrail or an older node is against it.

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
-use cql_schema::{Delta, Diff, Keyspace, SchemaError};
+use cql_schema::{AlterKeyspace, Delta, Diff, Keyspace};
 use cql_types::Uuid;
 use node_cluster::{ClusterState, MIGRATION_FEATURE};
 use node_topology::{
-    Accepted, Action, NodeOperation, TabletChange, TabletMove, check_operation, plan_migration,
-    plan_move,
+    Accepted, Action, Cancellation, NodeOperation, TabletChange, TabletMove, TabletStep,
+    cancellation, check_operation, plan_migration, plan_move,
 };
 use system_tables::{Change, Group0};
 
 use super::propose::{Draft, Proposal};
 use crate::error::Group0Error;
 use crate::features::require;
+use crate::replication_warnings::deletion_warning;
 use crate::request::ChangeOutcome;
 use crate::rows::operations::{close_replication_change, operation_rows, replication_change_rows};
 use crate::rows::tablets::{moved_tablet_rows, transition_id};
@@ -73,10 +74,21 @@ pub(super) fn operation_proposal(
     operation: &NodeOperation,
     state: &ClusterState,
     state_id: Uuid,
+    frame_max: usize,
 ) -> Result<Proposal, Group0Error> {
     require(MIGRATION_FEATURE, state)?;
     if let Accepted::Pending(id) = check_operation(state, operation)? {
         return Ok(Proposal::Nothing(pending(Some(id))));
+    }
+    if let NodeOperation::Cancel(id) = operation
+        && let Some(Cancellation::Transition(change)) = cancellation(state, *id)
+    {
+        let step = TabletStep {
+            changes: vec![change],
+            ..TabletStep::default()
+        };
+        let draft = tablet_draft(state, state_id, frame_max, |rows| rows.add_step(&step));
+        return Ok(Proposal::Change(draft));
     }
     let rows = operation_rows(state, operation, state_id)?;
     if rows.is_empty() {
@@ -101,16 +113,38 @@ pub(super) struct DeferredReplication {
 }
 
 impl DeferredReplication {
-    pub(super) fn add_to(self, mut proposal: Proposal) -> Proposal {
-        if let Proposal::Change(draft) = &mut proposal {
-            draft.rows.add(self.rows);
-            draft.outcome.pending = self.request;
+    pub(super) fn add_to(self, proposal: Proposal) -> Proposal {
+        match proposal {
+            Proposal::Change(mut draft) => {
+                draft.rows.add(self.rows);
+                draft.outcome.pending = self.request;
+                Proposal::Change(draft)
+            }
+            // A statement that goes back to the replication in the schema changes only the request.
+            Proposal::Nothing(outcome) if !self.rows.is_empty() => {
+                self.add_to(Proposal::Change(Draft {
+                    outcome,
+                    ..Draft::default()
+                }))
+            }
+            Proposal::Nothing(outcome) => Proposal::Nothing(ChangeOutcome {
+                pending: self.request,
+                ..outcome
+            }),
+            Proposal::NeedsSpace => Proposal::NeedsSpace,
         }
-        proposal
     }
 }
 
-/// Takes a new replication out of a change if tablets must move for it: the keyspace gets it when they have.
+/// Whether a statement names a replication, be it the one that the keyspace has.
+#[must_use]
+pub fn sets_replication(alter: &AlterKeyspace) -> bool {
+    let mut keys = alter.properties.iter().map(|(key, _)| key);
+    keys.any(|key| key.eq_ignore_ascii_case("replication"))
+}
+
+/// Takes a new replication out of a change if tablets must move for it: the keyspace gets it when they have. It replaces the goal
+/// of a pending change, since the balancer plans from the replicas that there are.
 pub(super) fn defer_replication(
     change: &cql_schema::Change,
     delta: &mut Delta,
@@ -118,59 +152,47 @@ pub(super) fn defer_replication(
     state_id: Uuid,
 ) -> Result<DeferredReplication, Group0Error> {
     let (topology, mut deferred) = (&*state.topology, DeferredReplication::default());
-    let altered = match change {
-        cql_schema::Change::AlterKeyspace(alter) => Some(&*alter.name),
-        _ => None,
-    };
-    if let Some((name, ongoing)) =
-        altered.and_then(|name| topology.replication_changes.get_key_value(name))
-    {
-        if delta
-            .schema
-            .keyspace(name)
-            .is_none_or(|keyspace| keyspace.replication != ongoing.goal)
-        {
-            return Err(SchemaError::invalid(format!(
-                "keyspace {name} is changing its replication to {:?}; wait until that is done, which `nodetool tasks` shows; if it waits for a dead node, replace or remove that",
-                ongoing.goal.to_map()
-            )).into());
+    for diff in &delta.keyspaces {
+        if let Diff::Dropped(keyspace) = diff {
+            let (error, at) = (Some("the keyspace was dropped"), write_time(state_id));
+            let closed = close_replication_change(topology, &keyspace.name, error, at);
+            deferred.rows.add(closed);
         }
-        deferred.request = Some(ongoing.request);
     }
+    let cql_schema::Change::AlterKeyspace(alter) = change else {
+        return Ok(deferred);
+    };
+    let name = alter.name.as_str();
+    let altered = delta.schema.keyspace(name).cloned();
+    let Some((before, after)) = state.schema.keyspace(name).zip(altered) else {
+        return Ok(deferred);
+    };
+    let (goal, ongoing) = (&after.replication, topology.replication_changes.get(name));
     let may_move = state.feature_enabled(MIGRATION_FEATURE) && topology.present().nth(1).is_some();
+    let request = match ongoing {
+        Some(_) if !sets_replication(alter) => return Ok(deferred),
+        Some(ongoing) if ongoing.goal == *goal => ongoing.request,
+        None if before.replication == *goal || !may_move || before.tables.is_empty() => {
+            return Ok(deferred);
+        }
+        Some(_) | None => {
+            let replaced = "another ALTER KEYSPACE has replaced this change of replication";
+            deferred.rows = replication_change_rows(state, name, goal, replaced, state_id)?;
+            state_id
+        }
+    };
+    deferred.request = Some(request);
+    let warning = deletion_warning(state, before, goal, request);
+    delta.warnings.extend(warning);
     for diff in &mut delta.keyspaces {
-        match diff {
-            Diff::Dropped(keyspace) => {
-                let error = Some("the keyspace was dropped");
-                deferred.rows.add(close_replication_change(
-                    topology,
-                    &keyspace.name,
-                    error,
-                    write_time(state_id),
-                ));
-            }
-            Diff::Updated { before, after }
-                if before.replication != after.replication
-                    && (deferred.request.is_some() || may_move && !before.tables.is_empty()) =>
-            {
-                if deferred.request.is_none() {
-                    deferred.rows.add(replication_change_rows(
-                        state,
-                        &after.name,
-                        &after.replication,
-                        state_id,
-                    )?);
-                    deferred.request = Some(state_id);
-                }
-                *after = Arc::new(Keyspace {
-                    replication: before.replication.clone(),
-                    ..Keyspace::clone(after)
-                });
-                delta.schema = delta
-                    .schema
-                    .with_keyspace(Arc::clone(after), delta.schema.version());
-            }
-            Diff::Created(_) | Diff::Updated { .. } => {}
+        if let Diff::Updated { after, .. } = diff {
+            *after = Arc::new(Keyspace {
+                replication: before.replication.clone(),
+                ..Keyspace::clone(after)
+            });
+            delta.schema = delta
+                .schema
+                .with_keyspace(Arc::clone(after), delta.schema.version());
         }
     }
     Ok(deferred)

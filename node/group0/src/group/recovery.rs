@@ -302,7 +302,7 @@ impl Group0 {
             let removal = NodeOperation::Remove {
                 host,
                 ignore: BTreeSet::new(),
-                force: true,
+                force: true.into(),
                 down: BTreeSet::new(),
             };
             commit(format!("remove node {host}"), &|state, id| {

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use cql_schema::Replication;
 use cql_types::{HostId, Uuid, WriteTime};
-use node_cluster::{ClusterState, FORCED, Topology, topology_key};
-use node_topology::{NodeOperation, TopologyStep, node_request_step, replication_reached};
+use node_cluster::{CANCELLED, ClusterState, FORCED, Topology, topology_key};
+use node_topology::{
+    Cancellation, NodeOperation, TopologyStep, cancellation, node_request_step, replication_reached,
+};
 use system_tables::system::{topology, topology_requests};
 use system_tables::system_schema::keyspaces;
 use system_tables::types::{GlobalRequest, NodeRequest, NodeState};
@@ -108,25 +110,11 @@ pub(crate) fn operation_rows(
                     .and(next_version(old, at)),
             );
         }
-        NodeOperation::Cancel(request) => {
-            let mut rows = next_version(old, at);
-            for (host, _) in old
-                .present()
-                .filter(|(_, node)| node.request_id == Some(*request))
-            {
-                rows.add(close_node_request(
-                    old,
-                    host,
-                    Some("cancelled by an operator"),
-                    at,
-                ));
-            }
-            return Ok(rows);
-        }
+        NodeOperation::Cancel(request) => return cancellation_rows(state, *request, id),
         NodeOperation::Decommission { force } => (
             state.local.host_id,
             NodeRequest::Leave,
-            force,
+            *force,
             next_version(old, at),
         ),
         NodeOperation::Remove {
@@ -139,7 +127,7 @@ pub(crate) fn operation_rows(
             (
                 *host,
                 NodeRequest::Remove,
-                force,
+                force.fewer_replicas || force.data_loss,
                 exclusion_rows(old, &dead, Some(*host), at),
             )
         }
@@ -147,8 +135,10 @@ pub(crate) fn operation_rows(
     let row = clustering(host);
     rows.add(topology::set_topology_request(&key, &row, request, at));
     rows.add(topology::set_request_id(&key, &row, id, at));
-    if *force {
+    if force {
         rows.add(topology::set_rebuild_option(&key, &row, FORCED, at));
+    } else if old.cancelled_removals.contains(&host) {
+        rows.add(topology::clear_rebuild_option(&key, &row, at));
     }
     rows.add(requests::opened(
         state,
@@ -161,6 +151,38 @@ pub(crate) fn operation_rows(
         host.0,
         at,
     )))
+}
+
+/// Ends a request at an operator's wish, under the id of the new state. A transition has no rows here.
+fn cancellation_rows(
+    state: &ClusterState,
+    request: Uuid,
+    id: Uuid,
+) -> Result<Change<Group0>, TableError> {
+    const CANCELLED_ERROR: &str = "cancelled by an operator";
+    let (old, at) = (&*state.topology, write_time(id));
+    Ok(match cancellation(state, request) {
+        Some(Cancellation::Decommission(host)) => {
+            close_node_request(old, host, Some(CANCELLED_ERROR), at).and(next_version(old, at))
+        }
+        Some(Cancellation::Removal(host)) => {
+            let error = format!(
+                "{CANCELLED_ERROR}. The node stays excluded, and can never return. Its remaining replicas are not rebuilt \
+                 until `nodetool removenode {host}` is repeated"
+            );
+            let (key, row) = (topology_key(), clustering(host));
+            topology::clear_topology_request(&key, &row, at)
+                .and(topology::clear_request_id(&key, &row, at))
+                .and(topology::set_rebuild_option(&key, &row, CANCELLED, at))
+                .and(requests::closed(request, Some(&error), at))
+                .and(next_version(old, at))
+        }
+        Some(Cancellation::ReplicationChange(keyspace)) => {
+            let (name, back) = (&keyspace.name, &keyspace.replication);
+            replication_change_rows(state, name, back, CANCELLED_ERROR, id)?
+        }
+        Some(Cancellation::Transition(_)) | None => Change::new(),
+    })
 }
 
 /// The rows of a step of a node that leaves; none if it no longer applies.
@@ -210,11 +232,13 @@ fn pending_changes(old: &Topology) -> BTreeSet<Uuid> {
         .collect()
 }
 
-/// Records that the tablets of a keyspace are to get another replication, under the id of the new state.
+/// Records that the tablets of a keyspace are to get another replication, under the id of the new state. A pending change of it
+/// fails with the error `replaced`.
 pub(crate) fn replication_change_rows(
     state: &ClusterState,
     keyspace: &str,
     goal: &Replication,
+    replaced: &str,
     id: Uuid,
 ) -> Result<Change<Group0>, TableError> {
     let (old, key, at) = (
@@ -236,9 +260,14 @@ pub(crate) fn replication_change_rows(
         &goal.to_map(),
         at,
     ));
+    let mut pending = &pending_changes(old) | &[id].into();
+    if let Some(earlier) = old.replication_changes.get(keyspace) {
+        pending.remove(&earlier.request);
+        rows.add(requests::closed(earlier.request, Some(replaced), at));
+    }
     rows.add(topology::set_ongoing_rf_changes(
         &topology_key(),
-        &(&pending_changes(old) | &[id].into()),
+        &pending,
         at,
     ));
     Ok(rows.and(next_version(old, at)))

@@ -38,8 +38,12 @@ pub(crate) fn opened(
     rows.add(requests::set_request_type(&key, kind, at));
     rows.add(requests::set_initiating_host(&key, by.0, at));
     rows.add(requests::set_start_time(&key, Timestamp::from(at), at));
+    // A pending change of replication is known to replace another by the row of that one.
+    let changes = state.topology.replication_changes.values();
+    let began = Vec::from_iter(changes.map(|one| Some(Timestamp::from(write_time(one.request)))));
     let done = requests::scan(&*state.system_cache)?
         .into_iter()
+        .filter(|(_, row)| !began.contains(&row.end_time))
         .filter_map(|(key, row)| Some((at.millis() - row.end_time?.0, key)));
     let mut done = Vec::from_iter(done);
     done.sort_by_key(|(age, _)| *age);

@@ -12,6 +12,7 @@ use node_cluster::{
 use node_env::injected_bug;
 use node_topology::{
     Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletRecovery, TabletStep,
+    abandons_last_copy,
 };
 use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
@@ -411,7 +412,11 @@ impl<'s> TabletRows<'s> {
         else {
             return false;
         };
+        // A node may have been excluded since the step was decided.
+        let is_unsafe = abandons_last_copy(tablet, change.to, &self.state.topology)
+            && !injected_bug!(self.state.local.bugs, IgnoreExcludedReplicas);
         if (transition.id, transition.stage) != (change.transition, change.from)
+            || is_unsafe
             || !self.claim(table, tablet, TRANSITION_BYTES)
         {
             return false;
@@ -424,6 +429,8 @@ impl<'s> TabletRows<'s> {
             if let Some(failure) = &change.failure {
                 tracing::warn!(%table, last_token = last_token.0, failure, "rolling back a tablet transition");
                 next.reason = format!("rolled back: {failure}").into();
+            } else if transition.is_rolling_back() && !next.is_rolling_back() {
+                next.reason = "its new replica has the last copy".into();
             }
             self.set_stage(table, last_token, next);
             return true;

@@ -54,6 +54,7 @@ pub const VERSIONS: Versions = Versions {
         node_snapshot::BACKUP_FEATURE,
         "batch_log_copies",
         node_replica::messages::read::BYPASS_CACHE_FEATURE,
+        node_cluster::CANCELLED_REMOVALS_FEATURE,
         node_group0::COMMAND_FORMAT_2,
         "counters",
         "custom_types",

@@ -7,7 +7,7 @@ use cql_types::HostId;
 use node_api::{RecoveryNode, RecoveryStatus};
 use node_env::{Deadline, InjectionPoint};
 use node_group0::recovery::{Id, Procedure, RecoveryError, RecoveryStep, Survey};
-use node_topology::{RemovalError, check_data_loss, check_removal};
+use node_topology::{Force, RemovalError, check_data_loss};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -82,7 +82,7 @@ async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
 async fn mark_removed(
     member: &Member,
     mut dead: BTreeSet<HostId>,
-    force: bool,
+    force: Force,
 ) -> Result<(), RecoveryError> {
     let survey = member.survey().await?;
     dead.extend(
@@ -92,11 +92,9 @@ async fn mark_removed(
             .flat_map(|one| &one.markers.removed)
             .map(|id| id.host()),
     );
-    if !force {
-        // Together with the earlier ones, which the topology does not show.
-        let checked = check_removal(&member.book.published.load(), &dead, true);
-        checked.map_err(|error| RecoveryError::Failed(error.to_string()))?;
-    }
+    // Together with the earlier ones, which the topology does not show.
+    let checked = force.check(&member.book.published.load(), &dead);
+    checked.map_err(|error| RecoveryError::Failed(error.to_string()))?;
     let dead = dead.into_iter().map(Id::from).collect();
     survey.check_dead(&dead)?;
     member

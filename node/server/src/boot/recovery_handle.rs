@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_types::HostId;
 use node_api::{AdminError, RecoveryStatus};
+use node_group0::Force;
 use node_group0::recovery::RecoveryError;
 use tokio::sync::{mpsc, oneshot};
 
@@ -14,7 +15,7 @@ pub(super) enum Request {
     Recover(Vec<String>, Reply<()>),
     MarkRemoved {
         dead: BTreeSet<HostId>,
-        force: bool,
+        force: Force,
         reply: Reply<()>,
     },
 }
@@ -43,7 +44,7 @@ impl RecoveryHandle {
     pub(crate) async fn mark_removed(
         &self,
         dead: BTreeSet<HostId>,
-        force: bool,
+        force: Force,
     ) -> Result<(), AdminError> {
         self.ask(|reply| Request::MarkRemoved { dead, force, reply })
             .await

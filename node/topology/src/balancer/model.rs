@@ -170,6 +170,7 @@ impl Model {
         let change = ReplicationChange {
             request: Uuid::nil(),
             goal: replication(factors),
+            replaces_another: false,
         };
         self.topology()
             .replication_changes

@@ -25,6 +25,7 @@ pub(super) enum Obstacle {
     Down,
     DiskFull,
     NoSuccessor,
+    CancelledRemoval,
 }
 
 pub(super) struct Planner<'a> {
@@ -345,8 +346,16 @@ impl<'a> Planner<'a> {
                     Obstacle::Down => "nodes that are down",
                     Obstacle::DiskFull => "disk space",
                     Obstacle::NoSuccessor => "a node to take the place of excluded ones",
+                    Obstacle::CancelledRemoval => {
+                        "`nodetool removenode` to be repeated for nodes whose removal was cancelled"
+                    }
                 };
-                let nodes = self.topology.format_addresses(hosts).unwrap_or_default();
+                let nodes = if obstacle == Obstacle::CancelledRemoval {
+                    // That command takes host IDs, and `nodetool status` no longer shows them.
+                    Vec::from_iter(hosts.iter().map(HostId::to_string)).join(", ")
+                } else {
+                    self.topology.format_addresses(hosts).unwrap_or_default()
+                };
                 format!("{subject} for {object} ({nodes})")
             });
         Plan {

@@ -10,7 +10,14 @@ use super::view::TabletView;
 pub(super) fn rebuild(planner: &mut Planner<'_>, view: TabletView<'_>) {
     let (rules, replicas) = (view.rules(), view.replicas());
     if let Some(step) = rules.rebuild(replicas) {
-        take(planner, view, step);
+        if let Step::Replace(host, _) | Step::Abandon(host) = step
+            && planner.topology.cancelled_removals.contains(&host)
+        {
+            planner.claim(view);
+            planner.wait(Obstacle::CancelledRemoval, &[host]);
+        } else {
+            take(planner, view, step);
+        }
         return;
     }
     let hosts = replicas.iter().map(|replica| replica.host);

@@ -88,7 +88,7 @@ pub(crate) struct Rules<'a> {
     /// The replication that gives the homes.
     pub(crate) replication: Replication,
     /// Whether no domain has a node. Replicas elsewhere are then all that there is.
-    is_homeless: bool,
+    pub(crate) is_homeless: bool,
     changes_strategy: bool,
 }
 
@@ -199,6 +199,33 @@ impl<'a> Rules<'a> {
             }
             None => self.is_homeless.then_some(&self.anywhere),
         }
+    }
+
+    /// Whether the domain of a node has fewer of these replicas than its factor.
+    pub(crate) fn lacks(&self, host: HostId, replicas: &[TabletReplica]) -> bool {
+        self.domain_of(host)
+            .is_some_and(|domain| self.members(domain, replicas).count() < domain.factor)
+    }
+
+    /// Whether the replica of a node may go without a successor: its node goes too, or enough others are left.
+    pub(crate) fn can_spare(&self, host: HostId, replicas: &[TabletReplica]) -> bool {
+        self.staying(host).is_none()
+            || self
+                .domain_of(host)
+                .is_none_or(|domain| self.surplus(domain, replicas) > 0)
+    }
+
+    /// By how many the replicas on nodes that are not excluded exceed the factor of a domain.
+    pub(crate) fn surplus(&self, domain: &Domain<'_>, replicas: &[TabletReplica]) -> usize {
+        let members = self.members(domain, replicas);
+        let live = members.filter(|host| !self.topology.is_excluded(*host));
+        live.count().saturating_sub(domain.factor)
+    }
+
+    /// How many replicas a domain has yet to get, as far as it has nodes.
+    pub(crate) fn shortfall(&self, domain: &Domain<'_>, replicas: &[TabletReplica]) -> usize {
+        let count = self.members(domain, replicas).count();
+        domain.reachable().saturating_sub(count)
     }
 
     /// The step that takes a replica off an excluded node.

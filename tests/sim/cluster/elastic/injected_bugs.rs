@@ -347,7 +347,7 @@ fn a_removed_node_changes_nothing() {
         let removal = NodeOperation::Remove {
             host: hidden.host(),
             ignore: [].into(),
-            force: false,
+            force: false.into(),
             down: [hidden.host()].into(),
         };
         first.complete(removal).await.unwrap();

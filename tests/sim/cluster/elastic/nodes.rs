@@ -14,13 +14,13 @@ use crate::machine::{Machine, run};
 const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
 
 #[track_caller]
-fn assert_refused<T: std::fmt::Debug>(outcome: Result<T, String>, reason: &str) {
+pub(super) fn assert_refused<T: std::fmt::Debug>(outcome: Result<T, String>, reason: &str) {
     let refusal = outcome.unwrap_err();
     assert!(refusal.contains(reason), "{refusal}");
 }
 
 /// Why a node does not start, or ends soon after.
-async fn refusal(machine: &mut Machine) -> Result<(), String> {
+pub(super) async fn refusal(machine: &mut Machine) -> Result<(), String> {
     let node = machine.boot(1).await.map_err(|error| error.to_string())?;
     let fail_stop = &node.shared.env.fail_stop;
     let _or_it_serves = timeout(10 * SECOND, fail_stop.ended()).await;
@@ -262,7 +262,7 @@ fn of_two_dead_nodes_one_is_removed_and_one_replaced() {
         let removal = NodeOperation::Remove {
             host: removed,
             ignore: [replaced].into(),
-            force: true,
+            force: true.into(),
             down: [removed, replaced].into(),
         };
         leader.complete(removal).await.unwrap();
@@ -312,7 +312,7 @@ fn a_pending_removal_takes_no_further_dead_nodes() {
         let repeated = NodeOperation::Remove {
             host: first,
             ignore: [second].into(),
-            force: true,
+            force: true.into(),
             down: [first, second].into(),
         };
         assert_refused(leader.operate(repeated).await, "already being removed");
@@ -328,11 +328,12 @@ fn the_schema_changes_while_the_factor_does(#[values(false, true)] is_dropped: b
             member.inject("stream_before_fetch", HOLD);
         }
         let (first, second) = (cluster.node(1), cluster.node(2));
-        let alter = |factor| format!("ALTER KEYSPACE k WITH {}", replication(factor));
-        let raise = alter(3);
+        let raise = format!("ALTER KEYSPACE k WITH {}", replication(3));
         let (raised, ()) = tokio::join!(first.request(One, &raise), async {
             second.hit("stream_before_fetch").await;
-            second.request(One, &alter(2)).await.unwrap_err();
+            second
+                .run(One, "ALTER KEYSPACE k WITH durable_writes = true")
+                .await;
             assert_eq!(
                 second
                     .run(Quorum, "SELECT p FROM k.t WHERE p = 0")

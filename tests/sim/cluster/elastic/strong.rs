@@ -18,7 +18,12 @@ use crate::machine::run;
 const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
 const SCAN: &str = "SELECT p FROM k.t";
 
-async fn strong_with(bugs: InjectedBugs, nodes: u8, factor: usize, tablets: usize) -> Cluster {
+pub(super) async fn strong_with(
+    bugs: InjectedBugs,
+    nodes: u8,
+    factor: usize,
+    tablets: usize,
+) -> Cluster {
     let cluster = Cluster::with_bugs(bugs, nodes, factor, "DROP KEYSPACE k").await;
     let keyspace = format!(
         "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': {tablets}}} AND consistency = 'global'",
@@ -622,7 +627,7 @@ fn a_tablet_that_has_lost_its_majority_is_recovered_on_request() {
             node.operate(node_group0::NodeOperation::Remove {
                 host,
                 ignore,
-                force: true,
+                force: true.into(),
                 down,
             })
             .await

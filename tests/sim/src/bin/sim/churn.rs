@@ -377,7 +377,7 @@ impl<'a> Operator<'a> {
                 NodeOperation::Remove {
                     host: id,
                     ignore,
-                    force,
+                    force: force.into(),
                     down,
                 },
             ))
@@ -423,6 +423,9 @@ impl<'a> Operator<'a> {
             "ALTER KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'datacenter1': {factor}}}"
         );
         assert!(self.alter(&alter, rng).await, "{alter} was refused");
+        // The statement succeeds with a warning if the change outlasts it.
+        let has_ended = async || self.world.state().topology.replication_changes.is_empty();
+        self.wait("the factor has changed", has_ended).await;
         self.factor.set(factor);
         self.world.count("factor changes");
     }

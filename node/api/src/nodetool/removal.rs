@@ -1,0 +1,106 @@
+//! `removenode` and `previewalter`: the changes that can cost replicas, and what each would do.
+
+use axum::http::Method;
+use clap::{Arg, ArgMatches, Command};
+
+use super::arguments::{flag, text};
+use super::client::{Client, escaped};
+use super::operations::{Watched, removal_status, with_progress};
+use super::output::Output;
+use super::progress::Console;
+use crate::operations::Stakes;
+
+pub(super) fn commands() -> [Command; 2] {
+    [
+        Command::new("removenode").about("Remove a dead node, and rebuild its replicas on the others").args([
+            Arg::new("host_id").required(true).help("As `nodetool status` prints it; the word `status` lists the running removals"),
+            Arg::new("nodes")
+                .long("ignore-dead-nodes")
+                .help("Comma-separated host IDs or addresses of other dead nodes; remove or replace them afterwards"),
+            flag("allow-fewer-replicas", "Also if keyspaces then have fewer replicas than their factor"),
+            flag("accept-data-loss", "Also if acknowledged writes that only the dead nodes had are lost"),
+            flag("force", "Both --allow-fewer-replicas and --accept-data-loss").short('f'),
+            flag("dry-run", "Print what is at stake, and change nothing"),
+        ]),
+        Command::new("previewalter")
+            .about("Print which replicas an ALTER KEYSPACE would add and delete, and change nothing")
+            .arg(Arg::new("statement").required(true).help("The whole statement, in quotes")),
+    ]
+}
+
+/// Carries out one of [`commands`].
+pub(super) async fn run(
+    node: &Client<'_>,
+    name: &str,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Output, String> {
+    match (name, text(given, "host_id")) {
+        ("previewalter", _) => {
+            let statement = escaped(text(given, "statement"));
+            let path = format!("/messina/dry_run/alter_keyspace?statement={statement}");
+            node.get(&path).await.map(dry_run)
+        }
+        (_, "status") => removal_status(node).await,
+        (_, "force") => {
+            Err("a removal cannot be cut short; `netstats` shows what it waits for".to_owned())
+        }
+        (_, host) => remove(node, host, given, console).await,
+    }
+}
+
+fn dry_run(stakes: Stakes) -> Output {
+    let refusal = stakes.refusal.iter();
+    let refusal = refusal.map(|why| format!("The command would be refused: {why}."));
+    let lines = stakes.effects.iter().cloned().chain(refusal);
+    let lines = Vec::from_iter(lines.chain(["Nothing was changed.".to_owned()]));
+    Output::new(lines, stakes)
+}
+
+async fn remove(
+    node: &Client<'_>,
+    host: &str,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Output, String> {
+    let (ignored, force) = (escaped(text(given, "nodes")), given.get_flag("force"));
+    let mut query = format!(
+        "host_id={}&ignore_nodes={ignored}&force={force}",
+        escaped(host)
+    );
+    // Only if they are given: a node of an earlier release refuses parameters that it does not know.
+    for (name, parameter) in [
+        ("allow-fewer-replicas", "&allow_fewer_replicas=true"),
+        ("accept-data-loss", "&accept_data_loss=true"),
+    ] {
+        if given.get_flag(name) {
+            query.push_str(parameter);
+        }
+    }
+    let stakes: Result<Stakes, _> = node
+        .get(&format!("/messina/dry_run/remove_node?{query}"))
+        .await;
+    if given.get_flag("dry-run") {
+        return stakes.map(dry_run);
+    }
+    // The request itself decides, and says why it is refused.
+    if let Ok(Stakes {
+        effects,
+        refusal: None,
+    }) = stakes
+    {
+        for line in effects {
+            (console.write)(&format!("{line}\n"));
+        }
+    }
+    let path = format!("/storage_service/remove_node?{query}");
+    let watched = Watched::Request("remove node", host);
+    with_progress(node, node.wait(Method::POST, &path), &watched, console).await?;
+    Ok(Output::message(
+        if force || given.get_flag("accept-data-loss") {
+            "The node is removed. If tablets have lost their last replica, the log of the Raft leader names their token ranges."
+        } else {
+            "The node is removed."
+        },
+    ))
+}
