@@ -3,6 +3,7 @@
 mod bad_input;
 mod cluster_snapshots;
 mod content;
+mod deleted_replicas;
 mod faults;
 mod formats;
 mod s3;

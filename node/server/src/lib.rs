@@ -16,6 +16,7 @@ mod cluster_snapshots;
 mod compactions;
 mod completions;
 mod config_reload;
+mod dry_runs;
 mod estimates;
 pub mod health;
 mod hosts;
@@ -55,6 +56,7 @@ mod tasks;
 mod verify;
 mod view_checks;
 mod virtual_tables;
+mod waits;
 
 pub use backend_engines::engines;
 pub use policy::policy;

@@ -4,6 +4,7 @@ use cql_types::{Space, Token};
 use node_storage::Storage;
 use serde::{Deserialize, Serialize};
 
+use crate::deleted_replicas::{estimate_bytes, is_of_deleted_replicas};
 use crate::engine_files::files;
 use crate::manifest::Content;
 use crate::store::Snapshots;
@@ -69,6 +70,7 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
             let live = match own_bytes {
                 Some(bytes) => u64::try_from(bytes * (u128::from(table.disk_bytes) + 1) / weights)
                     .unwrap_or(u64::MAX),
+                None if is_of_deleted_replicas(&manifest.tag) => estimate_bytes(storage, table),
                 None => table
                     .spaces()
                     .into_iter()

@@ -641,7 +641,7 @@ fn a_tablet_that_has_lost_its_majority_is_recovered_on_request() {
             node.operate(node_group0::NodeOperation::Remove {
                 host,
                 ignore,
-                force: true,
+                force: true.into(),
                 down,
             })
             .await
