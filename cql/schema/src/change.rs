@@ -347,7 +347,7 @@ pub struct CreateView {
     pub name: String,
     /// The base table that the WHERE clause was compiled for.
     pub base: TableId,
-    /// The selected columns; `None` for `*`.
+    /// The selected columns; `None` for `*`. An empty list, which only a restore gives, is `*` without the static columns.
     pub columns: Option<Vec<String>>,
     /// Names of the partition key's columns.
     pub partition_key: Vec<String>,

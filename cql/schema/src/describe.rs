@@ -31,7 +31,7 @@ pub fn describe_keyspace(keyspace: &Keyspace, internals: Internals) -> String {
     let (tables, views): (Vec<_>, Vec<_>) = tables.partition(|table| table.view.is_none());
     for table in tables.into_iter().chain(views) {
         out.push_str("\n\n");
-        out.push_str(&describe_table(table, internals));
+        out.push_str(&describe_table_in(keyspace, table, internals));
         for index in table.indexes() {
             out.push_str("\n\n");
             out.push_str(&describe_index(table, index));
@@ -126,11 +126,26 @@ pub fn describe_index(table: &Table, index: &Index) -> String {
 /// The statement that makes a table or a materialized view.
 #[must_use]
 pub fn describe_table(table: &Table, internals: Internals) -> String {
+    table_or_view(table, internals, true)
+}
+
+/// As [`describe_table`], but a `SELECT *` view names its columns if its base has since got a static one, which `*` would select.
+#[must_use]
+pub fn describe_table_in(keyspace: &Keyspace, table: &Table, internals: Internals) -> String {
+    let view = table.view.as_ref().and_then(|view| view.materialized());
+    let base = view.and_then(|view| keyspace.table(&view.base_name));
+    table_or_view(table, internals, base.is_none_or(|base| !base.has_static()))
+}
+
+fn table_or_view(table: &Table, internals: Internals, allows_star: bool) -> String {
     let mut options = options(table);
     let mut out = match table.view.as_ref().and_then(|view| view.materialized()) {
         Some(view) => {
             options.retain(|option| !option.starts_with("default_time_to_live"));
-            format!("CREATE {}\n WITH ", view_with_query(table, view))
+            format!(
+                "CREATE {}\n WITH ",
+                view_with_query(table, view, allows_star)
+            )
         }
         None => format!("CREATE {} WITH ", table_with_columns(table)),
     };
@@ -258,9 +273,9 @@ fn mask(column: &Column) -> String {
     )
 }
 
-fn view_with_query(table: &Table, view: &MaterializedView) -> String {
+fn view_with_query(table: &Table, view: &MaterializedView, allows_star: bool) -> String {
     let keyspace = quoted(&table.keyspace);
-    let columns = if view.includes_all_columns {
+    let columns = if view.includes_all_columns && allows_star {
         "*".to_owned()
     } else {
         names(in_described_order(table))

@@ -54,7 +54,7 @@ pub use delta::{ChangeKind, ChangeTarget, Delta, Diff, SchemaChange};
 pub use derived::{ViewParts, index_table};
 pub use describe::{
     Internals, describe_index, describe_keyspace, describe_keyspace_only, describe_table,
-    describe_type, describe_virtual_table,
+    describe_table_in, describe_type, describe_virtual_table,
 };
 pub use error::{SchemaError, SchemaErrorKind};
 pub use index::{

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::{
     Index, Internals, Keyspace, KeyspaceKind, Schema, Table, describe_index,
-    describe_keyspace_only, describe_table, describe_type, describe_virtual_table,
+    describe_keyspace_only, describe_table_in, describe_type, describe_virtual_table,
 };
 use cql_syntax::{DescribeTarget, Name, QualifiedName};
 use cql_types::{CqlType, UdtType, quoted};
@@ -48,7 +48,7 @@ impl DescribedObject<'_> {
                     "table"
                 },
                 &*table.name,
-                Some(describe_table(table, internals)),
+                Some(describe_table_in(keyspace, table, internals)),
             ),
             Part::Index(table, index) => {
                 ("index", &*index.name, Some(describe_index(table, index)))

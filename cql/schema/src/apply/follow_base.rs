@@ -1,15 +1,16 @@
-//! What ALTER TABLE means for the indexes and views of the table.
+//! What ALTER TABLE and ALTER TYPE mean for the indexes and views of a table.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use cql_types::quoted;
+use cql_types::{UdtType, quoted};
 
 use crate::column::{Column, ColumnKind};
 use crate::derived::ViewParts;
 use crate::error::SchemaError;
 use crate::schema::Schema;
 use crate::table::Table;
+use crate::view::{View, ViewKind};
 
 /// The materialized views that change with their base table.
 ///
@@ -120,13 +121,71 @@ fn rename(parts: &mut ViewParts, renames: &[(&Arc<str>, &Arc<str>)]) {
     parts.where_clause = renamed.collect();
 }
 
-/// The pieces of a printed clause, each with whether it can name a column: a function or a field cannot.
-fn tokens(mut rest: &str) -> impl Iterator<Item = (&str, bool)> {
+/// The definition of a view whose WHERE clause follows the renamed fields of a type, so that it can be run again.
+pub(super) fn with_renamed_fields(
+    table: &Table,
+    before: &UdtType,
+    after: &UdtType,
+) -> Option<Arc<View>> {
+    let mut view = View::clone(table.view.as_ref()?);
+    if let ViewKind::Materialized(definition) = &mut view.kind {
+        // A relation begins with its columns, so the last ones that were named tell whether the type is meant.
+        let (mut is_meant, mut is_left_side) = (false, false);
+        let renamed = pieces(&definition.where_clause).map(|(token, role)| {
+            let mut columns = table.columns().iter();
+            match role {
+                Role::Name if token == "AND" => is_left_side = false,
+                Role::Name => {
+                    if let Some(column) = columns.find(|column| quoted(&column.name) == token) {
+                        is_meant = is_meant && is_left_side
+                            || column.ty.references_udt(&before.keyspace, &before.name);
+                        is_left_side = true;
+                    }
+                }
+                Role::Field if is_meant => {
+                    let mut fields = before.fields.iter().zip(&after.fields);
+                    if let Some((_, (to, _))) = fields.find(|((from, _), _)| quoted(from) == token)
+                    {
+                        return quoted(to);
+                    }
+                }
+                Role::Field | Role::Function => {}
+            }
+            Cow::Borrowed(token)
+        });
+        definition.where_clause = renamed.collect();
+    }
+    Some(Arc::new(view))
+}
+
+/// What a piece of a printed clause can be, by its neighbors.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Name,
+    Field,
+    Function,
+}
+
+fn pieces(mut rest: &str) -> impl Iterator<Item = (&str, Role)> {
+    let mut previous = "";
     std::iter::from_fn(move || {
         let token;
         (token, rest) = rest.split_at(token_len(rest));
-        (!token.is_empty()).then(|| (token, !rest.starts_with(['(', ':'])))
+        let follows_dot = std::mem::replace(&mut previous, token) == ".";
+        let role = if rest.starts_with('(') {
+            Role::Function
+        } else if follows_dot || rest.starts_with(':') {
+            Role::Field
+        } else {
+            Role::Name
+        };
+        (!token.is_empty()).then_some((token, role))
     })
+}
+
+/// The pieces of a printed clause, each with whether it can name a column: a function or a field cannot.
+fn tokens(clause: &str) -> impl Iterator<Item = (&str, bool)> {
+    pieces(clause).map(|(token, role)| (token, role == Role::Name))
 }
 
 /// The length of the string, quoted name, word or other character at the start of a printed clause.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cql_types::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
+use super::follow_base::with_renamed_fields;
 use super::transaction::{Transaction, table_error, table_event, type_event};
 use crate::change::{AlterType, AlterTypeAction, CreateType, DropType};
 use crate::column::Column;
@@ -260,6 +261,9 @@ fn change_type(
         };
         let mut parts = after.to_parts();
         parts.version = version;
+        if let Some(old) = keyspace.types.get(&def.name) {
+            parts.view = with_renamed_fields(&after, old, &def);
+        }
         let after = Arc::new(Table::from_parts(parts).map_err(|error| table_error(&error))?);
         next.tables
             .insert_mut(Arc::clone(&after.name), Arc::clone(&after));

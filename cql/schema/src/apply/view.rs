@@ -72,7 +72,7 @@ pub(super) fn create(
         clustering,
         regulars,
         synchronous_updates: synchronous_updates.unwrap_or(true),
-        includes_all_columns: create.columns.is_none(),
+        includes_all_columns: create.columns.as_ref().is_none_or(Vec::is_empty),
         where_clause: create.where_clause.clone(),
         selection: create.selection.clone(),
     };
@@ -184,6 +184,9 @@ fn regulars(
     key: &[&Column],
 ) -> Result<Vec<Arc<str>>, SchemaError> {
     let mut names: Vec<&str> = match &create.columns {
+        Some(names) if names.is_empty() => {
+            base.regulars().iter().map(|column| &*column.name).collect()
+        }
         Some(names) => names.iter().map(String::as_str).collect(),
         None => base.columns().iter().map(|column| &*column.name).collect(),
     };
