@@ -1,19 +1,20 @@
 //! `messina backup`.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_api::nodetool::remote::size;
 use node_env::Deadline;
-use node_snapshot::{
-    Catalog, Chunk, ChunkInfo, Id, Manifest, Member, Names, SavedRange, Step, StepError, Take,
-    covers,
-};
+use node_snapshot::{Catalog, Chunk, ChunkInfo, Description, Id, SavedRange, SavedTable, Step};
 
-use crate::cluster::{Cluster, EXPORTS_AT_ONCE, down};
-use crate::repository::{Backup, Repository, chunk_path, contents};
+use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError, down, is_passing};
+use crate::coverage::Gaps;
+use crate::repository::{Backup, Repository, chunk_path, contents, omissions};
+use crate::schema;
+use crate::selection::Selection;
+use crate::take::{ClusterSnapshot, clear, time_id};
 
 /// For so long a backup can run, or be resumed.
 const SNAPSHOT_TTL_SECONDS: u32 = 3 * 24 * 3_600;
@@ -21,7 +22,7 @@ const SNAPSHOT_TTL_SECONDS: u32 = 3 * 24 * 3_600;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 
 pub(crate) struct BackupOptions {
-    pub(crate) names: Names,
+    pub(crate) selection: Selection,
     pub(crate) resumes: bool,
     pub(crate) skips_down_nodes: bool,
 }
@@ -32,6 +33,10 @@ pub(crate) async fn run(
     options: &BackupOptions,
 ) -> Result<String, String> {
     let stored = RefCell::new(repository.stored_chunks().await?);
+    let first = cluster.describe(&options.selection.only).await?;
+    if options.skips_down_nodes {
+        cluster.give_up_down(&first.members);
+    }
     let mut backup = if options.resumes {
         let pending = repository
             .pending()
@@ -44,52 +49,117 @@ pub(crate) async fn run(
             )
         })?
     } else {
-        begin(cluster, repository, options).await?
+        begin(cluster, repository, options, &first).await?
     };
+    let unfit = check_schema(cluster, &backup.catalog, &first).await?;
     let upload = Upload {
         cluster,
         repository,
         tag: backup.tag(),
         stored,
         new_bytes: Cell::new(0),
+        skips_down_nodes: options.skips_down_nodes,
+        gaps: Gaps::default(),
     };
     if let Err(why) = upload.run(&mut backup).await {
         let _has_progress = repository.save_pending(&backup).await;
         return Err(format!(
-            "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one, as you must if stored data was damaged; until then the nodes keep the snapshot `{}`.",
+            "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one, as you must if stored data was damaged. Either goes on without a dead node with --skip-down-nodes. Until then the nodes keep the snapshot `{}`.",
             upload.tag
         ));
     }
     clear(cluster, &upload.tag).await;
     repository.clear_pending().await?;
     Ok(format!(
-        "Saved backup {}: {}, of which {} are new.",
+        "Saved backup {}: {}, of which {} are new{}.{unfit}",
         backup.id,
         contents(&backup.catalog),
-        size(upload.new_bytes.get())
+        size(upload.new_bytes.get()),
+        omissions(&backup)
     ))
 }
 
-fn live(members: &[Member]) -> Vec<Member> {
-    members
-        .iter()
-        .filter(|member| !member.is_down)
-        .cloned()
-        .collect()
+/// Warns of each statement that a restore into an empty cluster could not run, and returns a line for the summary if there is any.
+///
+/// The rows are saved all the same: they can be restored into a table that is created by other means.
+async fn check_schema(
+    cluster: &Cluster<'_>,
+    catalog: &Catalog,
+    live: &Description,
+) -> Result<String, String> {
+    if !live.can_plan {
+        return Ok(String::new());
+    }
+    let mut statements = schema::statements(catalog, &Catalog::default(), |_| None);
+    statements.extend(catalog.tables.iter().flat_map(schema::dependent_statements));
+    let mut subjects = Vec::new();
+    for (statement, why) in schema::failures(cluster, &statements, true).await? {
+        cluster.warn(&format!(
+            "a restore cannot create {} as it is saved: {why}",
+            statement.subject
+        ));
+        subjects.push(statement.subject.as_str());
+    }
+    Ok(if subjects.is_empty() {
+        String::new()
+    } else {
+        format!(
+            "\nWarning: a restore cannot create {}.",
+            subjects.join(", ")
+        )
+    })
 }
 
-async fn clear(cluster: &Cluster<'_>, tag: &str) {
-    let clearing = async {
-        let members = live(&cluster.describe(&Names::default()).await?.members);
-        cluster
-            .on_all::<Vec<String>>(&members, Step::Clear(tag.to_owned()))
-            .await
-    };
-    if let Err(error) = clearing.await {
-        cluster.warn(&format!(
-            "the snapshot `{tag}` stays until it expires: {error}"
+fn leave_out_down_nodes(
+    cluster: &Cluster<'_>,
+    options: &BackupOptions,
+    live: &Description,
+) -> Result<(), String> {
+    let down = down(&live.members);
+    if !down.is_empty() && !options.skips_down_nodes {
+        return Err(format!(
+            "these nodes are down: {}; start them, or save the other replicas with --skip-down-nodes",
+            down.join(", ")
         ));
     }
+    cluster.give_up_down(&live.members);
+    Ok(())
+}
+
+/// Has the nodes finish their Paxos proposals and apply their Raft logs.
+///
+/// A failure only warns: some replica has applied each acknowledged write, and the survivors of a lost majority need a backup most.
+async fn settle(
+    cluster: &Cluster<'_>,
+    options: &BackupOptions,
+    live: &Description,
+    selected: &Catalog,
+) -> Result<(), String> {
+    let tables = selected.tables.iter().map(|table| table.id).collect();
+    let responses = cluster
+        .on_each::<()>(&live.members, Step::Settle(tables))
+        .await?;
+    let failures = Vec::from_iter(
+        responses
+            .into_iter()
+            .filter_map(|(member, one)| Some((member, one.err()?))),
+    );
+    if failures.iter().any(|(_, error)| is_passing(error)) {
+        leave_out_down_nodes(
+            cluster,
+            options,
+            &cluster.describe(&options.selection.only).await?,
+        )?;
+    }
+    for (_, error) in failures
+        .iter()
+        .filter(|(member, _)| !cluster.is_absent(member.host))
+    {
+        cluster.warn(&format!(
+            "{error}; its replicas are saved without the conditional and strongly consistent writes that it has not applied"
+        ));
+    }
+    Ok(())
 }
 
 /// Takes the snapshots.
@@ -97,29 +167,24 @@ async fn begin(
     cluster: &Cluster<'_>,
     repository: &Repository,
     options: &BackupOptions,
+    first: &Description,
 ) -> Result<Backup, String> {
-    let mut first = cluster.describe(&options.names).await?;
-    first.catalog.select(&options.names)?;
-    let skipped = down(&first.members);
-    if !skipped.is_empty() && !options.skips_down_nodes {
-        return Err(format!(
-            "these nodes are down: {}; start them, or save the other replicas with --skip-down-nodes",
-            skipped.join(", ")
-        ));
-    }
+    let mut selected = first.catalog.clone();
+    options.selection.apply(&mut selected)?;
+    leave_out_down_nodes(cluster, options, first)?;
+    settle(cluster, options, first, &selected).await?;
     if let Ok(Some(old)) = repository.pending().await {
         cluster
             .progress
             .note(&format!("replacing the incomplete backup {}", old.id));
         clear(cluster, &old.tag()).await;
     }
-    let began = jiff::Timestamp::from_microsecond(first.now).map_err(|error| error.to_string())?;
-    let id = format!("{began:.3}").replace(['-', ':'], "");
     let mut backup = Backup {
-        id,
-        cluster: first.cluster,
-        skipped,
-        roles: first.roles,
+        id: time_id(first.now)?,
+        cluster: first.cluster.clone(),
+        skipped: Vec::new(),
+        partial: BTreeSet::new(),
+        roles: first.roles.clone(),
         catalog: Catalog::default(),
     };
     // So that the next backup clears the snapshots if this one is killed.
@@ -127,26 +192,18 @@ async fn begin(
     cluster
         .progress
         .note(&format!("taking the snapshot `{}`", backup.tag()));
-    let tables = first.catalog.tables.iter().map(|table| table.id).collect();
-    let settled = cluster
-        .on_all::<()>(&live(&first.members), Step::Settle(tables))
-        .await;
-    match settled {
-        Ok(_) => {}
-        Err(error) if backup.skipped.is_empty() => return Err(error.into()),
-        // Paxos needs a majority, and the survivors of its loss need a backup most.
-        Err(error) => cluster.warn(&format!(
-            "unfinished conditional writes are not saved: {error}"
-        )),
-    }
-    let taken = cluster
-        .retry(async || take_snapshots(cluster, &backup, &options.names).await)
-        .await;
+    let snapshot = ClusterSnapshot {
+        cluster,
+        tag: backup.tag(),
+        ttl: SNAPSHOT_TTL_SECONDS,
+        selection: &options.selection,
+        skips_down_nodes: options.skips_down_nodes,
+    };
+    let taken = snapshot.take().await;
     if taken.is_err() {
-        clear(cluster, &backup.tag()).await;
         repository.clear_pending().await?;
     }
-    backup.catalog = taken?;
+    (backup.catalog, backup.skipped) = taken?;
     for table in backup
         .catalog
         .tables
@@ -162,83 +219,6 @@ async fn begin(
     Ok(backup)
 }
 
-/// Tablets keep moving meanwhile, so the result counts only if each replica of one moment is in its node's snapshot.
-async fn take_snapshots(
-    cluster: &Cluster<'_>,
-    backup: &Backup,
-    names: &Names,
-) -> Result<Catalog, StepError> {
-    // These steps have had their retries.
-    let give_up = |error: StepError| StepError::Permanent(error.into());
-    let description = cluster.describe(names).await.map_err(give_up)?;
-    let (mut catalog, mut members) = (description.catalog, description.members);
-    catalog.select(names).map_err(StepError::Permanent)?;
-    members
-        .retain(|member| !backup.skipped.contains(&member.address) && !catalog.tables.is_empty());
-    let take = Take {
-        tag: backup.tag(),
-        names: names.clone(),
-        ttl: SNAPSHOT_TTL_SECONDS,
-        skip_flush: false,
-    };
-    let manifests: Vec<Manifest> = cluster
-        .on_all(&members, Step::Take(take))
-        .await
-        .map_err(give_up)?;
-    for table in &mut catalog.tables {
-        let replicas = std::mem::take(&mut table.ranges);
-        for (member, manifest) in members.iter().zip(&manifests) {
-            let own = manifest
-                .catalog
-                .table(&table.keyspace, &table.name)
-                .filter(|own| {
-                    let mut expected = replicas
-                        .iter()
-                        .filter(|replica| replica.host == member.host);
-                    (own.id, own.version, own.truncation)
-                        == (table.id, table.version, table.truncation)
-                        && expected.all(|replica| has_replica(&own.ranges, replica))
-                });
-            let Some(own) = own else {
-                cluster
-                    .on_all::<Vec<String>>(&members, Step::Clear(backup.tag()))
-                    .await
-                    .map_err(give_up)?;
-                return Err(StepError::Transient(format!(
-                    "the schema or the tablets of {} changed during the snapshot",
-                    table.full_name()
-                )));
-            };
-            table
-                .ranges
-                .extend(own.ranges.iter().map(|range| SavedRange {
-                    chunks: None,
-                    ..*range
-                }));
-        }
-        table.ranges.sort_by_key(|range| range.first);
-        if table.ranges.is_empty() && replicas.is_empty() {
-            cluster.warn(&format!(
-                "{} has no replicas; only its schema is saved",
-                table.full_name()
-            ));
-        }
-        if !replicas.is_empty() && !covers(&table.ranges, i64::MIN, i64::MAX) {
-            return Err(StepError::Permanent(format!(
-                "all replicas of a tablet of {} are down; start one, or leave the table out with --only",
-                table.full_name()
-            )));
-        }
-    }
-    Ok(catalog)
-}
-
-/// The ranges of one node ascend, and do not overlap.
-fn has_replica(own: &[SavedRange], replica: &SavedRange) -> bool {
-    let (_, rest) = own.split_at(own.partition_point(|range| range.last < replica.first));
-    covers(rest, replica.first, replica.last)
-}
-
 /// Copies the chunks that a location lacks.
 struct Upload<'u> {
     cluster: &'u Cluster<'u>,
@@ -246,6 +226,8 @@ struct Upload<'u> {
     tag: String,
     stored: RefCell<BTreeMap<Id, u64>>,
     new_bytes: Cell<u64>,
+    skips_down_nodes: bool,
+    gaps: Gaps,
 }
 
 /// The replicas of one range of a table.
@@ -293,9 +275,19 @@ impl Upload<'_> {
             "ranges to save",
             work.values().map(|replicas| replicas.to_save.len()).sum(),
         );
+        let tables = BTreeMap::from_iter(
+            backup
+                .catalog
+                .tables
+                .iter()
+                .map(|table| (table.id, table.clone())),
+        );
+        let work = work
+            .into_iter()
+            .filter_map(|((id, _), replicas)| Some((tables.get(&id)?, replicas)));
         let saving = stream::iter(work)
             .enumerate()
-            .map(|(turn, ((table, _), replicas))| self.save(table, replicas, turn));
+            .map(|(turn, (table, replicas))| self.save(table, replicas, turn));
         let (mut saving, mut due) = (
             saving.buffer_unordered(EXPORTS_AT_ONCE),
             Deadline::after(PROGRESS_INTERVAL),
@@ -317,13 +309,17 @@ impl Upload<'_> {
                 due = Deadline::after(PROGRESS_INTERVAL);
             }
         }
+        let hosts = self.gaps.remove_from(&mut backup.catalog);
+        backup
+            .partial
+            .extend(hosts.into_iter().map(|host| self.cluster.address(host)));
         self.repository.commit(backup).await
     }
 
     /// One replica after the other, so that an equal one sends only checksums.
     async fn save(
         &self,
-        table: Id,
+        table: &SavedTable,
         mut replicas: Replicas,
         turn: usize,
     ) -> Result<Replicas, String> {
@@ -339,14 +335,23 @@ impl Upload<'_> {
                         .collect(),
                 )
             };
-            let chunks = self
+            let exported = self
                 .cluster
-                .export((&self.tag, table, range), known, async |chunk| {
+                .export((&self.tag, table.id, range), known, async |chunk| {
                     self.store(chunk).await
                 })
-                .await?;
-            replicas.similar.push(chunks.clone());
-            range.chunks = Some(chunks);
+                .await;
+            match exported {
+                Ok(chunks) => {
+                    replicas.similar.push(chunks.clone());
+                    range.chunks = Some(chunks);
+                }
+                // It may come back, and then --resume saves it.
+                Err(ReadError::Replica(error)) if is_passing(&error) && !self.skips_down_nodes => {
+                    return Err(error.into());
+                }
+                Err(error) => self.gaps.add_unread(self.cluster, table, range, error)?,
+            }
             self.cluster.progress.advance(1, 0);
         }
         Ok(replicas)

@@ -1,33 +1,67 @@
 //! Sends steps to a cluster, and repeats them while nodes restart or tablets move.
+//!
+//! No wait is silent or endless: it ends after the retry timeout, with the node and the reason. The command may then go on without
+//! that node, which is *absent* from there on.
 
 use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_api::nodetool::remote::{ProgressBar, Remote, RemoteError};
 use node_env::Deadline;
 use node_snapshot::{
-    Chunk, ChunkInfo, Cursor, Description, Exported, Id, Member, Message, Names, Request,
-    SavedRange, Step, StepError,
+    Chunk, ChunkInfo, Cursor, Description, Exported, Id, LimitedRequest, Limits, Member, Message,
+    Names, SavedRange, Step, StepError,
 };
 use serde::de::DeserializeOwned;
 
 /// Exports in flight; a node routes eight steps at a time.
 pub(crate) const EXPORTS_AT_ONCE: usize = 6;
 
+const PATH: &str = "/messina/backup";
+
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Beyond the timeout of the node that takes a step.
 const ROUTING_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A healthy node may need so long for a flush, however short the retry timeout is.
+const STALL_SECONDS_MIN: u32 = 10;
+
+/// While a step is running, the node that is asked must respond to another this often.
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
 /// A cluster, through one of its nodes.
 pub(crate) struct Cluster<'c> {
     pub(crate) progress: ProgressBar,
     node: Remote<'c>,
+    /// The address of that node.
+    contact: &'c str,
     retry_timeout: Duration,
+    stall_seconds: u32,
     /// Before that, silence more likely means a wrong address than a restart.
     has_responded: Cell<bool>,
     last_obstacle: RefCell<String>,
+    addresses: RefCell<BTreeMap<Id, String>>,
+    absent: RefCell<BTreeSet<Id>>,
+}
+
+/// What a node has responded to a step.
+pub(crate) type Response<T> = Result<T, StepError>;
+
+/// Why a range was not read to its end.
+pub(crate) enum ReadError {
+    /// Another replica may do.
+    Replica(StepError),
+    /// The node that is asked has failed, or the receiver of the chunks.
+    Other(String),
+}
+
+impl From<String> for ReadError {
+    fn from(why: String) -> Self {
+        Self::Other(why)
+    }
 }
 
 fn step_error(error: RemoteError) -> StepError {
@@ -39,19 +73,102 @@ fn step_error(error: RemoteError) -> StepError {
     }
 }
 
+/// Whether it may go away by itself, and has not been waited for yet.
+pub(crate) fn is_passing(error: &StepError) -> bool {
+    matches!(error, StepError::Transient(_)) && !error.is_stall()
+}
+
+fn encode(hosts: Vec<Id>, step: Step, limits: Limits, chunks: &[Chunk]) -> Bytes {
+    Message::encode(
+        &LimitedRequest {
+            hosts,
+            step,
+            limits,
+        },
+        chunks,
+    )
+}
+
 impl<'c> Cluster<'c> {
-    pub(crate) fn new(node: Remote<'c>, progress: ProgressBar, retry_timeout: Duration) -> Self {
+    pub(crate) fn new(
+        node: Remote<'c>,
+        contact: &'c str,
+        progress: ProgressBar,
+        retry_seconds: u32,
+    ) -> Self {
         Self {
             progress,
             node,
-            retry_timeout,
+            contact,
+            retry_timeout: Duration::from_secs(retry_seconds.into()),
+            stall_seconds: retry_seconds.max(STALL_SECONDS_MIN),
             has_responded: Cell::new(false),
             last_obstacle: RefCell::default(),
+            addresses: RefCell::default(),
+            absent: RefCell::default(),
         }
     }
 
     pub(crate) fn warn(&self, text: &str) {
         self.progress.note(&format!("warning: {text}"));
+    }
+
+    /// Its address, or its host ID if it is no member.
+    pub(crate) fn address(&self, host: Id) -> String {
+        let addresses = self.addresses.borrow();
+        addresses
+            .get(&host)
+            .map_or_else(|| host.to_string(), Clone::clone)
+    }
+
+    /// The nodes that the command goes on without.
+    pub(crate) fn absent(&self) -> BTreeSet<Id> {
+        self.absent.borrow().clone()
+    }
+
+    pub(crate) fn is_absent(&self, host: Id) -> bool {
+        self.absent.borrow().contains(&host)
+    }
+
+    /// Goes on without a node. `why` names it.
+    pub(crate) fn give_up(&self, host: Id, why: &str) {
+        if self.absent.borrow_mut().insert(host) {
+            self.warn(&format!("{why}; going on without that node"));
+        }
+    }
+
+    pub(crate) fn give_up_down(&self, members: &[Member]) {
+        for member in members.iter().filter(|member| member.is_down) {
+            self.give_up(member.host, &format!("node {} is down", member.address));
+        }
+    }
+
+    /// The members that are not absent.
+    pub(crate) fn present(&self, members: &[Member]) -> Vec<Member> {
+        let present = members.iter().filter(|member| !self.is_absent(member.host));
+        present.cloned().collect()
+    }
+
+    /// Pauses if an attempt that has failed is worth repeating. The first failure sets the deadline.
+    async fn pause(
+        &self,
+        error: &StepError,
+        deadline: &mut Option<Deadline>,
+        timeout: Duration,
+    ) -> bool {
+        let repeats = is_passing(error)
+            && self.has_responded.get()
+            && !deadline
+                .get_or_insert_with(|| Deadline::after(timeout))
+                .has_passed();
+        if repeats {
+            let why = error.to_string();
+            if self.last_obstacle.replace(why.clone()) != why {
+                self.progress.note(&format!("retrying: {why}"));
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+        repeats
     }
 
     pub(crate) async fn retry<T>(
@@ -61,114 +178,166 @@ impl<'c> Cluster<'c> {
         let mut deadline = None;
         loop {
             match attempt().await {
-                Err(StepError::Transient(why))
-                    if self.has_responded.get()
-                        && !deadline
-                            .get_or_insert_with(|| Deadline::after(self.retry_timeout))
-                            .has_passed() =>
-                {
-                    if self.last_obstacle.replace(why.clone()) != why {
-                        self.progress.note(&format!("retrying: {why}"));
-                    }
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
+                Err(error) if self.pause(&error, &mut deadline, self.retry_timeout).await => {}
                 result => return result,
             }
         }
     }
 
+    fn limits(&self) -> Limits {
+        Limits {
+            stall_seconds: Some(self.stall_seconds),
+            without: self.absent.borrow().iter().copied().collect(),
+        }
+    }
+
+    /// Ends when the node that is asked hangs. A step may rightly take an hour, so its own timeout cannot tell.
+    async fn until_contact_hangs(&self) -> StepError {
+        let probe = encode(Vec::new(), Step::ImportLimit, Limits::default(), &[]);
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            let deadline = Deadline::after(Duration::from_secs(self.stall_seconds.into()));
+            if deadline
+                .run(self.node.post(PATH, probe.clone()))
+                .await
+                .is_err()
+            {
+                return StepError::stall("a response", self.stall_seconds);
+            }
+        }
+    }
+
+    /// The outer error is one of the node that is asked.
     async fn post<T: DeserializeOwned>(
         &self,
         body: &Bytes,
         timeout: Duration,
-    ) -> Result<(T, Vec<Chunk>), StepError> {
-        let response = Deadline::after(timeout + ROUTING_TIMEOUT)
-            .run(self.node.post("/messina/backup", body.clone()))
-            .await;
+    ) -> Result<Response<(T, Vec<Chunk>)>, StepError> {
+        let contact = format!("node {}", self.contact);
+        let request =
+            Deadline::after(timeout + ROUTING_TIMEOUT).run(self.node.post(PATH, body.clone()));
+        let response = tokio::select! {
+            response = request => response,
+            error = self.until_contact_hangs() => return Err(error.context(&contact)),
+        };
         let response = response
-            .map_err(|_| StepError::Transient("the request has timed out".to_owned()))?
+            .map_err(|_| StepError::Transient(format!("{contact}: the request has timed out")))?
             .map_err(step_error)?;
         self.has_responded.set(true);
-        let response = Message::<Result<T, StepError>>::decode(response)
+        let Message { value, chunks } = Message::<Response<T>>::decode(response)
             .map_err(|error| StepError::from(error).context("the node's response"))?;
-        Ok((response.value?, response.chunks))
+        Ok(value.map(|value| (value, chunks)))
     }
 
-    pub(crate) async fn step<T: DeserializeOwned>(
+    /// The outer error is one of the node that is asked, and the inner one is the step's.
+    pub(crate) async fn try_step<T: DeserializeOwned>(
         &self,
         step: Step,
-        chunks: Vec<Chunk>,
-    ) -> Result<(T, Vec<Chunk>), StepError> {
-        let (timeout, body) = (
-            step.timeout(),
-            Message::encode(
-                &Request {
-                    hosts: Vec::new(),
-                    step,
-                },
-                &chunks,
-            ),
-        );
-        drop(chunks);
-        self.retry(async || self.post(&body, timeout).await).await
+        chunks: &[Chunk],
+    ) -> Result<Response<(T, Vec<Chunk>)>, StepError> {
+        let (timeout, mut deadline) = (step.timeout(), None);
+        let body = encode(Vec::new(), step, self.limits(), chunks);
+        loop {
+            match self.retry(async || self.post(&body, timeout).await).await? {
+                Err(error) if self.pause(&error, &mut deadline, self.retry_timeout).await => {}
+                response => return Ok(response),
+            }
+        }
     }
 
-    /// The responses of these nodes, in their order.
-    pub(crate) async fn on_all<T: DeserializeOwned>(
+    pub(crate) async fn step<T: DeserializeOwned>(&self, step: Step) -> Result<T, StepError> {
+        Ok(self.try_step(step, &[]).await??.0)
+    }
+
+    /// The response of each of these nodes that is not absent, after the retries that `timeout` allows.
+    pub(crate) async fn on_each_within<T: DeserializeOwned>(
+        &self,
+        timeout: Duration,
+        members: &[Member],
+        step: Step,
+    ) -> Result<Vec<(Member, Response<T>)>, StepError> {
+        let (mut pending, mut done, mut deadline) = (self.present(members), Vec::new(), None);
+        while !pending.is_empty() {
+            let hosts = pending.iter().map(|member| member.host).collect();
+            let body = encode(hosts, step.clone(), self.limits(), &[]);
+            let post = async || self.post::<Vec<Response<T>>>(&body, step.timeout()).await?;
+            let (responses, _) = self.retry(post).await?;
+            let (again, ended): (Vec<_>, Vec<_>) = pending
+                .drain(..)
+                .zip(responses)
+                .partition(|(_, response)| response.as_ref().is_err_and(is_passing));
+            done.extend(ended);
+            match again.first() {
+                Some((_, Err(error))) if self.pause(error, &mut deadline, timeout).await => {
+                    pending.extend(again.into_iter().map(|(member, _)| member));
+                }
+                Some(_) | None => done.extend(again),
+            }
+        }
+        done.sort_by_key(|(member, _)| member.host);
+        Ok(done)
+    }
+
+    pub(crate) async fn on_each<T: DeserializeOwned>(
         &self,
         members: &[Member],
         step: Step,
-    ) -> Result<Vec<T>, StepError> {
-        if members.is_empty() {
-            return Ok(Vec::new());
+    ) -> Result<Vec<(Member, Response<T>)>, StepError> {
+        self.on_each_within(self.retry_timeout, members, step).await
+    }
+
+    /// The responses of the nodes that give one in time. The others become absent, unless that leaves none.
+    pub(crate) fn responders<T>(
+        &self,
+        responses: Vec<(Member, Response<T>)>,
+    ) -> Result<Vec<(Member, T)>, StepError> {
+        let (is_any_left, mut values) = (responses.iter().any(|(_, one)| one.is_ok()), Vec::new());
+        for (member, response) in responses {
+            match response {
+                Ok(value) => values.push((member, value)),
+                Err(StepError::Transient(why)) if is_any_left => self.give_up(member.host, &why),
+                Err(error) => return Err(error),
+            }
         }
-        let hosts = members.iter().map(|member| member.host).collect();
-        let (timeout, body) = (
-            step.timeout(),
-            Message::encode(&Request { hosts, step }, &[]),
-        );
-        self.retry(async || {
-            self.post::<Vec<Result<T, StepError>>>(&body, timeout)
-                .await?
-                .0
-                .into_iter()
-                .collect()
-        })
-        .await
+        Ok(values)
+    }
+
+    /// As [`Self::responders`] of [`Self::on_each`].
+    pub(crate) async fn on_present<T: DeserializeOwned>(
+        &self,
+        members: &[Member],
+        step: Step,
+    ) -> Result<Vec<(Member, T)>, StepError> {
+        self.responders(self.on_each(members, step).await?)
     }
 
     pub(crate) async fn describe(&self, names: &Names) -> Result<Description, StepError> {
-        Ok(self
-            .step(Step::Describe(names.clone()), Vec::new())
-            .await?
-            .0)
+        let description: Description = self.step(Step::Describe(names.clone())).await?;
+        let members = description.members.iter();
+        self.addresses
+            .borrow_mut()
+            .extend(members.map(|member| (member.host, member.address.clone())));
+        Ok(description)
     }
 
     /// Returns the warnings.
     pub(crate) async fn execute(&self, statement: String) -> Result<Vec<String>, StepError> {
-        Ok(self
-            .step(
-                Step::Execute {
-                    statement,
-                    column_order: Vec::new(),
-                },
-                Vec::new(),
-            )
-            .await?
-            .0)
+        self.step(Step::Execute {
+            statement,
+            column_order: Vec::new(),
+        })
+        .await
     }
 
     /// Returns the rows that still differ.
     pub(crate) async fn repair_view(&self, keyspace: &str, view: &str) -> Result<u64, StepError> {
-        Ok(self
-            .retry(async || {
-                self.node
-                    .repair_view(keyspace, view)
-                    .await
-                    .map_err(step_error)
-            })
-            .await?
-            .unrepaired())
+        let repair = async || {
+            self.node
+                .repair_view(keyspace, view)
+                .await
+                .map_err(step_error)
+        };
+        Ok(self.retry(repair).await?.unrepaired())
     }
 
     /// Reads a range of a snapshot, and returns the list of its chunks. `known` gives, by position, those that `take` need not get.
@@ -177,9 +346,13 @@ impl<'c> Cluster<'c> {
         (tag, table, range): (&str, Id, &SavedRange),
         known: impl Fn(usize) -> Option<Vec<Id>>,
         mut take: impl AsyncFnMut(Chunk) -> Result<(), String>,
-    ) -> Result<Vec<ChunkInfo>, String> {
+    ) -> Result<Vec<ChunkInfo>, ReadError> {
         let (mut all, mut cursor) = (Vec::new(), None::<Cursor>);
         loop {
+            if self.is_absent(range.host) {
+                let why = format!("node {} is left out", self.address(range.host));
+                return Err(ReadError::Replica(StepError::Permanent(why)));
+            }
             let step = Step::Export {
                 host: range.host,
                 tag: tag.to_owned(),
@@ -188,7 +361,8 @@ impl<'c> Cluster<'c> {
                 cursor,
                 known: known(all.len()),
             };
-            let (Exported { chunk, next }, sent) = self.step(step, Vec::new()).await?;
+            let response = self.try_step(step, &[]).await.map_err(String::from)?;
+            let (Exported { chunk, next }, sent) = response.map_err(ReadError::Replica)?;
             all.extend(chunk);
             self.progress
                 .advance(0, chunk.map_or(0, |chunk| chunk.raw_bytes as usize));

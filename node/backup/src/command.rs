@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
+use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Command, value_parser};
 use node_api::nodetool::remote::{ProgressBar, Remote, with_connection_arguments, with_long_flags};
 use node_api::nodetool::{Console, ReadFile};
@@ -12,11 +13,17 @@ use node_snapshot::Names;
 
 use crate::backup::{self, BackupOptions};
 use crate::cluster::Cluster;
+use crate::heartbeat;
 use crate::location::Location;
 use crate::maintenance;
 use crate::repository::Repository;
 use crate::restore::{self, RestoreOptions};
+use crate::selection::Selection;
 use crate::source::Source;
+use crate::{snapshots, undo};
+
+/// How long a restore waits for a node that is down from the start, unless `--retry-timeout` is given.
+const START_SECONDS: u32 = 30;
 
 fn option(name: &'static str, value: &'static str, help: &'static str) -> Arg {
     Arg::new(name)
@@ -45,9 +52,10 @@ fn with_common_arguments(command: Command) -> Command {
         .after_help("S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and the region from AWS_REGION.")
         .args([
             option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append),
+            option("except", "NAMES", "Keyspaces, tables, views or indexes to leave out, written as for --only").value_delimiter(',').action(ArgAction::Append),
             option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
             flag("instance-credentials", "Get S3 credentials from the cloud's instance, container or web identity service").global(true),
-            option("retry-timeout", "SECONDS", "How long to wait for a node that is down").value_parser(value_parser!(u32)).default_value("120"),
+            option("retry-timeout", "SECONDS", "How long to wait for a node that is down or makes no progress").value_parser(value_parser!(u32)).default_value("120"),
         ])
 }
 
@@ -73,7 +81,7 @@ pub fn commands() -> [Command; 2] {
                 "resume",
                 "Finish the interrupted backup, which has the data of the time when it began",
             )
-            .conflicts_with_all(["only", "skip-down-nodes"]),
+            .conflicts_with_all(["only", "except"]),
             flag(
                 "skip-down-nodes",
                 "Save the other replicas; writes that only down nodes have are left out",
@@ -121,6 +129,18 @@ pub fn commands() -> [Command; 2] {
             flag(
                 "merge",
                 "Also load into tables that have data; the newer write or deletion wins",
+            ),
+            flag(
+                "no-snapshot",
+                "Take no snapshot of the tables with data that the rows are merged into",
+            ),
+            flag(
+                "skip-down-nodes",
+                "Do not wait for nodes that are down, but go on without them at once",
+            ),
+            flag(
+                "dry-run",
+                "Check and print what would be done, and change nothing",
             ),
             flag(
                 "roles",
@@ -200,41 +220,89 @@ async fn run_command(
         return match command {
             "list" => maintenance::list(&repository).await,
             "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
-            _ => maintenance::prune(&repository, number(given, "keep") as usize).await,
+            _ => {
+                let prune = maintenance::prune(&repository, number(given, "keep") as usize);
+                heartbeat::alone(&repository, &progress, prune).await
+            }
         };
     }
-    let retry_timeout = Duration::from_secs(number(given, "retry-timeout").into());
-    let cluster = Cluster::new(Remote::new(given, read_file)?, progress, retry_timeout);
-    let mut names = Names(
+    let (contact, seconds) = (
+        text(given, "host").unwrap_or_default(),
+        number(given, "retry-timeout"),
+    );
+    let cluster = Cluster::new(Remote::new(given, read_file)?, contact, progress, seconds);
+    let list = |name| {
         given
-            .get_many::<String>("only")
+            .get_many::<String>(name)
             .into_iter()
             .flatten()
             .cloned()
-            .collect(),
-    );
-    if command == "backup" {
-        let options = BackupOptions {
-            names,
-            resumes: given.get_flag("resume"),
-            skips_down_nodes: given.get_flag("skip-down-nodes"),
-        };
-        return backup::run(&cluster, &repository(given, true)?, &options).await;
-    }
-    let (undo, rename) = (text(given, "undo"), text(given, "as"));
-    names.0.extend(undo.map(str::to_owned));
-    let source = match text(given, "location") {
-        Some(_) => Source::backup(repository(given, false)?, text(given, "id"), &names).await?,
-        None => Source::snapshot(&cluster, text(given, "snapshot"), &names).await?,
+            .collect()
     };
-    let is_whole = given.contains_id("location") && names.0.is_empty() && rename.is_none();
+    let selection = Selection {
+        only: Names(list("only")),
+        except: list("except"),
+    };
+    if command == "restore" {
+        return run_restore(&cluster, given, selection).await;
+    }
+    let options = BackupOptions {
+        selection,
+        resumes: given.get_flag("resume"),
+        skips_down_nodes: given.get_flag("skip-down-nodes"),
+    };
+    let repository = repository(given, true)?;
+    let backup = backup::run(&cluster, &repository, &options);
+    heartbeat::alone(&repository, &cluster.progress, backup).await
+}
+
+async fn run_restore(
+    cluster: &Cluster<'_>,
+    given: &ArgMatches,
+    mut selection: Selection,
+) -> Result<String, String> {
+    let (undo, rename) = (text(given, "undo"), text(given, "as"));
+    selection.only.0.extend(undo.map(str::to_owned));
+    let backup = match text(given, "location") {
+        Some(_) => {
+            Some(Source::backup(repository(given, false)?, text(given, "id"), &selection).await?)
+        }
+        None => None,
+    };
+    let live = cluster.describe(&selection.only).await?;
+    if given.get_flag("skip-down-nodes") {
+        cluster.give_up_down(&live.members);
+    }
+    let seconds = match given.value_source("retry-timeout") {
+        Some(ValueSource::CommandLine) => number(given, "retry-timeout"),
+        Some(_) | None => START_SECONDS,
+    };
+    let import_bytes =
+        restore::import_limit(cluster, &live.members, Duration::from_secs(seconds.into())).await?;
+    let mut heading = None;
+    let source = match (backup, text(given, "snapshot")) {
+        (Some(source), _) => source,
+        (None, Some(tag)) => {
+            let found = snapshots::by_tag(cluster, &live.members, tag, &selection.only).await?;
+            Source::snapshot(found, &selection)?
+        }
+        (None, None) => {
+            let (statement, found) = undo::find(cluster, &live, &selection.only, rename).await?;
+            heading = Some(statement);
+            Source::snapshot(found, &selection)?
+        }
+    };
+    let is_whole = given.contains_id("location") && selection.only.0.is_empty() && rename.is_none();
     let options = RestoreOptions {
         restores_roles: given.get_flag("roles") || is_whole && !given.get_flag("no-roles"),
         grants_on_created: !given.get_flag("no-roles"),
         merges: given.get_flag("merge"),
-        undoes: undo.is_some(),
+        undoes: heading,
+        takes_snapshot: !given.get_flag("no-snapshot"),
+        is_dry_run: given.get_flag("dry-run"),
         replication: text(given, "replication"),
         rename,
+        import_bytes,
     };
-    restore::run(&cluster, source, &options).await
+    restore::run(cluster, source, &options).await
 }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! backup:  describe ─► snapshot on each node ─► export chunks ─► store the new ones ─► manifest ─► clear the snapshots
-//! restore: manifest ─► check the schema ─► read all chunks ─► schema, roles ─► import chunks ─► indexes, views
+//! restore: manifest ─► plan ─► read all chunks ─► snapshot ─► schema, roles ─► import chunks ─► indexes, views
 //! ```
 //!
 //! Only this process touches the storage and its credentials. It reaches all nodes through the REST API of one.
@@ -11,14 +11,22 @@
 mod backup;
 mod cluster;
 mod command;
+mod coverage;
+mod dependents;
+mod heartbeat;
 mod http;
 mod load;
 mod location;
 mod maintenance;
+mod preflight;
 mod repository;
 mod restore;
 mod schema;
+mod selection;
+mod session;
 mod snapshots;
 mod source;
+mod take;
+mod undo;
 
 pub use command::{commands, run};

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::Deadline;
-use node_snapshot::{Chunk, ColumnMap, Id, RestoreMarker, SavedRange, SavedTable, Step};
+use node_snapshot::{Chunk, ColumnMap, Id, Names, RestoreMarker, SavedRange, SavedTable, Step};
 
-use crate::cluster::Cluster;
-use crate::schema::qualified;
+use crate::cluster::{Cluster, ReadError, is_passing};
+use crate::coverage::Gaps;
+use crate::schema::{comment_option, qualified};
 use crate::source::Source;
 
 const IMPORTS_AT_ONCE: usize = 3;
@@ -16,21 +17,20 @@ const IMPORTS_AT_ONCE: usize = 3;
 /// Each record of progress is a schema change.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The same whenever the same ranges go into a table that was not truncated in between.
-pub(crate) fn restore_id(source: &Source, saved: &SavedTable, target: &SavedTable) -> Id {
-    let ranges = String::from_iter(
-        saved
-            .ranges
-            .iter()
-            .map(|range| format!(" {} {}", range.host, range.first)),
+/// Sets the marker of a table, or removes it.
+pub(crate) async fn mark(
+    cluster: &Cluster<'_>,
+    table: &SavedTable,
+    marker: Option<RestoreMarker>,
+) -> Result<(), String> {
+    let (name, comment) = (
+        qualified(&table.keyspace, &table.name),
+        comment_option(table, marker),
     );
-    Id::checksum(
-        format!(
-            "{} {} {} {}{ranges}",
-            source.name, saved.id, target.id, target.truncation
-        )
-        .as_bytes(),
-    )
+    cluster
+        .execute(format!("ALTER TABLE {name} WITH {comment}"))
+        .await?;
+    Ok(())
 }
 
 pub(crate) struct TableLoad<'l> {
@@ -42,6 +42,10 @@ pub(crate) struct TableLoad<'l> {
     pub(crate) id: Id,
     pub(crate) columns: ColumnMap,
     pub(crate) import_bytes: u64,
+    /// How many nodes were absent when `id` was chosen.
+    pub(crate) absent: usize,
+    /// The saved replicas that have failed since they were verified.
+    pub(crate) gaps: Gaps,
 }
 
 /// Consecutive ranges: one large, or as many as fit in one import.
@@ -55,21 +59,14 @@ struct Job<'j> {
 }
 
 impl TableLoad<'_> {
-    /// Sets the marker to so many ranges, or removes it.
-    pub(crate) async fn mark(&self, done: Option<usize>) -> Result<(), String> {
-        let marker = done
-            .map(|done| RestoreMarker { id: self.id, done }.to_string())
-            .unwrap_or_default();
-        let (name, comment) = (
-            qualified(&self.target.keyspace, &self.target.name),
-            self.target.comment.replace('\'', "''"),
-        );
-        self.cluster
-            .execute(format!(
-                "ALTER TABLE {name} WITH comment = '{comment}{marker}'"
-            ))
-            .await?;
-        Ok(())
+    /// Sets the marker to so many ranges.
+    pub(crate) async fn mark(&self, done: usize) -> Result<(), String> {
+        mark(
+            self.cluster,
+            self.target,
+            Some(RestoreMarker { id: self.id, done }),
+        )
+        .await
     }
 
     /// The ranges that earlier runs have imported.
@@ -89,8 +86,10 @@ impl TableLoad<'_> {
         while let Some(count) = jobs.try_next().await? {
             done += count;
             self.cluster.progress.advance(count, 0);
-            if due.has_passed() || done == self.saved.ranges.len() {
-                self.mark(Some(done)).await?;
+            // A later run must not skip what lacks on a node that it takes for complete.
+            let is_on_all = self.cluster.absent().len() == self.absent;
+            if is_on_all && (due.has_passed() || done == self.saved.ranges.len()) {
+                self.mark(done).await?;
                 due = Deadline::after(PROGRESS_INTERVAL);
             }
         }
@@ -129,27 +128,51 @@ impl TableLoad<'_> {
     async fn run_job(&self, job: Job<'_>) -> Result<usize, String> {
         let mut batch = Vec::<Chunk>::new();
         for range in job.ranges {
-            let add = async |chunk: Chunk| {
-                let bytes: u64 = batch
-                    .iter()
-                    .chain([&chunk])
-                    .map(|chunk| u64::from(chunk.info.raw_bytes))
-                    .sum();
-                if bytes > self.import_bytes {
-                    self.import(std::mem::take(&mut batch)).await?;
+            // Replicas that equal this one are in no job, so they stand in for it here.
+            let equal = self
+                .saved
+                .ranges
+                .iter()
+                .filter(|other| other.chunks == range.chunks);
+            for replica in equal {
+                match self.read(replica, &mut batch).await {
+                    Ok(()) => break,
+                    Err(error) => self
+                        .gaps
+                        .add_unread(self.cluster, self.saved, replica, error)?,
                 }
-                batch.push(chunk);
-                Ok(())
-            };
-            self.source
-                .read(self.cluster, self.saved.id, range, add)
-                .await?;
+            }
         }
         self.import(batch).await.map(|()| job.count)
     }
 
+    /// Adds the chunks of a range to a batch, which it imports whenever it is full.
+    async fn read(&self, range: &SavedRange, batch: &mut Vec<Chunk>) -> Result<(), ReadError> {
+        if range.chunks.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(());
+        }
+        let add = async |chunk: Chunk| {
+            let bytes: u64 = batch
+                .iter()
+                .chain([&chunk])
+                .map(|chunk| u64::from(chunk.info.raw_bytes))
+                .sum();
+            if bytes > self.import_bytes {
+                self.import(std::mem::take(batch)).await?;
+            }
+            batch.push(chunk);
+            Ok(())
+        };
+        self.source
+            .read(self.cluster, self.saved.id, range, add)
+            .await
+    }
+
     async fn import(&self, chunks: Vec<Chunk>) -> Result<(), String> {
-        if !chunks.is_empty() {
+        if chunks.is_empty() {
+            return Ok(());
+        }
+        loop {
             let step = Step::Import {
                 table: self.target.id,
                 truncation: self.target.truncation,
@@ -157,8 +180,20 @@ impl TableLoad<'_> {
                 columns: self.columns.clone(),
                 placement: None,
             };
-            self.cluster.step::<()>(step, chunks).await?;
+            let absent = self.cluster.absent();
+            let Err(error) = self.cluster.try_step::<()>(step, &chunks).await? else {
+                return Ok(());
+            };
+            if is_passing(&error) {
+                let live = self
+                    .cluster
+                    .describe(&Names(vec![self.target.full_name()]))
+                    .await?;
+                self.cluster.give_up_down(&live.members);
+            }
+            if self.cluster.absent() == absent {
+                return Err(error.into());
+            }
         }
-        Ok(())
     }
 }

@@ -3,18 +3,13 @@
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_api::nodetool::remote::{ProgressBar, size};
 
-use crate::repository::{Backup, Repository, backup_path, chunk_path, contents};
+use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, damage, omissions};
 
 const DELETES_AT_ONCE: usize = 16;
 
 fn summary(backup: &Backup) -> String {
     let keyspaces = Vec::from_iter(backup.catalog.keyspaces.keys().map(String::as_str)).join(", ");
-    let skipped = String::from_iter(
-        backup
-            .skipped
-            .iter()
-            .map(|node| format!(", without node {node}")),
-    );
+    let skipped = omissions(backup);
     format!(
         "{}, from cluster `{}` ({keyspaces}){skipped}",
         contents(&backup.catalog),
@@ -48,7 +43,10 @@ pub(crate) async fn verify(
     progress: &ProgressBar,
 ) -> Result<String, String> {
     let backup = repository.backup(id).await?;
-    repository.verify(&backup.catalog, true, progress).await?;
+    let bad = repository.bad_chunks(&backup.catalog, true, progress).await;
+    if !bad.is_empty() {
+        return Err(damage(&bad));
+    }
     Ok(format!(
         "Backup {} is intact: {}.",
         backup.id,

@@ -1,6 +1,6 @@
-//! The files of a location: `chunks/XX/CHECKSUM`, which all backups share, `backups/ID`, and `pending/manifest`.
+//! The files of a location: `chunks/XX/CHECKSUM`, which all backups share, `backups/ID`, `pending/manifest` and `pending/heartbeat`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -16,7 +16,7 @@ pub(crate) const FILE_BYTES_MAX: usize = 1 << 30;
 const READS_AT_ONCE: usize = 8;
 
 /// A verification stops after so many bad files.
-const PROBLEMS_MAX: usize = 20;
+pub(crate) const PROBLEMS_MAX: usize = 20;
 
 /// Every file is below one of these.
 pub(crate) const FOLDERS: [&str; 3] = ["backups", "chunks", "pending"];
@@ -29,8 +29,11 @@ pub(crate) struct Backup {
     /// The time at which it began.
     pub(crate) id: String,
     pub(crate) cluster: String,
-    /// The addresses of the nodes that were down.
+    /// The addresses of the nodes that were down, or took no snapshot.
     pub(crate) skipped: Vec<String>,
+    /// Those of the nodes of which some replicas could not be read.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) partial: BTreeSet<String>,
     pub(crate) roles: Vec<String>,
     pub(crate) catalog: Catalog,
 }
@@ -40,6 +43,19 @@ impl Backup {
     pub(crate) fn tag(&self) -> String {
         format!("backup-{}", self.id)
     }
+}
+
+/// `, without node 10.0.0.3`, or nothing.
+pub(crate) fn omissions(backup: &Backup) -> String {
+    let whole = backup
+        .skipped
+        .iter()
+        .map(|node| format!(", without node {node}"));
+    let partial = backup
+        .partial
+        .iter()
+        .map(|node| format!(", without some replicas of node {node}"));
+    whole.chain(partial).collect()
 }
 
 /// `3 tables, 1.50 GiB`.
@@ -91,7 +107,7 @@ impl Repository {
         format!("{}/{path}: {why}", self.name)
     }
 
-    async fn read(&self, path: &Path) -> Result<Option<Bytes>, String> {
+    pub(crate) async fn read(&self, path: &Path) -> Result<Option<Bytes>, String> {
         let bytes = match self.store.get(path).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Ok(file) if file.meta.size > FILE_BYTES_MAX as u64 => {
@@ -229,13 +245,13 @@ impl Repository {
         Chunk::from_file(bytes, info).map_err(|error| self.problem(&path, error))
     }
 
-    /// Reads all chunks of a catalog, and checks their checksums; if it `decodes`, also their rows.
-    pub(crate) async fn verify(
+    /// Reads all chunks of a catalog, and checks their checksums; if it `decodes`, also their rows. Returns the first bad ones.
+    pub(crate) async fn bad_chunks(
         &self,
         catalog: &Catalog,
         decodes: bool,
         progress: &ProgressBar,
-    ) -> Result<(), String> {
+    ) -> BTreeMap<ChunkInfo, String> {
         let chunks = catalog.chunks();
         progress.begin("files to verify", chunks.len());
         let check = async |info: ChunkInfo| {
@@ -257,22 +273,21 @@ impl Repository {
                     .iter()
                     .any(|range| range.chunks.iter().flatten().any(|one| *one == info))
             });
-            Some(format!(
-                "{why} (rows of {})",
-                table.map(|table| table.full_name()).unwrap_or_default()
-            ))
+            let name = table.map(|table| table.full_name()).unwrap_or_default();
+            Some((info, format!("{why} (rows of {name})")))
         };
         let problems = stream::iter(chunks)
             .map(problem)
             .buffer_unordered(READS_AT_ONCE)
             .filter_map(std::future::ready);
-        let problems: Vec<String> = problems.take(PROBLEMS_MAX).collect().await;
-        if problems.is_empty() {
-            return Ok(());
-        }
-        Err(format!(
-            "{}\nUse another backup, or --only for the other tables. Delete damaged files, or later backups will reuse them.",
-            problems.join("\n")
-        ))
+        problems.take(PROBLEMS_MAX).collect().await
     }
+}
+
+/// The error for what [`Repository::bad_chunks`] has found.
+pub(crate) fn damage(bad: &BTreeMap<ChunkInfo, String>) -> String {
+    format!(
+        "{}\nUse another backup, or --except for these tables. Delete damaged files, or later backups will reuse them.",
+        Vec::from_iter(bad.values().map(String::as_str)).join("\n")
+    )
 }

@@ -2,29 +2,53 @@
 
 use std::time::Duration;
 
-use node_snapshot::{Catalog, ColumnMap, Description, Names, Step, StepError};
+use node_snapshot::{Catalog, ColumnMap, Description, Member, Names, Phase, SavedTable, Step};
 
-use crate::cluster::{Cluster, down};
-use crate::load::{TableLoad, restore_id};
+use crate::cluster::Cluster;
+use crate::coverage::Gaps;
+use crate::dependents::{self, Failures};
+use crate::load::{TableLoad, mark};
+use crate::preflight::{Consent, Plan, keyspaces, plan};
 use crate::repository::contents;
 use crate::schema;
+use crate::selection::Selection;
+use crate::session::{Session, first_marker, load_id, resumes, targets};
 use crate::source::Source;
+use crate::take::{ClusterSnapshot, time_id};
 
-const BUILD_INTERVAL: Duration = Duration::from_millis(250);
+/// Of the snapshot before a merge. With `lsm`, it can grow to the size of all data.
+const SNAPSHOT_TTL_DAYS: u32 = 3;
 
 pub(crate) struct RestoreOptions<'o> {
     pub(crate) rename: Option<&'o str>,
     pub(crate) replication: Option<&'o str>,
     pub(crate) merges: bool,
-    /// Then a truncated table keeps what was written since.
-    pub(crate) undoes: bool,
+    /// The statement that `--undo` has found, and its age.
+    pub(crate) undoes: Option<String>,
+    pub(crate) takes_snapshot: bool,
+    pub(crate) is_dry_run: bool,
     pub(crate) restores_roles: bool,
     /// Whether a keyspace or table that is created gets its permissions even without roles.
     pub(crate) grants_on_created: bool,
+    /// From [`import_limit`].
+    pub(crate) import_bytes: u64,
 }
 
-fn keyspaces(source: &Source) -> Names {
-    Names(source.catalog.keyspaces.keys().cloned().collect())
+/// The bytes of an import that all nodes take. Those that do not respond within `timeout` are absent from here on.
+pub(crate) async fn import_limit(
+    cluster: &Cluster<'_>,
+    members: &[Member],
+    timeout: Duration,
+) -> Result<u64, String> {
+    let responses = cluster
+        .on_each_within(timeout, members, Step::ImportLimit)
+        .await?;
+    let limits = cluster.responders::<u64>(responses)?;
+    Ok(limits
+        .into_iter()
+        .map(|(_, bytes)| bytes)
+        .min()
+        .unwrap_or(0))
 }
 
 pub(crate) async fn run(
@@ -32,140 +56,263 @@ pub(crate) async fn run(
     mut source: Source,
     options: &RestoreOptions<'_>,
 ) -> Result<String, String> {
+    let names =
+        |source: &Source| Vec::from_iter(source.catalog.tables.iter().map(SavedTable::full_name));
+    let saved_names = names(&source);
     if let Some(name) = options.rename {
         schema::rename(&mut source.catalog, name)?;
     }
     if let Some(map) = options.replication {
-        source
-            .catalog
-            .keyspaces
-            .values_mut()
-            .try_for_each(|keyspace| schema::set_replication(keyspace, map))?;
+        let mut keyspaces = source.catalog.keyspaces.values_mut();
+        keyspaces.try_for_each(|keyspace| schema::set_replication(keyspace, map))?;
     }
-    let checked = async {
-        check(cluster, &source, options).await?;
-        source.verify(cluster).await?;
-        // That may have taken hours.
-        check(cluster, &source, options).await
+    let is_undo = source.is_automatic && names(&source) == saved_names;
+    let undone = source.catalog.tables.iter().filter(|_| is_undo);
+    let undone = Vec::from_iter(undone.map(|table| (table.id, table.truncation)));
+    let mut report = Report {
+        cluster,
+        lines: options.is_dry_run.then(Vec::new),
     };
-    let before = checked
-        .await
-        .map_err(|why| format!("{why}\nNothing was changed."))?;
-    let restored = restore(cluster, &source, &before, options).await;
-    restored.map_err(|why| {
+    report.say(match &options.undoes {
+        Some(statement) => format!("undoing {statement}, from {}", source.name),
+        None => format!("restoring {}", source.name),
+    });
+    let live = cluster.describe(&keyspaces(&source)).await?;
+    let mut session = Session::find(cluster, &source, &live).await?;
+    let is_loaded = targets(&source, &live.catalog)
+        .is_some_and(|id| session.phase() == Some(&Phase::Loaded(id)));
+    let plan = if is_loaded {
+        report.say("an interrupted run has loaded all rows; only its end is left".to_owned());
+        None
+    } else {
+        let checked = check(&mut report, &mut source, options).await;
+        Some(checked.map_err(|why| format!("{}{why}\nNothing was changed.", report.text()))?)
+    };
+    if options.is_dry_run {
+        return Ok(format!(
+            "{}Dry run of {}: nothing was changed.",
+            report.text(),
+            contents(&source.catalog)
+        ));
+    }
+    let mut summary = format!("Restored {}: {}.", source.name, contents(&source.catalog));
+    let mut failures = Failures::new();
+    let restored = async {
+        if let Some(plan) = plan {
+            summary += &take_snapshot(cluster, &plan, options).await?;
+            failures = plan.unfit;
+            create(cluster, &source, &plan.live, &mut session, options).await?;
+            load(cluster, &source, options.import_bytes).await?;
+            dependents::restore(cluster, &source.catalog, &mut failures).await?;
+        } else {
+            dependents::warn_of_missing(cluster, &source.catalog, &live.catalog, &failures);
+        }
+        remove_markers(cluster, &source, &mut session).await?;
+        session.record(cluster, Phase::Ended(undone)).await
+    };
+    restored.await.map_err(|why| {
         format!(
             "{why}\nThe restore is incomplete; fix the cause, and repeat the command to resume it."
         )
     })?;
-    let is_empty = source
-        .catalog
-        .ranges()
-        .all(|range| range.chunks.as_ref().is_none_or(Vec::is_empty));
-    let hint = if options.undoes && is_empty {
-        "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot."
-    } else {
-        ""
-    };
-    Ok(format!(
-        "Restored {}: {}.{hint}",
-        source.name,
-        contents(&source.catalog)
+    let mut ranges = source.catalog.ranges();
+    if options.undoes.is_some()
+        && !is_loaded
+        && ranges.all(|range| range.chunks.as_ref().is_none_or(Vec::is_empty))
+    {
+        summary += "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot.";
+    }
+    for host in cluster.absent() {
+        summary += &format!(
+            "\nNode {} lacks the restored rows. When it is back, run `nodetool repair`; until then, reads below QUORUM can miss them.",
+            cluster.address(host)
+        );
+    }
+    if failures.is_empty() {
+        return Ok(summary);
+    }
+    let failures = String::from_iter(
+        failures
+            .iter()
+            .map(|(name, why)| format!("\n{name}: {why}")),
+    );
+    Err(format!(
+        "these views or indexes are missing or incomplete; all else is restored:{failures}\n{summary}"
     ))
 }
 
-/// Whether the tables and types that exist can take the rows.
-async fn check(
-    cluster: &Cluster<'_>,
-    source: &Source,
-    options: &RestoreOptions<'_>,
-) -> Result<Description, String> {
-    let live = cluster.describe(&keyspaces(source)).await?;
-    schema::check_types(&source.catalog, &live.catalog)?;
-    for saved in &source.catalog.tables {
-        let Some(target) = live.catalog.table(&saved.keyspace, &saved.name) else {
-            continue;
-        };
-        let name = saved.full_name();
-        ColumnMap::new(saved, target).map_err(|why| {
-            format!("cannot restore into {name}: {why}; use another name with --as")
-        })?;
-        let resumes = target
-            .restore
-            .is_some_and(|marker| marker.id == restore_id(source, saved, target));
-        let merges = options.merges || options.undoes && target.id == saved.id;
-        // Once totals are folded, a saved one would count twice, or one sum would replace the other.
-        let may_have_data = resumes || merges && !saved.has_counters();
-        if !may_have_data
-            && cluster
-                .on_all(&live.members, Step::HasData(target.id))
-                .await?
-                .contains(&true)
-        {
-            let remedy = if saved.has_counters() {
-                "counters cannot be merged, so use another name with --as"
-            } else {
-                "truncate it, use another name with --as, or add to it with --merge"
-            };
-            return Err(format!("{name} has rows or tombstones; {remedy}"));
-        }
-    }
-    Ok(live)
+/// What a restore is about to do: the output of a dry run, and otherwise its first messages.
+struct Report<'r> {
+    cluster: &'r Cluster<'r>,
+    lines: Option<Vec<String>>,
 }
 
-async fn restore(
+impl Report<'_> {
+    fn say(&mut self, line: String) {
+        match &mut self.lines {
+            Some(lines) => lines.push(line + "\n"),
+            None => self.cluster.progress.note(&line),
+        }
+    }
+
+    fn text(&self) -> String {
+        self.lines.as_deref().unwrap_or_default().concat()
+    }
+}
+
+/// Says what is at stake, and reads all rows.
+async fn check(
+    report: &mut Report<'_>,
+    source: &mut Source,
+    options: &RestoreOptions<'_>,
+) -> Result<Plan, String> {
+    let (cluster, consent) = (
+        report.cluster,
+        Consent {
+            merges: options.merges,
+            undoes: options.undoes.is_some(),
+        },
+    );
+    let lines = |plan: &Plan| {
+        let warnings = plan
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {warning}"));
+        Vec::from_iter(plan.actions.iter().cloned().chain(warnings))
+    };
+    let first = plan(cluster, source, &consent).await?;
+    let said = lines(&first);
+    said.iter().for_each(|line| report.say(line.clone()));
+    if options.restores_roles && !source.roles.is_empty() {
+        report.say("roles, service levels and permissions: add those that are missing".to_owned());
+    }
+    if options.takes_snapshot && !first.merged.is_empty() {
+        report.say(format!(
+            "first take a snapshot of {}",
+            first.merged.join(", ")
+        ));
+    }
+    source.verify(cluster).await?;
+    if options.is_dry_run {
+        return Ok(first);
+    }
+    // That may have taken hours.
+    let second = plan(cluster, source, &consent).await?;
+    lines(&second)
+        .into_iter()
+        .filter(|line| !said.contains(line))
+        .for_each(|line| report.say(line));
+    Ok(second)
+}
+
+/// A merge cannot be taken back otherwise. Returns a line for the summary.
+async fn take_snapshot(
+    cluster: &Cluster<'_>,
+    plan: &Plan,
+    options: &RestoreOptions<'_>,
+) -> Result<String, String> {
+    if plan.merged.is_empty() || !options.takes_snapshot {
+        return Ok(String::new());
+    }
+    let (tag, tables) = (
+        format!("before-restore-{}", time_id(plan.live.now)?),
+        plan.merged.join(", "),
+    );
+    cluster
+        .progress
+        .note(&format!("taking the snapshot `{tag}`"));
+    let snapshot = ClusterSnapshot {
+        cluster,
+        tag: tag.clone(),
+        ttl: SNAPSHOT_TTL_DAYS * 24 * 3_600,
+        selection: &Selection {
+            only: Names(plan.merged.clone()),
+            except: Vec::new(),
+        },
+        skips_down_nodes: true,
+    };
+    Ok(match snapshot.take().await {
+        Ok(_) => format!(
+            "\nFor {SNAPSHOT_TTL_DAYS} days, the snapshot `{tag}` has {tables} as before the merge."
+        ),
+        // A merge is also how a damaged table is mended, of which not every engine can take a snapshot.
+        Err(error) => {
+            cluster.warn(&format!("merging without a snapshot: {error}"));
+            format!("\nNo snapshot has {tables} as before the merge.")
+        }
+    })
+}
+
+/// Creates the keyspaces, types and tables that are missing, and restores roles and permissions.
+async fn create(
     cluster: &Cluster<'_>,
     source: &Source,
     before: &Description,
+    session: &mut Session,
     options: &RestoreOptions<'_>,
 ) -> Result<(), String> {
-    // Also waits for all nodes before anything changes.
-    let import_bytes = cluster
-        .on_all::<u64>(&before.members, Step::ImportLimit)
-        .await?
-        .into_iter()
-        .min()
-        .unwrap_or(0);
-    schema::create(cluster, &source.catalog, &before.catalog).await?;
+    let (saved, mut foreign) = (&source.catalog, before.catalog.clone());
+    // What an interrupted run has created may still lack its permissions.
+    if let Some(Phase::Creating(own)) = session.phase() {
+        foreign.keyspaces.retain(|name, _| !own.contains(name));
+    }
+    foreign.tables.retain(|table| {
+        let saved = saved.table(&table.keyspace, &table.name);
+        saved.is_none_or(|saved| table.restore != Some(first_marker(source, saved)))
+    });
+    let created = saved
+        .keyspaces
+        .keys()
+        .filter(|name| !foreign.keyspaces.contains_key(*name));
+    session
+        .record(cluster, Phase::Creating(created.cloned().collect()))
+        .await?;
+    for statement in schema::statements(saved, &before.catalog, |table| {
+        Some(first_marker(source, table))
+    }) {
+        statement
+            .run(cluster)
+            .await
+            .map_err(|error| statement.failure(&error.to_string()))?;
+    }
     if options.restores_roles {
         let statements = source
             .roles
             .iter()
-            .chain(schema::grants(&source.catalog, &Catalog::default()));
+            .chain(schema::grants(saved, &Catalog::default()));
         schema::restore_access(cluster, statements.collect(), before).await?;
     } else if options.grants_on_created {
-        schema::restore_access(
-            cluster,
-            schema::grants(&source.catalog, &before.catalog),
-            before,
-        )
-        .await?;
-        schema::warn_of_missing_grants(cluster, &source.catalog, &before.catalog);
+        schema::restore_access(cluster, schema::grants(saved, &foreign), before).await?;
+        schema::warn_of_missing_grants(cluster, saved, &foreign);
     }
+    Ok(())
+}
+
+async fn load(cluster: &Cluster<'_>, source: &Source, import_bytes: u64) -> Result<(), String> {
     let (live, mut loads) = (cluster.describe(&keyspaces(source)).await?, Vec::new());
     schema::check_types(&source.catalog, &live.catalog)?;
+    let absent = cluster.absent();
     for saved in &source.catalog.tables {
         let failed = |why: &str| format!("cannot restore into {}: {why}", saved.full_name());
         let target = live
             .catalog
             .table(&saved.keyspace, &saved.name)
             .ok_or_else(|| failed("it is a view, or was dropped"))?;
-        let (id, columns) = (
-            restore_id(source, saved, target),
-            ColumnMap::new(saved, target).map_err(|why| failed(&why))?,
-        );
         loads.push(TableLoad {
             cluster,
             source,
             saved,
             target,
-            id,
-            columns,
+            id: load_id(source, saved, target, &absent),
+            columns: ColumnMap::new(saved, target).map_err(|why| failed(&why))?,
             import_bytes,
+            absent: absent.len(),
+            gaps: Gaps::default(),
         });
     }
     // Clients may write to a table that waits its turn: it must keep their tombstones, and stay resumable.
     for load in &loads {
-        load.mark(Some(load.done_before())).await?;
+        load.mark(load.done_before()).await?;
     }
     cluster
         .progress
@@ -175,98 +322,37 @@ async fn restore(
             .await
             .map_err(|why| format!("{}: {why}", load.saved.full_name()))?;
     }
-    restore_dependents(cluster, source, &loads).await?;
-    for load in &loads {
-        load.mark(None).await?;
-    }
     Ok(())
 }
 
-/// Imports keep attached indexes right, but derive no view updates. So new views are built afterwards, and others are repaired.
-async fn restore_dependents(
+/// Each goes by a statement of its own, so the journals must say first that a table without one is complete.
+async fn remove_markers(
     cluster: &Cluster<'_>,
     source: &Source,
-    loads: &[TableLoad<'_>],
+    session: &mut Session,
 ) -> Result<(), String> {
-    let names = Names(
-        source
-            .catalog
-            .tables
-            .iter()
-            .map(|table| table.full_name())
-            .collect(),
-    );
-    if names.0.is_empty() {
-        return Ok(());
-    }
-    let loaded = cluster.describe(&names).await?.catalog;
-    // The original table has those that its owner wants now.
-    let copies = loads.iter().filter(|load| load.target.id != load.saved.id);
-    let wanted = Vec::from_iter(copies.flat_map(|load| {
-        load.saved
-            .dependents
-            .iter()
-            .map(|dependent| (load.saved, dependent))
-    }));
-    for (_, dependent) in &wanted {
-        cluster
-            .execute(dependent.create.clone())
-            .await
-            .map_err(|error| format!("cannot create {}: {error}", dependent.name))?;
-    }
-    let built = await_builds(cluster, &names).await?;
-    for (table, dependent) in wanted {
-        let now = built.table(&table.keyspace, &table.name);
-        if now.is_none_or(|now| now.dependents.iter().all(|one| one.name != dependent.name)) {
-            cluster.warn(&format!(
-                "{} was not created on {}: its name is taken, or an equal index exists",
-                dependent.name,
-                table.full_name()
-            ));
-        }
-    }
-    for table in &loaded.tables {
-        for view in table
-            .dependents
-            .iter()
-            .filter_map(|dependent| dependent.view.as_ref())
-        {
-            cluster
-                .progress
-                .note(&format!("repairing the view {}.{view}", table.keyspace));
-            if let left @ 1.. = cluster.repair_view(&table.keyspace, view).await? {
+    let live = cluster.describe(&keyspaces(source)).await?.catalog;
+    let loaded = targets(source, &live).map(Phase::Loaded);
+    let is_recorded = loaded.is_some() && session.phase() == loaded.as_ref();
+    let mut marked = Vec::new();
+    for saved in &source.catalog.tables {
+        let target = live.table(&saved.keyspace, &saved.name);
+        match target.filter(|target| resumes(source, saved, target)) {
+            Some(target) => marked.push(target),
+            None if is_recorded => {}
+            None => {
                 return Err(format!(
-                    "{left} rows of {}.{view} cannot be repaired; drop it, and create it again afterwards",
-                    table.keyspace
+                    "{} was dropped or truncated, or its comment was changed, which ends its restore",
+                    saved.full_name()
                 ));
             }
         }
     }
-    Ok(())
-}
-
-async fn await_builds(cluster: &Cluster<'_>, names: &Names) -> Result<Catalog, StepError> {
-    let look = async || {
-        let live = cluster.describe(names).await?;
-        let building = live
-            .catalog
-            .tables
-            .iter()
-            .flat_map(|table| &table.dependents)
-            .filter(|one| one.is_building)
-            .count();
-        match down(&live.members).first() {
-            Some(node) if building > 0 => Err(StepError::Transient(format!(
-                "node {node} is down, and views are not built yet"
-            ))),
-            Some(_) | None => Ok((building, live.catalog)),
-        }
-    };
-    loop {
-        match cluster.retry(&look).await? {
-            (0, catalog) => return Ok(catalog),
-            (building, _) => cluster.progress.begin("views to build", building),
-        }
-        tokio::time::sleep(BUILD_INTERVAL).await;
+    if let Some(loaded) = loaded.filter(|_| !is_recorded) {
+        session.record(cluster, loaded).await?;
     }
+    for target in marked {
+        mark(cluster, target, None).await?;
+    }
+    Ok(())
 }

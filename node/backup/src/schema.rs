@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use cql_types::quoted;
-use node_snapshot::{Catalog, Description, SavedKeyspace, SavedTable, Step, StepError};
+use node_snapshot::{
+    Catalog, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
+};
 
 use crate::cluster::Cluster;
 
@@ -100,6 +102,26 @@ pub(crate) fn set_replication(keyspace: &mut SavedKeyspace, map: &str) -> Result
     Ok(())
 }
 
+/// The map of a statement of DESCRIBE.
+pub(crate) fn replication(keyspace: &SavedKeyspace) -> &str {
+    let rest = keyspace
+        .create
+        .split_once("replication = ")
+        .map(|(_, rest)| rest);
+    let map = rest.and_then(|rest| rest.rsplit_once("AND durable_writes"));
+    map.map_or("", |(map, _)| map.trim())
+}
+
+pub(crate) fn is_strongly_consistent(keyspace: &SavedKeyspace) -> bool {
+    keyspace.create.ends_with(" AND consistency = 'global';")
+}
+
+/// The option that gives a table its comment and a marker.
+pub(crate) fn comment_option(table: &SavedTable, marker: Option<RestoreMarker>) -> String {
+    let marker = marker.map(|marker| marker.to_string()).unwrap_or_default();
+    format!("comment = '{}{marker}'", table.comment.replace('\'', "''"))
+}
+
 /// Values are not converted, so a type that exists must encode them alike. Either may have more added fields.
 pub(crate) fn check_types(saved: &Catalog, live: &Catalog) -> Result<(), String> {
     for (name, keyspace) in &saved.keyspaces {
@@ -119,35 +141,71 @@ pub(crate) fn check_types(saved: &Catalog, live: &Catalog) -> Result<(), String>
     Ok(())
 }
 
-/// Creates the keyspaces, types and tables that are missing.
-pub(crate) async fn create(
-    cluster: &Cluster<'_>,
+/// A statement that creates something.
+pub(crate) struct Statement {
+    /// `keyspace k`, `table k.t` and so on.
+    pub(crate) subject: String,
+    text: String,
+    /// With the saved column numbers, if none was dropped, rows need no decoding.
+    column_order: Vec<String>,
+}
+
+impl Statement {
+    const fn new(subject: String, text: String) -> Self {
+        Self {
+            subject,
+            text,
+            column_order: Vec::new(),
+        }
+    }
+
+    /// The error for the operator.
+    pub(crate) fn failure(&self, why: &str) -> String {
+        let remedy = if self.text.starts_with("CREATE KEYSPACE") {
+            "\nTo choose another replication, use --replication."
+        } else {
+            ""
+        };
+        format!("cannot create {}: {why}{remedy}", self.subject)
+    }
+
+    pub(crate) async fn run(&self, cluster: &Cluster<'_>) -> Result<(), StepError> {
+        let step = Step::Execute {
+            statement: self.text.clone(),
+            column_order: self.column_order.clone(),
+        };
+        let warnings: Vec<String> = cluster.step(step).await?;
+        warnings.iter().for_each(|warning| cluster.warn(warning));
+        Ok(())
+    }
+}
+
+/// Those for the keyspaces, types and tables that are missing. A table begins with its `marker`.
+pub(crate) fn statements(
     saved: &Catalog,
     live: &Catalog,
-) -> Result<(), String> {
+    marker: impl Fn(&SavedTable) -> Option<RestoreMarker>,
+) -> Vec<Statement> {
     let field = |(name, ty): &(String, String)| format!("{} {ty}", quoted(name));
+    let mut all = Vec::new();
     for (name, keyspace) in &saved.keyspaces {
         if !live.keyspaces.contains_key(name) {
-            let created = cluster.execute(keyspace.create.clone()).await;
-            let warnings = created.map_err(|error| format!("cannot create keyspace {name}: {error}\nTo choose another replication, use --replication."))?;
-            warnings.iter().for_each(|warning| cluster.warn(warning));
+            all.push(Statement::new(
+                format!("keyspace {name}"),
+                keyspace.create.clone(),
+            ));
         }
         for one in &keyspace.types {
-            let (name, fields) = (
+            let (subject, name) = (
+                format!("type {name}.{}", one.name),
                 qualified(name, &one.name),
-                Vec::from_iter(one.fields.iter().map(field)),
             );
-            cluster
-                .execute(format!("CREATE TYPE {name} ({})", fields.join(", ")))
-                .await?;
-            for added in &one.added {
-                cluster
-                    .execute(format!(
-                        "ALTER TYPE {name} ADD IF NOT EXISTS {}",
-                        field(added)
-                    ))
-                    .await?;
-            }
+            let fields = Vec::from_iter(one.fields.iter().map(field)).join(", ");
+            let added = one.added.iter();
+            let added =
+                added.map(|added| format!("ALTER TYPE {name} ADD IF NOT EXISTS {}", field(added)));
+            let texts = std::iter::once(format!("CREATE TYPE {name} ({fields})")).chain(added);
+            all.extend(texts.map(|text| Statement::new(subject.clone(), text)));
         }
     }
     for table in saved
@@ -155,29 +213,52 @@ pub(crate) async fn create(
         .iter()
         .filter(|table| live.table(&table.keyspace, &table.name).is_none())
     {
-        create_table(cluster, table)
-            .await
-            .map_err(|error| format!("cannot create {}: {error}", table.full_name()))?;
+        let mut columns = Vec::from_iter(&table.columns);
+        columns.sort_by_key(|column| column.number);
+        let [old, new] = [table.restore, marker(table)]
+            .map(|marker| format!("\n    AND {}\n", comment_option(table, marker)));
+        // Only the name of a column could have the same text, and it comes earlier.
+        let parts = table.create.rsplit_once(&old);
+        all.push(Statement {
+            subject: format!("table {}", table.full_name()),
+            text: parts.map_or_else(
+                || table.create.clone(),
+                |(before, after)| [before, &new, after].concat(),
+            ),
+            column_order: columns.iter().map(|column| column.name.clone()).collect(),
+        });
     }
-    Ok(())
+    all
 }
 
-/// With the saved column numbers, if none was dropped: then rows need no decoding.
-async fn create_table(cluster: &Cluster<'_>, table: &SavedTable) -> Result<(), StepError> {
-    let mut columns = Vec::from_iter(&table.columns);
-    columns.sort_by_key(|column| column.number);
-    let column_order = columns.iter().map(|column| column.name.clone()).collect();
-    let (warnings, _) = cluster
-        .step::<Vec<String>>(
-            Step::Execute {
-                statement: table.create.clone(),
-                column_order,
-            },
-            Vec::new(),
+/// Those for the indexes and views of a table. Their subjects are `KEYSPACE.NAME`.
+pub(crate) fn dependent_statements(table: &SavedTable) -> impl Iterator<Item = Statement> {
+    table.dependents.iter().map(|dependent| {
+        Statement::new(
+            format!("{}.{}", table.keyspace, dependent.name),
+            dependent.create.clone(),
         )
-        .await?;
-    warnings.iter().for_each(|warning| cluster.warn(warning));
-    Ok(())
+    })
+}
+
+/// The statements that would fail, and why. Nothing changes.
+pub(crate) async fn failures<'s>(
+    cluster: &Cluster<'_>,
+    statements: &'s [Statement],
+    is_from_scratch: bool,
+) -> Result<Vec<(&'s Statement, String)>, StepError> {
+    let step = Step::Plan {
+        statements: statements
+            .iter()
+            .map(|statement| statement.text.clone())
+            .collect(),
+        is_from_scratch,
+    };
+    let errors: Vec<Option<String>> = cluster.step(step).await?;
+    let both = statements.iter().zip(errors);
+    Ok(both
+        .filter_map(|(statement, why)| Some((statement, why?)))
+        .collect())
 }
 
 /// The permissions on the keyspaces and tables that `except` lacks.

@@ -5,59 +5,95 @@
 
 use std::collections::BTreeSet;
 
-use node_snapshot::{Catalog, KeptTable, Manifest, Member, Names, Step};
+use node_snapshot::{Catalog, Id, KeptTable, Manifest, Member, Names, Step};
 
 use crate::cluster::Cluster;
 
-/// The tag, by default that of the last DROP or TRUNCATE of something named, and the manifests, with the newest schema last.
-pub(crate) async fn find(
+/// A table between two truncations: its ID and the earlier one.
+pub(crate) type Incarnation = (Id, i64);
+
+/// A snapshot on the nodes that have it.
+pub(crate) struct Found {
+    pub(crate) tag: String,
+    /// The newest schema comes last.
+    pub(crate) manifests: Vec<Manifest>,
+    pub(crate) is_automatic: bool,
+}
+
+/// The named tables in the snapshots of DROP and TRUNCATE, each with its node, the oldest first.
+pub(crate) async fn kept(
     cluster: &Cluster<'_>,
-    tag: Option<&str>,
+    members: &[Member],
     names: &Names,
-) -> Result<(String, Vec<Manifest>), String> {
-    let members = cluster.describe(names).await?.members;
-    let kept: Vec<Vec<KeptTable>> = cluster
-        .on_all(&members, Step::FindAutomatic(names.clone()))
-        .await?;
-    let mut kept = Vec::from_iter(kept.into_iter().flatten());
-    kept.sort_by_key(|one| one.created_at);
-    let (tag, candidates) = match tag {
-        Some(tag) => (tag, Vec::from_iter(&kept)),
-        None => {
-            let mut seen = BTreeSet::new();
-            let earliest = Vec::from_iter(kept.iter().filter(|one| seen.insert(one.incarnation)));
-            let last = earliest.last().copied().ok_or_else(|| {
-                format!(
-                    "no node has an automatic snapshot of `{}`: it has expired or was cleared, or auto_snapshot was off; see `nodetool listsnapshots`. Views and indexes have none: create them again",
-                    names.0.concat()
-                )
-            })?;
-            (last.tag.as_str(), earliest)
-        }
-    };
-    let tagged = candidates.into_iter().filter(|one| one.tag == tag);
-    let wanted = BTreeSet::from_iter(tagged.map(|one| one.incarnation));
-    let mut found = Vec::new();
-    if wanted.is_empty() {
-        found = manifests(cluster, &members, tag).await?;
-        found.sort_by_key(|manifest| manifest.created_at);
+) -> Result<Vec<(Id, KeptTable)>, String> {
+    let mut kept = Vec::new();
+    for (member, tables) in cluster
+        .on_present::<Vec<KeptTable>>(members, Step::FindAutomatic(names.clone()))
+        .await?
+    {
+        kept.extend(tables.into_iter().map(|table| (member.host, table)));
     }
-    let copies = kept.iter().filter(|one| wanted.contains(&one.incarnation));
-    let tags = BTreeSet::from_iter(copies.map(|one| (one.created_at, one.tag.as_str())));
+    kept.sort_by_key(|(_, table)| table.created_at);
+    Ok(kept)
+}
+
+pub(crate) async fn by_tag(
+    cluster: &Cluster<'_>,
+    members: &[Member],
+    tag: &str,
+    names: &Names,
+) -> Result<Found, String> {
+    let kept = kept(cluster, members, names).await?;
+    let tagged = kept.iter().filter(|(_, one)| one.tag == tag);
+    let wanted = BTreeSet::from_iter(tagged.map(|(_, one)| one.incarnation));
+    if !wanted.is_empty() {
+        return automatic(cluster, members, &kept, tag, &wanted).await;
+    }
+    let mut manifests = manifests(cluster, members, tag).await?;
+    manifests.sort_by_key(|manifest| manifest.created_at);
+    warn_of_missing(cluster, members, tag, &manifests);
+    Ok(Found {
+        tag: tag.to_owned(),
+        manifests,
+        is_automatic: false,
+    })
+}
+
+/// The snapshots of these tables, under whatever tags the nodes have them.
+pub(crate) async fn automatic(
+    cluster: &Cluster<'_>,
+    members: &[Member],
+    kept: &[(Id, KeptTable)],
+    tag: &str,
+    wanted: &BTreeSet<Incarnation>,
+) -> Result<Found, String> {
+    let copies = kept
+        .iter()
+        .filter(|(_, one)| wanted.contains(&one.incarnation));
+    let tags = BTreeSet::from_iter(copies.map(|(_, one)| (one.created_at, one.tag.as_str())));
+    let mut found = Vec::new();
     for (_, tag) in tags.into_iter().rev() {
-        for mut manifest in manifests(cluster, &members, tag).await? {
+        for mut manifest in manifests(cluster, members, tag).await? {
             let Catalog { keyspaces, tables } = &mut manifest.catalog;
             tables.retain(|table| wanted.contains(&(table.id, table.truncation)));
             keyspaces.retain(|name, _| tables.iter().any(|table| table.keyspace == *name));
             found.push(manifest);
         }
     }
+    warn_of_missing(cluster, members, tag, &found);
+    Ok(Found {
+        tag: tag.to_owned(),
+        manifests: found,
+        is_automatic: true,
+    })
+}
+
+fn warn_of_missing(cluster: &Cluster<'_>, members: &[Member], tag: &str, found: &[Manifest]) {
     if found.len() < members.len() {
         cluster.warn(&format!(
             "only {} of {} nodes have the snapshot `{tag}`; writes and deletes that only the others had are missing", found.len(), members.len()
         ));
     }
-    Ok((tag.to_owned(), found))
 }
 
 async fn manifests(
@@ -65,8 +101,10 @@ async fn manifests(
     members: &[Member],
     tag: &str,
 ) -> Result<Vec<Manifest>, String> {
-    let found: Vec<Option<Manifest>> = cluster.on_all(members, Step::Find(tag.to_owned())).await?;
-    let found = Vec::from_iter(found.into_iter().flatten());
+    let found = cluster
+        .on_present::<Option<Manifest>>(members, Step::Find(tag.to_owned()))
+        .await?;
+    let found = Vec::from_iter(found.into_iter().filter_map(|(_, manifest)| manifest));
     if found.is_empty() {
         return Err(format!(
             "no node has the snapshot `{tag}`; see `nodetool listsnapshots`"

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_snapshot::{Catalog, Chunk, Id, Names, SavedRange, SavedTable, covers};
+use node_snapshot::{Catalog, Chunk, Id, SavedRange, SavedTable, StepError, covers};
 
-use crate::cluster::{Cluster, EXPORTS_AT_ONCE};
-use crate::repository::Repository;
-use crate::snapshots;
+use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
+use crate::coverage::Gaps;
+use crate::repository::{PROBLEMS_MAX, Repository, damage};
+use crate::selection::Selection;
+use crate::snapshots::Found;
 
 const READS_AHEAD: usize = 4;
 
@@ -29,6 +31,8 @@ fn tag_of<'t>(tags: &'t Tags, table: Id, range: &SavedRange) -> &'t str {
 pub(crate) struct Source {
     /// `backup ID` or `snapshot TAG`.
     pub(crate) name: String,
+    /// Whether it is the snapshot of a DROP or TRUNCATE, whose tag depends on the nodes that are asked.
+    pub(crate) is_automatic: bool,
     pub(crate) catalog: Catalog,
     pub(crate) roles: Vec<String>,
     origin: Origin,
@@ -38,11 +42,12 @@ impl Source {
     fn new(
         name: String,
         mut catalog: Catalog,
-        names: &Names,
+        selection: &Selection,
         origin: Origin,
     ) -> Result<Self, String> {
-        catalog
-            .select(names)
+        let names = &selection.only;
+        selection
+            .apply(&mut catalog)
             .map_err(|why| format!("{name}: {why}"))?;
         for (name, keyspace) in &mut catalog.keyspaces {
             if !names.0.is_empty() && !names.0.contains(name) {
@@ -58,7 +63,7 @@ impl Source {
             table.ranges.sort_by_key(|range| range.first);
             if matches!(origin, Origin::Snapshot(_)) && !covers(&table.ranges, i64::MIN, i64::MAX) {
                 return Err(format!(
-                    "{name} lacks tablets of {}: it was not taken on all nodes, or some have cleared it or left",
+                    "{name} lacks tablets of {}: it was not taken on all nodes, or some have cleared it, are down or have left; --except leaves the table out",
                     table.full_name()
                 ));
             }
@@ -67,6 +72,7 @@ impl Source {
         }
         Ok(Self {
             name,
+            is_automatic: false,
             catalog,
             roles: Vec::new(),
             origin,
@@ -76,13 +82,13 @@ impl Source {
     pub(crate) async fn backup(
         repository: Repository,
         id: Option<&str>,
-        names: &Names,
+        selection: &Selection,
     ) -> Result<Self, String> {
         let backup = repository.backup(id).await?;
         let source = Self::new(
             format!("backup {}", backup.id),
             backup.catalog,
-            names,
+            selection,
             Origin::Backup(repository),
         )?;
         Ok(Self {
@@ -91,17 +97,17 @@ impl Source {
         })
     }
 
-    /// Without a tag, the newest automatic snapshot with something that is named.
-    pub(crate) async fn snapshot(
-        cluster: &Cluster<'_>,
-        tag: Option<&str>,
-        names: &Names,
-    ) -> Result<Self, String> {
-        let (tag, found) = snapshots::find(cluster, tag, names).await?;
+    pub(crate) fn snapshot(found: Found, selection: &Selection) -> Result<Self, String> {
+        let Found {
+            tag,
+            manifests,
+            is_automatic,
+        } = found;
+        let names = &selection.only;
         let mut tags = Tags::new();
         // The last schema stays: it knows all columns.
         let (mut keyspaces, mut tables) = (BTreeMap::new(), BTreeMap::<_, SavedTable>::new());
-        for manifest in found {
+        for manifest in manifests {
             let catalog = manifest.catalog;
             keyspaces.extend(catalog.keyspaces);
             for mut table in catalog
@@ -113,7 +119,9 @@ impl Source {
                     tags.insert((table.id, range.host), manifest.tag.clone());
                 }
                 if let Some(older) = tables.remove(&table.full_name()) {
-                    if (older.id, older.truncation) != (table.id, table.truncation) {
+                    if (older.id, older.truncation) != (table.id, table.truncation)
+                        && !selection.excepts(&table)
+                    {
                         return Err(format!(
                             "{} was dropped or truncated between the nodes' snapshots `{tag}`; clear those that you do not want",
                             table.full_name()
@@ -128,47 +136,92 @@ impl Source {
             keyspaces,
             tables: tables.into_values().collect(),
         };
-        Self::new(
+        let source = Self::new(
             format!("snapshot {tag}"),
             catalog,
-            names,
+            selection,
             Origin::Snapshot(tags),
-        )
+        )?;
+        Ok(Self {
+            is_automatic,
+            ..source
+        })
     }
 
-    /// Reads everything once. Afterwards each range lists its chunks.
+    /// Reads everything once. Afterwards each range lists its chunks, and those that cannot be read are gone.
     pub(crate) async fn verify(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
-        let tags = match &self.origin {
-            Origin::Backup(repository) => {
-                return repository
-                    .verify(&self.catalog, false, &cluster.progress)
-                    .await;
-            }
-            Origin::Snapshot(tags) => tags,
-        };
-        cluster
-            .progress
-            .begin("ranges to verify", self.catalog.ranges().count());
-        let ranges = self
-            .catalog
-            .tables
-            .iter_mut()
-            .flat_map(|table| table.ranges.iter_mut().zip(std::iter::repeat(table.id)));
-        let list = async |(range, table): (&mut SavedRange, Id)| {
-            let tag = tag_of(tags, table, range);
-            range.chunks = Some(
+        let gaps = Gaps::default();
+        match &self.origin {
+            Origin::Backup(repository) => self.verify_files(cluster, repository, &gaps).await?,
+            Origin::Snapshot(tags) => {
                 cluster
-                    .export((tag, table, range), |_| None, async |_| Ok(()))
-                    .await?,
-            );
-            cluster.progress.advance(1, 0);
-            Ok(())
-        };
-        stream::iter(ranges)
-            .map(list)
-            .buffer_unordered(EXPORTS_AT_ONCE)
-            .try_collect()
-            .await
+                    .progress
+                    .begin("ranges to verify", self.catalog.ranges().count());
+                let tables = self.catalog.tables.iter();
+                let ranges = tables.flat_map(|table| std::iter::repeat(table).zip(&table.ranges));
+                let list = async |(table, range): (&SavedTable, &SavedRange)| {
+                    let tag = tag_of(tags, table.id, range);
+                    let listed = cluster
+                        .export((tag, table.id, range), |_| None, async |_| Ok(()))
+                        .await;
+                    cluster.progress.advance(1, 0);
+                    match listed {
+                        Ok(chunks) => Ok(Some(((table.id, range.host, range.first), chunks))),
+                        Err(error) => gaps.add_unread(cluster, table, range, error).map(|()| None),
+                    }
+                };
+                let listed = stream::iter(ranges)
+                    .map(list)
+                    .buffer_unordered(EXPORTS_AT_ONCE);
+                let listed: Vec<_> = listed.try_collect().await?;
+                let mut listed = BTreeMap::from_iter(listed.into_iter().flatten());
+                for table in &mut self.catalog.tables {
+                    for range in &mut table.ranges {
+                        range.chunks = listed.remove(&(table.id, range.host, range.first));
+                    }
+                }
+            }
+        }
+        let hosts = gaps.remove_from(&mut self.catalog);
+        for host in hosts
+            .into_iter()
+            .filter(|host| self.is_automatic && !cluster.is_absent(*host))
+        {
+            cluster.warn(&format!(
+                "no repair mends a snapshot; if that of node {} is damaged, remove it with `nodetool clearsnapshot` after the restore",
+                cluster.address(host)
+            ));
+        }
+        Ok(())
+    }
+
+    async fn verify_files(
+        &self,
+        cluster: &Cluster<'_>,
+        repository: &Repository,
+        gaps: &Gaps,
+    ) -> Result<(), String> {
+        let bad = repository
+            .bad_chunks(&self.catalog, false, &cluster.progress)
+            .await;
+        if bad.len() >= PROBLEMS_MAX {
+            return Err(damage(&bad));
+        }
+        for table in &self.catalog.tables {
+            for range in &table.ranges {
+                if let Some(why) = range
+                    .chunks
+                    .iter()
+                    .flatten()
+                    .find_map(|chunk| bad.get(chunk))
+                {
+                    let error = ReadError::Replica(StepError::Permanent(why.clone()));
+                    gaps.add_unread(cluster, table, range, error)
+                        .map_err(|_| damage(&bad))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Gives the chunks of a range to `take`, in their order.
@@ -178,7 +231,7 @@ impl Source {
         table: Id,
         range: &SavedRange,
         mut take: impl AsyncFnMut(Chunk) -> Result<(), String>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ReadError> {
         match &self.origin {
             Origin::Snapshot(tags) => cluster
                 .export(

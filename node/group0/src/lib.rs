@@ -87,7 +87,7 @@ pub use node_topology::{NodeOperation, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
 pub use reports::Reports;
 pub use request::{Author, ChangeOutcome, MigrationStep};
-pub use retention::Retention;
+pub use retention::{Retention, is_partial_snapshot};
 pub use rows::raft::committed_terms;
 pub use start::{new_host_id, start};
 pub use task::{Group0Deps, Group0Task, Outbox, PeerTransport};

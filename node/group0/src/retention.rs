@@ -10,6 +10,7 @@ use node_cluster::ClusterState;
 use node_env::Reader;
 use node_local::LocalFrame;
 
+use crate::rows::markers::required_snapshot_index;
 use crate::state_machine::spaces::DeadSpace;
 
 /// Keeps data that would otherwise be discarded or purged.
@@ -26,6 +27,12 @@ pub trait Retention {
 
     /// The spaces that must not be discarded.
     fn kept(&self) -> Reader<BTreeSet<Space>>;
+}
+
+/// Whether a frame leaves the group 0 tables incomplete, because the rest of a Raft snapshot follows.
+#[must_use]
+pub fn is_partial_snapshot(frame: &LocalFrame) -> bool {
+    !matches!(required_snapshot_index(frame.system_cache()), Ok(None))
 }
 
 /// Dead ranges whose discard waits.

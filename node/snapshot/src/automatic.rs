@@ -17,6 +17,7 @@ use system_tables::types::SpaceState;
 
 use crate::catalog::{Catalog, Names, local_ranges};
 use crate::error::StepError;
+use crate::losses::Recorder;
 use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
 use crate::marker::RestoreMarker;
 use crate::store::Snapshots;
@@ -29,6 +30,7 @@ pub struct AutoSnapshots {
     snapshots: Arc<Snapshots>,
     ttl: Box<dyn Fn() -> Option<u32>>,
     pins: RefCell<BTreeMap<TableId, Vec<WatermarkPin>>>,
+    recorder: Recorder,
 }
 
 impl AutoSnapshots {
@@ -39,6 +41,7 @@ impl AutoSnapshots {
             snapshots,
             ttl,
             pins: RefCell::default(),
+            recorder: Recorder::default(),
         }
     }
 
@@ -107,6 +110,9 @@ impl Retention for AutoSnapshots {
         frame: &'a LocalFrame,
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
+            self.recorder
+                .record(&self.snapshots, before, frame, &*self.ttl)
+                .await;
             let Some(manifest) = self.manifest(before, frame).map(Arc::new) else {
                 return;
             };

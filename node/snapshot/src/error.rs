@@ -16,7 +16,22 @@ pub enum StepError {
     Permanent(String),
 }
 
+/// A variant of its own would be unknown to the previous release.
+const STALLED: &str = "gave up waiting for ";
+
 impl StepError {
+    /// A wait that has made no progress for so many seconds.
+    #[must_use]
+    pub fn stall(what: &str, seconds: u32) -> Self {
+        Self::Transient(format!("{STALLED}{what} after {seconds} s"))
+    }
+
+    /// Whether it is such a wait, which has used up the time for retries.
+    #[must_use]
+    pub fn is_stall(&self) -> bool {
+        matches!(self, Self::Transient(why) if why.contains(STALLED))
+    }
+
     /// Says where it has happened.
     #[must_use]
     pub fn context(mut self, place: &str) -> Self {

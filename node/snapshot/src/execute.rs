@@ -1,8 +1,8 @@
 //! Runs the statements by which a restore creates schema and roles.
 
 use cql_plan::{PreparedKind, prepare};
-use cql_schema::Change;
-use cql_syntax::parse_statement;
+use cql_schema::{Change, Schema};
+use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, operator_login};
 use node_cluster::ClusterState;
 use node_group0::{Author, Group0Error, Group0Handle, recovery};
@@ -18,16 +18,8 @@ pub(crate) async fn execute(
     text: &str,
     column_order: &[String],
 ) -> Result<Vec<String>, StepError> {
-    // Neither errors nor the history of group 0 may quote a password hash.
-    let statement = parse_statement(text).map_err(|_| {
-        StepError::Permanent(format!(
-            "invalid syntax in `{}`",
-            cql_syntax::without_passwords(text)
-        ))
-    })?;
+    let statement = parse(text)?;
     let description = format!("restore: {}", statement.kind.verb());
-    let refused =
-        || StepError::Permanent(format!("a restore runs no such {}", statement.kind.verb()));
     let outcome = if statement.kind.is_about_access() {
         check_access_can_change(state)?;
         match node_auth::plan(&statement.kind, None)? {
@@ -38,15 +30,12 @@ pub(crate) async fn execute(
                     .change_access(&change, login.as_ref(), &description)
                     .await
             }
-            AccessStatement::Change(_) | AccessStatement::List(_) => return Err(refused()),
+            AccessStatement::Change(_) | AccessStatement::List(_) => {
+                return Err(refused(&statement));
+            }
         }
     } else {
-        let prepared = prepare(&statement, &state.schema, None)
-            .map_err(|error| StepError::Permanent(error.to_string()))?;
-        let PreparedKind::Schema(change) = prepared.kind else {
-            return Err(refused());
-        };
-        let change = repeatable(change, column_order).ok_or_else(refused)?;
+        let change = schema_change(&statement, &state.schema, column_order)?;
         group0
             .change_schema(change, Author::default(), &description)
             .await
@@ -66,6 +55,34 @@ pub(crate) async fn execute(
             StepError::Permanent(error.to_string())
         }
     })
+}
+
+/// Neither errors nor the history of group 0 may quote a password hash.
+pub(crate) fn parse(text: &str) -> Result<Statement, StepError> {
+    parse_statement(text).map_err(|_| {
+        StepError::Permanent(format!(
+            "invalid syntax in `{}`",
+            cql_syntax::without_passwords(text)
+        ))
+    })
+}
+
+fn refused(statement: &Statement) -> StepError {
+    StepError::Permanent(format!("a restore runs no such {}", statement.kind.verb()))
+}
+
+/// The change that a restore makes for a statement.
+pub(crate) fn schema_change(
+    statement: &Statement,
+    schema: &Schema,
+    column_order: &[String],
+) -> Result<Change, StepError> {
+    let prepared = prepare(statement, schema, None)
+        .map_err(|error| StepError::Permanent(error.to_string()))?;
+    let PreparedKind::Schema(change) = prepared.kind else {
+        return Err(refused(statement));
+    };
+    repeatable(change, column_order).ok_or_else(|| refused(statement))
 }
 
 /// Group 0 would call the statement invalid, and the restore would skip it like a conflict.
@@ -95,7 +112,11 @@ fn repeatable(mut change: Change, column_order: &[String]) -> Option<Change> {
             });
         }
         Change::CreateIndex(create) => create.if_not_exists = true,
-        Change::CreateView(create) => create.if_not_exists = true,
+        Change::CreateView(create) => {
+            create.if_not_exists = true;
+            // A `SELECT *` view does not gain the static columns that were added after it.
+            create.columns.get_or_insert_default();
+        }
         Change::AlterTable(alter)
             if matches!(alter.action, cql_schema::AlterTableAction::With { .. }) => {}
         Change::AlterType(_) => {}

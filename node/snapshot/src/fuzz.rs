@@ -1,4 +1,4 @@
-//! The fuzz target of chunks, manifests and steps.
+//! The fuzz target of chunks, manifests, journals and steps.
 
 use bytes::Bytes;
 use cql_types::Token;
@@ -6,9 +6,10 @@ use cql_types::Token;
 use crate::chunk::Chunk;
 use crate::columns::ColumnMap;
 use crate::format::decode_document;
+use crate::journal::Journal;
 use crate::manifest::Manifest;
 use crate::marker::RestoreMarker;
-use crate::step::{Message, Request};
+use crate::step::{LimitedRequest, Message};
 
 /// Reads any bytes as each of them, also behind a valid checksum. Rows that are accepted must survive renumbering and encoding.
 ///
@@ -16,9 +17,10 @@ use crate::step::{Message, Request};
 /// If they do not.
 pub fn backup(bytes: &[u8]) {
     let shared = Bytes::copy_from_slice(bytes);
-    drop(Message::<Request>::decode(shared.clone()));
+    drop(Message::<LimitedRequest>::decode(shared.clone()));
     drop(decode_document::<Manifest>(bytes));
-    drop(serde_json::from_slice::<Request>(bytes));
+    drop(serde_json::from_slice::<LimitedRequest>(bytes));
+    drop(serde_json::from_slice::<Journal>(bytes));
     RestoreMarker::split(&String::from_utf8_lossy(bytes));
     let columns = ColumnMap {
         numbers: [(0, 2), (1, 0)].into(),

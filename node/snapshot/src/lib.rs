@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The commands drive everything, and only they touch the backup's storage. Every [`Step`] can be repeated, and a node keeps
-//! nothing between steps but its snapshots, so any process may be killed at any time.
+//! nothing between steps but its snapshots and its [`Journal`], so any process may be killed at any time.
 //!
 //! # Cost
 //! A node works on two exports or imports at a time, on offload threads and the flush worker.
@@ -21,11 +21,16 @@ mod format;
 #[doc(hidden)]
 pub mod fuzz;
 mod import;
+mod journal;
+mod losses;
 mod manifest;
 mod marker;
+mod patience;
+mod plan;
 mod reader;
 mod router;
 mod service;
+mod settle;
 mod step;
 mod store;
 mod take;
@@ -40,12 +45,15 @@ pub use chunk::{Chunk, ChunkInfo};
 pub use columns::ColumnMap;
 pub use error::StepError;
 pub use format::{FormatError, Id, decode_document, encode_document};
+pub use journal::{JOURNAL_FEATURE, Journal, Loss, LossKind, Phase, RestoreRecord, Statement};
 pub use manifest::{Content, Manifest};
 pub use marker::RestoreMarker;
 pub use router::route;
-pub use service::{BackupService, Settlement};
+pub use service::BackupService;
+pub use settle::{Settlement, TabletRun};
 pub use step::{
-    BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, Member, Message, Request, Step, Take,
+    BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, LimitedRequest, Limits, Member,
+    Message, Request, Step, Take,
 };
 pub use store::{SYNC_SNAPSHOT, Snapshots};
 pub use usage::{TableUsage, usage};

@@ -35,6 +35,12 @@ pub struct Manifest {
 }
 
 impl Manifest {
+    /// Whether it keeps what a DROP or TRUNCATE has removed, which an undo brings back.
+    pub(crate) fn is_of_drop_or_truncate(&self) -> bool {
+        self.content == Content::Kept
+            && matches!(self.tag.split_once('-'), Some(("dropped" | "truncated", _)))
+    }
+
     /// In microseconds since the epoch.
     pub(crate) fn expires_at(&self) -> Option<i64> {
         (self.ttl > 0).then(|| {

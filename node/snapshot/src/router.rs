@@ -1,38 +1,86 @@
 //! Passes the steps of a command on to the nodes that they are meant for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cql_types::{HostId, TableId};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_cluster::{ClusterState, TabletReplica};
 use node_env::Deadline;
 use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
 use serde_json::value::RawValue;
 
 use crate::chunk::Chunk;
 use crate::error::StepError;
+use crate::format::Id;
 use crate::import::Target;
+use crate::journal::JOURNAL_FEATURE;
+use crate::patience::Patience;
 use crate::service::{BackupService, fail, respond};
-use crate::step::{BACKUP_FEATURE, Message, Request, Step};
+use crate::step::{BACKUP_FEATURE, LimitedRequest, Limits, Message, Step};
 
 /// Each replica that is sent an import has a copy of it in memory here.
 const REPLICAS_AT_ONCE: usize = 4;
 
-/// Carries out an encoded [`Request`], and encodes its result.
+/// Carries out an encoded [`crate::Request`], and encodes its result.
 ///
 /// # Cancel safety
 /// Safe; a step can be repeated.
 pub async fn route(service: &BackupService, peers: &Peers, request: Bytes) -> Bytes {
-    Router { service, peers }
-        .route(request)
-        .await
-        .unwrap_or_else(fail)
+    let Message { value, chunks } = match Message::<LimitedRequest>::decode(request) {
+        Ok(request) => request,
+        Err(error) => return fail(StepError::from(error).context("the request")),
+    };
+    let router = Router {
+        service,
+        peers,
+        limits: value.limits,
+    };
+    let routed = router.route(&value.hosts, value.step, &chunks).await;
+    routed.unwrap_or_else(fail)
 }
 
 struct Router<'r> {
     service: &'r BackupService,
     peers: &'r Peers,
+    limits: Limits,
+}
+
+/// Whether every QUORUM read finds the rows of a chunk although these nodes lack them.
+///
+/// A strongly consistent table needs them on all replicas: they bypass its Raft log, and any replica may lead.
+fn may_leave_out(
+    state: &ClusterState,
+    table: TableId,
+    chunk: &Chunk,
+    hosts: &BTreeSet<HostId>,
+) -> bool {
+    let is_enough = |replicas: &[TabletReplica]| {
+        2 * replicas
+            .iter()
+            .filter(|one| hosts.contains(&one.host))
+            .count()
+            <= replicas.len()
+    };
+    let map = state
+        .tablets
+        .get(table)
+        .filter(|map| !map.is_strongly_consistent());
+    let tablets = map.and_then(|map| {
+        map.tablets()
+            .get(map.index(chunk.first)..=map.index(chunk.last))
+    });
+    tablets.is_some_and(|tablets| {
+        tablets.iter().all(|tablet| {
+            let mut transition = tablet.transition.iter();
+            is_enough(&tablet.replicas)
+                && transition.all(|transition| is_enough(&transition.new_replicas))
+                && tablet
+                    .all_replicas()
+                    .any(|one| !hosts.contains(&one.host) && !state.topology.is_excluded(one.host))
+        })
+    })
 }
 
 fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
@@ -40,10 +88,13 @@ fn value_of(response: Bytes) -> Result<Box<RawValue>, StepError> {
 }
 
 impl Router<'_> {
-    async fn route(&self, request: Bytes) -> Result<Bytes, StepError> {
-        let request = Message::decode(request)
-            .map_err(|error| StepError::from(error).context("the request"))?;
-        let (Request { hosts, step }, state) = (request.value, self.service.states.load());
+    async fn route(&self, hosts: &[Id], step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
+        let state = self.service.states.load();
+        if step.needs_journal() && !state.feature_enabled(JOURNAL_FEATURE) {
+            return Err(StepError::Permanent(
+                "some nodes run a release without a journal; finish the upgrade first".to_owned(),
+            ));
+        }
         if !state.feature_enabled(BACKUP_FEATURE) {
             return Err(StepError::Permanent(
                 "some nodes run a release without backups; finish the upgrade first".to_owned(),
@@ -64,13 +115,10 @@ impl Router<'_> {
                 truncation,
                 restore,
             };
-            return self
-                .import(target, &step, &request.chunks)
-                .await
-                .map(respond);
+            return self.import(target, &step, chunks).await.map(respond);
         }
         if hosts.is_empty() {
-            return self.service.take_step(step, &[]).await;
+            return self.service.take_step(step, &[], self.patience()).await;
         }
         if hosts.len() > state.topology.nodes.len() {
             return Err(StepError::Permanent(
@@ -91,13 +139,19 @@ impl Router<'_> {
         if !target.is_open(&state) {
             return Err(StepError::Permanent("the table was dropped or truncated, or its comment was changed, which ends its restore".to_owned()));
         }
+        let without =
+            BTreeSet::from_iter(self.limits.without.iter().map(|host| HostId(host.uuid())));
         for chunk in chunks {
             let nowhere = || {
                 StepError::Transient(
                     "a tablet has no replicas; unless they were just lost, check the replication of the keyspace".to_owned(),
                 )
             };
-            for host in target.hosts(&state, chunk).ok_or_else(nowhere)? {
+            let mut hosts = target.hosts(&state, chunk).ok_or_else(nowhere)?;
+            if may_leave_out(&state, target.table, chunk, &without) {
+                hosts.retain(|host| !without.contains(host));
+            }
+            for host in hosts {
                 by_host.entry(host).or_default().push(chunk.clone());
             }
         }
@@ -109,8 +163,13 @@ impl Router<'_> {
             .iter()
             .find(|host| by_host.contains_key(host))
         {
+            let why = if without.contains(host) {
+                ", and a tablet needs half of its replicas, or all if it is strongly consistent; start or remove that node"
+            } else {
+                ""
+            };
             return Err(StepError::Transient(format!(
-                "{} is down",
+                "{} is down{why}",
                 self.name(*host)
             )));
         }
@@ -128,6 +187,18 @@ impl Router<'_> {
             .await
     }
 
+    const fn patience(&self) -> Patience {
+        Patience(self.limits.stall_seconds)
+    }
+
+    /// A node that hangs closes no connection.
+    async fn until_down(&self, host: HostId) {
+        let mut down = self.service.down.subscribe();
+        while !down.load().contains(&host) {
+            down.changed().await;
+        }
+    }
+
     fn name(&self, host: HostId) -> String {
         let address = self.service.states.load().topology.format_addresses([host]);
         format!("node {}", address.unwrap_or_else(|| host.to_string()))
@@ -136,9 +207,15 @@ impl Router<'_> {
     /// The response of a step that has succeeded.
     async fn call(&self, host: HostId, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
         let response = if host == self.service.states.load().local.host_id {
-            self.service.take_step(step, chunks).await
+            self.service.take_step(step, chunks, self.patience()).await
         } else {
-            self.call_peer(host, step, chunks).await
+            tokio::select! {
+                biased;
+                response = self.call_peer(host, step, chunks) => response,
+                () = self.until_down(host), if self.limits.stall_seconds.is_some() => {
+                    Err(StepError::Transient("it is down".to_owned()))
+                }
+            }
         };
         response.map_err(|error| error.context(&self.name(host)))
     }
@@ -163,9 +240,10 @@ impl Router<'_> {
         };
         let deadline = Deadline::after(step.timeout());
         let request = Message::encode(
-            &Request {
+            &LimitedRequest {
                 hosts: Vec::new(),
                 step,
+                limits: self.limits.clone(),
             },
             chunks,
         );

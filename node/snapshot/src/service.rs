@@ -15,17 +15,22 @@ use node_group0::Group0Handle;
 use node_replica::ShardHandle;
 use node_storage::{ExportCursor, SmallRows, SpaceRange};
 use serde::Serialize;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc};
 
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
 use crate::chunk::{Chunk, RAW_BYTES_MAX};
+use crate::columns::ColumnMap;
 use crate::error::StepError;
 use crate::execute::execute;
 use crate::format::Id;
 use crate::import::Target;
+use crate::journal::JOURNAL_FEATURE;
 use crate::manifest::{Content, Manifest, check_tag};
+use crate::patience::Patience;
+use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read};
-use crate::step::{Cursor, Description, Exported, Member, Message, Request, Step, Take};
+use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
+use crate::step::{Cursor, Description, Exported, LimitedRequest, Member, Message, Step, Take};
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
 
@@ -51,9 +56,6 @@ const BEFORE_IMPORT: InjectionPoint = InjectionPoint::new(
 );
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Asks a shard to finish the undecided Paxos proposals of some tables.
-pub type Settlement = (Vec<TableId>, oneshot::Sender<Result<(), String>>);
 
 /// A node's part in snapshots, backups and restores.
 pub struct BackupService {
@@ -102,43 +104,68 @@ impl BackupService {
     /// # Cancel safety
     /// Safe; a step can be repeated.
     pub async fn serve(&self, request: Bytes) -> Bytes {
-        match Message::<Request>::decode(request) {
+        match Message::<LimitedRequest>::decode(request) {
             // The peer's REST API may be open to anybody.
             Ok(request) if matches!(request.value.step, Step::Execute { .. }) => fail(
                 StepError::Permanent("statements are not taken from other nodes".to_owned()),
             ),
             Ok(request) => self
-                .take_step(request.value.step, &request.chunks)
+                .take_step(
+                    request.value.step,
+                    &request.chunks,
+                    Patience(request.value.limits.stall_seconds),
+                )
                 .await
                 .unwrap_or_else(fail),
             Err(error) => fail(StepError::from(error).context("the request")),
         }
     }
 
-    pub(crate) async fn take_step(&self, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
+    pub(crate) async fn take_step(
+        &self,
+        step: Step,
+        chunks: &[Chunk],
+        patience: Patience,
+    ) -> Result<Bytes, StepError> {
         let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
-        env.injections.pass(BEFORE_STEP).await?;
+        self.pass(BEFORE_STEP, patience).await?;
         if step.needs_barrier() {
             // A cluster without a majority can still be saved, and the commands compare what nodes return.
             let _is_current = self.barrier().await;
         }
+        let view = || (self.states.load(), self.down.load());
         Ok(match step {
             Step::Describe(names) => {
-                let (state, down, now) = (
-                    self.states.load(),
-                    self.down.load(),
-                    env.clock.write_time().0,
-                );
-                offload(&env.spawn, "describe the cluster", move || {
-                    respond(describe(&state, &names, &down, now))
-                })
-                .await?
+                let ((state, down), now) = (view(), env.clock.write_time().0);
+                let run = move || respond(describe(&state, &names, &down, now));
+                offload(&env.spawn, "describe the cluster", run).await?
             }
-            Step::Settle(tables) => self.settle(&tables).await.map(respond)?,
-            Step::Take(take) => respond(&*self.take(take, true).await?),
+            Step::Settle(tables) => {
+                let (state, down) = view();
+                respond(settle(&self.settlers, &state, &down, &tables, patience).await?)
+            }
+            Step::Take(take) => respond(&*self.take_snapshot(take, true, patience).await?),
+            Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
+            Step::Record(record) => {
+                let snapshots = Arc::clone(snapshots);
+                let write = move || snapshots.journal.add_restore(record);
+                let written = offload(&env.spawn, "record a restore", write);
+                respond(patience.wait("the disk", written).await??)
+            }
+            Step::Plan {
+                statements,
+                is_from_scratch,
+            } => {
+                let (state, down) = view();
+                let run = move || respond(plan(&state, &down, &statements, is_from_scratch));
+                offload(&env.spawn, "plan a restore", run).await?
+            }
             Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
             Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
-            Step::Clear(tag) => respond(snapshots.clear(Some(tag), Names::default()).await?),
+            Step::Clear(tag) => {
+                let cleared = snapshots.clear(Some(tag), Names::default());
+                respond(patience.wait("another snapshot", cleared).await??)
+            }
             Step::Export {
                 tag,
                 table,
@@ -147,7 +174,7 @@ impl BackupService {
                 known,
                 ..
             } => {
-                let (chunk, next) = self.export(&tag, table, first, cursor).await?;
+                let (chunk, next) = self.export(&tag, table, first, cursor, patience).await?;
                 let exported = Exported {
                     chunk: chunk.as_ref().map(|chunk| chunk.info),
                     next,
@@ -158,23 +185,12 @@ impl BackupService {
                     move || Message::encode(&Ok::<_, StepError>(exported), wanted.as_slice());
                 offload(&env.spawn, "copy a backup chunk", encode).await?
             }
-            Step::HasData(table) => respond(self.has_data(TableId(table.uuid())).await?),
+            Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), patience).await?),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,
                 column_order,
-            } => {
-                let warnings = execute(
-                    &self.group0,
-                    &self.states.load(),
-                    self.has_authenticator,
-                    &statement,
-                    &column_order,
-                )
-                .await?;
-                env.injections.pass(AFTER_STATEMENT).await?;
-                respond(warnings)
-            }
+            } => respond(self.execute(&statement, &column_order).await?),
             Step::Import {
                 table,
                 truncation,
@@ -182,28 +198,71 @@ impl BackupService {
                 columns,
                 placement,
             } => {
-                let bytes: u64 = chunks
-                    .iter()
-                    .map(|chunk| u64::from(chunk.info.raw_bytes))
-                    .sum();
-                let placement = placement.filter(|_| bytes <= RAW_BYTES_MAX as u64);
-                let placement = placement.ok_or_else(|| {
-                    StepError::Permanent("the import is too large, or was not routed".to_owned())
-                })?;
-                env.injections.pass(BEFORE_IMPORT).await?;
-                let _permit = self.permits.acquire().await;
                 let target = Target {
                     table: TableId(table.uuid()),
                     truncation,
                     restore,
                 };
-                target
-                    .import(snapshots, &self.states, placement, columns, chunks)
-                    .await?;
-                self.pause(bytes).await;
-                respond(())
+                let imported = self.import(target, placement, columns, chunks, patience);
+                respond(imported.await?)
             }
         })
+    }
+
+    async fn execute(
+        &self,
+        statement: &str,
+        column_order: &[String],
+    ) -> Result<Vec<String>, StepError> {
+        let warnings = execute(
+            &self.group0,
+            &self.states.load(),
+            self.has_authenticator,
+            statement,
+            column_order,
+        )
+        .await?;
+        self.snapshots.env.injections.pass(AFTER_STATEMENT).await?;
+        Ok(warnings)
+    }
+
+    async fn import(
+        &self,
+        target: Target,
+        placement: Option<Id>,
+        columns: ColumnMap,
+        chunks: &[Chunk],
+        patience: Patience,
+    ) -> Result<(), StepError> {
+        let snapshots = &self.snapshots;
+        let bytes: u64 = chunks
+            .iter()
+            .map(|chunk| u64::from(chunk.info.raw_bytes))
+            .sum();
+        let placement = placement.filter(|_| bytes <= RAW_BYTES_MAX as u64);
+        let placement = placement.ok_or_else(|| {
+            StepError::Permanent("the import is too large, or was not routed".to_owned())
+        })?;
+        self.pass(BEFORE_IMPORT, patience).await?;
+        let _permit = self.permits.acquire().await;
+        let import = target.import(snapshots, &self.states, placement, columns, chunks);
+        let is_compacting = || snapshots.storage.is_compaction_behind();
+        patience
+            .wait_unless("an import to be written", is_compacting, import)
+            .await??;
+        self.pause(bytes).await;
+        Ok(())
+    }
+
+    async fn pass(&self, point: InjectionPoint, patience: Patience) -> Result<(), StepError> {
+        let passed = self.snapshots.env.injections.pass(point);
+        Ok(patience.wait("an error injection", passed).await??)
+    }
+
+    /// The tokens of a table, in runs of tablets that have a majority of live replicas or lack it.
+    #[must_use]
+    pub fn tablet_runs(&self, table: TableId) -> Vec<TabletRun> {
+        tablet_runs(&self.states.load(), &self.down.load(), table)
     }
 
     pub(crate) async fn barrier(&self) -> Result<(), StepError> {
@@ -218,27 +277,15 @@ impl BackupService {
         }
     }
 
-    async fn flush(&self, ranges: Arc<[SpaceRange]>) -> Result<(), StepError> {
-        try_join_all(
+    async fn flush(&self, ranges: Arc<[SpaceRange]>, patience: Patience) -> Result<(), StepError> {
+        let flushed = try_join_all(
             self.shards
                 .iter()
                 .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
-        )
-        .await?;
-        Ok(())
-    }
-
-    async fn settle(&self, tables: &[Id]) -> Result<(), StepError> {
-        for shard in &self.settlers {
-            let (done, settled) = oneshot::channel();
-            let _is_running = shard
-                .send((tables.iter().map(|id| TableId(id.uuid())).collect(), done))
-                .await;
-            settled
-                .await
-                .unwrap_or_else(|_| Err("the node is stopping".to_owned()))
-                .map_err(StepError::Transient)?;
-        }
+        );
+        patience
+            .wait("a flush, which needs free disk space,", flushed)
+            .await??;
         Ok(())
     }
 
@@ -250,6 +297,31 @@ impl BackupService {
     /// # Cancel safety
     /// Safe: there is a whole snapshot, or none.
     pub async fn take(&self, take: Take, may_exist: bool) -> Result<Arc<Manifest>, StepError> {
+        self.take_snapshot(take, may_exist, Patience(None)).await
+    }
+
+    /// The snapshot with this tag; `None` if it can be taken.
+    fn existing(&self, tag: &str, may_exist: bool) -> Result<Option<Arc<Manifest>>, StepError> {
+        let all = self.snapshots.all();
+        let requested = all.iter().filter(|one| one.content != Content::Kept);
+        match self.snapshots.get(tag) {
+            Some(manifest) if may_exist => Ok(Some(manifest)),
+            Some(_) => Err(StepError::Permanent(format!(
+                "snapshot `{tag}` already exists; clear it, or choose another tag"
+            ))),
+            None if requested.count() >= SNAPSHOTS_MAX => Err(StepError::Permanent(format!(
+                "the limit of {SNAPSHOTS_MAX} snapshots is reached; clear some"
+            ))),
+            None => Ok(None),
+        }
+    }
+
+    async fn take_snapshot(
+        &self,
+        take: Take,
+        may_exist: bool,
+        patience: Patience,
+    ) -> Result<Arc<Manifest>, StepError> {
         let (
             Take {
                 tag,
@@ -260,27 +332,8 @@ impl BackupService {
             env,
         ) = (take, &self.snapshots.env);
         check_tag(&tag)?;
-        let alone = Arc::clone(&self.snapshots.changing).lock_owned().await;
-        match self.snapshots.get(&tag) {
-            Some(manifest) if may_exist => return Ok(manifest),
-            Some(_) => {
-                return Err(StepError::Permanent(format!(
-                    "snapshot `{tag}` already exists; clear it, or choose another tag"
-                )));
-            }
-            None => {}
-        }
-        if self
-            .snapshots
-            .all()
-            .iter()
-            .filter(|one| one.content != Content::Kept)
-            .count()
-            >= SNAPSHOTS_MAX
-        {
-            return Err(StepError::Permanent(format!(
-                "the limit of {SNAPSHOTS_MAX} snapshots is reached; clear some"
-            )));
+        if let Some(manifest) = self.existing(&tag, may_exist)? {
+            return Ok(manifest);
         }
         let (state, created_at) = (self.states.load(), env.clock.write_time().0);
         let list = move || {
@@ -296,10 +349,15 @@ impl BackupService {
             ));
         }
         if !skip_flush {
-            self.flush(catalog.ranges().map(SavedRange::stored).collect())
+            self.flush(catalog.ranges().map(SavedRange::stored).collect(), patience)
                 .await?;
         }
-        env.injections.pass(BEFORE_SNAPSHOT).await?;
+        self.pass(BEFORE_SNAPSHOT, patience).await?;
+        // Only now, so that a flush that waits for space does not keep snapshots from being cleared.
+        let alone = Arc::clone(&self.snapshots.changing).lock_owned().await;
+        if let Some(manifest) = self.existing(&tag, may_exist)? {
+            return Ok(manifest);
+        }
         let (snapshots, states) = (Arc::clone(&self.snapshots), Arc::clone(&self.states));
         let content = if snapshots.factory.is_some() {
             Content::Checkpoint
@@ -329,19 +387,23 @@ impl BackupService {
         table: Id,
         first: i64,
         cursor: Option<Cursor>,
+        patience: Patience,
     ) -> Result<Read, StepError> {
         let (snapshots, env) = (Arc::clone(&self.snapshots), &self.snapshots.env);
-        env.injections.pass(BEFORE_EXPORT).await?;
+        self.pass(BEFORE_EXPORT, patience).await?;
         let manifest = snapshots.get(tag).ok_or_else(|| gone(tag))?;
         if manifest.content == Content::Kept {
-            self.flush([find_range(&manifest, table, first)?.stored()].into())
-                .await?;
+            self.flush(
+                [find_range(&manifest, table, first)?.stored()].into(),
+                patience,
+            )
+            .await?;
         }
         let _permit = self.permits.acquire().await;
-        let (chunk, next) = offload(&env.spawn, "export a backup chunk", move || {
+        let reading = offload(&env.spawn, "export a backup chunk", move || {
             read(&snapshots, &manifest, table, first, cursor)
-        })
-        .await??;
+        });
+        let (chunk, next) = patience.wait("a read from the disk", reading).await???;
         self.pause(
             chunk
                 .as_ref()
@@ -351,7 +413,7 @@ impl BackupService {
         Ok((chunk, next))
     }
 
-    async fn has_data(&self, table: TableId) -> Result<bool, StepError> {
+    async fn has_data(&self, table: TableId, patience: Patience) -> Result<bool, StepError> {
         let (state, storage) = (self.states.load(), self.snapshots.storage.clone());
         let spaces = state
             .space_assignments(table)
@@ -362,7 +424,7 @@ impl BackupService {
             first: one.first,
             last: one.last,
         }));
-        self.flush(Arc::clone(&ranges)).await?;
+        self.flush(Arc::clone(&ranges), patience).await?;
         let look = move || {
             for range in &*ranges {
                 let first = storage.export(
@@ -422,5 +484,7 @@ fn describe(state: &ClusterState, names: &Names, down: &BTreeSet<HostId>, now: i
             .into_iter()
             .chain(grants.map(|grant| grant.statement))
             .collect(),
+        can_plan: true,
+        has_journals: state.feature_enabled(JOURNAL_FEATURE),
     }
 }

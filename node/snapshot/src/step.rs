@@ -10,6 +10,7 @@ use crate::catalog::{Catalog, Names};
 use crate::chunk::{Chunk, ChunkInfo};
 use crate::columns::ColumnMap;
 use crate::format::{FormatError, Id, decode_document, encode_document, put_part, take_part};
+use crate::journal::RestoreRecord;
 
 /// The cluster feature with which nodes take steps from each other.
 pub const BACKUP_FEATURE: &str = "backup";
@@ -62,6 +63,27 @@ pub struct Request {
     pub step: Step,
 }
 
+/// A [`Request`] with limits. Either decodes as the other, so a release without them ignores them.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct LimitedRequest {
+    /// As in [`Request`].
+    pub hosts: Vec<Id>,
+    /// As in [`Request`].
+    pub step: Step,
+    /// What the step does not wait for.
+    #[serde(default)]
+    pub limits: Limits,
+}
+
+/// What a step does not wait for.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Limits {
+    /// How long a node waits for something that makes no progress. With it, no step waits for a node that is down.
+    pub stall_seconds: Option<u32>,
+    /// The replicas that an import may leave out.
+    pub without: Vec<Id>,
+}
+
 /// Something that a node does at once. It has no `Debug`, because a statement may have a password hash.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Step {
@@ -75,6 +97,17 @@ pub enum Step {
     Find(String),
     /// Returns a [`KeptTable`] for each of these tables in each automatic snapshot.
     FindAutomatic(Names),
+    /// Returns the node's [`crate::Journal`], with the statements in the keyspaces of these names.
+    ReadJournal(Names),
+    /// Writes the phase of a restore into the node's journal.
+    Record(RestoreRecord),
+    /// Tries statements of [`Step::Execute`] one after the other on a copy of the schema. Returns for each why it fails, or `None`.
+    Plan {
+        /// In CQL.
+        statements: Vec<String>,
+        /// Whether they begin without keyspaces, as in a new cluster.
+        is_from_scratch: bool,
+    },
     /// Removes the snapshot with this tag.
     Clear(String),
     /// Returns [`Exported`], and the chunk unless it is known.
@@ -127,9 +160,16 @@ impl Step {
                 | Self::Settle(_)
                 | Self::Find(_)
                 | Self::FindAutomatic(_)
+                | Self::ReadJournal(_)
+                | Self::Plan { .. }
                 | Self::HasData(_)
                 | Self::Execute { .. }
         )
+    }
+
+    /// Whether only nodes with [`crate::JOURNAL_FEATURE`] know it.
+    pub(crate) const fn needs_journal(&self) -> bool {
+        matches!(self, Self::ReadJournal(_) | Self::Record(_))
     }
 
     /// How long a node may take. A snapshot may wait for a compaction, or copy all data.
@@ -180,6 +220,12 @@ pub struct Description {
     pub catalog: Catalog,
     /// The statements for roles, service levels, and permissions outside of user keyspaces.
     pub roles: Vec<String>,
+    /// Whether the node that is asked takes [`Step::Plan`].
+    #[serde(default)]
+    pub can_plan: bool,
+    /// Whether all nodes have a journal.
+    #[serde(default)]
+    pub has_journals: bool,
 }
 
 /// A node of a cluster.

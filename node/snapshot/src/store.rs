@@ -18,6 +18,7 @@ use crate::catalog::{Names, SavedTable};
 use crate::engine_files::remove_dir_all;
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
+use crate::journal::JournalFile;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::step::KeptTable;
 
@@ -47,6 +48,7 @@ pub struct Snapshots {
     pub(crate) factory: Option<Box<dyn Factory>>,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) journal: JournalFile,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
@@ -75,6 +77,7 @@ impl Snapshots {
             storage: storage.clone(),
             factory,
             changing: Arc::default(),
+            journal: JournalFile::new(env, storage.data_directory(), SYNC_SNAPSHOT),
             directory: storage.data_directory().join("snapshots"),
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
@@ -108,6 +111,8 @@ impl Snapshots {
                 Some(_) | None => {}
             }
         }
+        let newest = manifests.values().map(|one| one.created_at).max();
+        this.journal.open(newest.unwrap_or(0));
         this.change(|all| *all = manifests);
         Ok(Arc::new(this))
     }
@@ -141,7 +146,7 @@ impl Snapshots {
 
     pub(crate) fn kept_tables(&self, names: &Names) -> Vec<KeptTable> {
         let mut found = Vec::new();
-        for one in self.all().iter().filter(|one| one.content == Content::Kept) {
+        for one in self.all().iter().filter(|one| one.is_of_drop_or_truncate()) {
             let tables = one.catalog.tables.iter();
             let named = tables.filter(|table| names.has(&table.keyspace, Some(&table.name)));
             found.extend(named.map(|table| KeptTable {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use backend::{Capability, Factory};
 use bytes::Bytes;
-use cql_types::{ShardId, Token};
+use cql_types::ShardId;
 use futures_util::{StreamExt as _, stream};
 use node_config::{Authenticator, Config};
 use node_coordinator::Coordinator;
@@ -108,19 +108,22 @@ impl ShardBackups {
             paxos,
         ) = (self, Rc::clone(coordinator.paxos()));
         let strong = (coordinator.shard() == ShardId(0)).then(|| Rc::clone(coordinator.strong()));
+        let settler = Arc::clone(&service);
         spawn_until_stopped(tasks, "Paxos for backups", async move {
             while let Some((tables, done)) = settlements.recv().await {
                 let mut result = Ok(());
                 for table in tables {
-                    if let Err(error) = paxos.settle(table, Token::MIN..=Token::MAX).await {
-                        result = Err(format!("failed to finish a conditional write: {error}"));
-                    }
-                    if let Some(strong) = &strong
-                        && let Err(error) = strong.catch_up(table, Token::MIN, Token::MAX).await
-                    {
-                        result = Err(format!(
-                            "a strongly consistent replica cannot catch up: {error}"
-                        ));
+                    for run in settler.tablet_runs(table) {
+                        if let Err(error) = paxos.settle(table, run.first..=run.last).await {
+                            result = Err(format!("failed to finish a conditional write: {error}"));
+                        }
+                        if let Some(strong) = strong.as_ref().filter(|_| run.has_majority)
+                            && let Err(error) = strong.catch_up(table, run.first, run.last).await
+                        {
+                            result = Err(format!(
+                                "a strongly consistent replica cannot catch up: {error}"
+                            ));
+                        }
                     }
                 }
                 let _is_awaited = done.send(result);

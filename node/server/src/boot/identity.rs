@@ -67,6 +67,7 @@ pub const VERSIONS: Versions = Versions {
         "narrowed_comparisons",
         "rate_limits",
         node_cluster::REPAIR_FEATURE,
+        node_snapshot::JOURNAL_FEATURE,
         "roles",
         node_auth::VERSION_1_FEATURE,
         node_cluster::STRONG_CONSISTENCY_FEATURE,

@@ -1,0 +1,129 @@
+//! Creates or repairs the views and indexes of restored tables. One that fails does not stop the others.
+//!
+//! Imports keep attached indexes right, but derive no view updates. So new views are built afterwards, and others are repaired.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use node_snapshot::{Catalog, Names, SavedTable, StepError};
+
+use crate::cluster::{Cluster, down};
+use crate::schema::dependent_statements;
+
+const BUILD_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Why views and indexes are missing or wrong, by `KEYSPACE.NAME`.
+pub(crate) type Failures = BTreeMap<String, String>;
+
+/// The saved tables that are restored as copies. The original table has the views and indexes that its owner wants now.
+fn copies<'c>(
+    saved: &'c Catalog,
+    live: &'c Catalog,
+) -> impl Iterator<Item = (&'c SavedTable, &'c SavedTable)> {
+    let both = saved
+        .tables
+        .iter()
+        .filter_map(|table| Some((table, live.table(&table.keyspace, &table.name)?)));
+    both.filter(|(table, target)| target.id != table.id)
+}
+
+/// Adds to `failures`, and tries none that is there already. An error is worth another run.
+pub(crate) async fn restore(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    failures: &mut Failures,
+) -> Result<(), String> {
+    let names = Names(saved.tables.iter().map(SavedTable::full_name).collect());
+    if names.0.is_empty() {
+        return Ok(());
+    }
+    let loaded = cluster.describe(&names).await?.catalog;
+    for statement in copies(saved, &loaded).flat_map(|(table, _)| dependent_statements(table)) {
+        if failures.contains_key(&statement.subject) {
+            continue;
+        }
+        match statement.run(cluster).await {
+            Ok(()) => {}
+            Err(StepError::Permanent(why)) => drop(failures.insert(statement.subject, why)),
+            Err(StepError::Transient(why)) => return Err(statement.failure(&why)),
+        }
+    }
+    let built = await_builds(cluster, &names).await?;
+    warn_of_missing(cluster, saved, &built, failures);
+    for table in &loaded.tables {
+        let keyspace = &table.keyspace;
+        for dependent in &table.dependents {
+            let (Some(view), name) = (&dependent.view, &dependent.name) else {
+                continue;
+            };
+            if !cluster.absent().is_empty() {
+                cluster.warn(&format!(
+                    "{keyspace}.{name} lacks the restored rows until you run `nodetool viewcheck --repair {keyspace} {name}`, which needs all nodes"
+                ));
+                continue;
+            }
+            cluster
+                .progress
+                .note(&format!("repairing the view {keyspace}.{view}"));
+            if let left @ 1.. = cluster.repair_view(keyspace, view).await? {
+                let why = format!("{left} rows cannot be repaired; drop it, and create it again");
+                failures.insert(format!("{keyspace}.{name}"), why);
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn warn_of_missing(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    live: &Catalog,
+    failures: &Failures,
+) {
+    for (table, target) in copies(saved, live) {
+        for name in table.dependents.iter().map(|dependent| &dependent.name) {
+            if target.dependents.iter().all(|one| one.name != *name)
+                && !failures.contains_key(&format!("{}.{name}", table.keyspace))
+            {
+                cluster.warn(&format!(
+                    "{name} was not created on {}: its name is taken, or an equal index exists",
+                    table.full_name()
+                ));
+            }
+        }
+    }
+}
+
+/// Builds go on without the command, so it does not wait for a node that stays down.
+async fn await_builds(cluster: &Cluster<'_>, names: &Names) -> Result<Catalog, StepError> {
+    let building = |catalog: &Catalog| {
+        let dependents = catalog.tables.iter().flat_map(|table| &table.dependents);
+        dependents.filter(|one| one.is_building).count()
+    };
+    let look = async || {
+        let live = cluster.describe(names).await?;
+        match down(&cluster.present(&live.members)).first() {
+            Some(node) if building(&live.catalog) > 0 => Err(StepError::Transient(format!(
+                "node {node} is down, and views are not built yet"
+            ))),
+            Some(_) | None => Ok(live),
+        }
+    };
+    loop {
+        let live = match cluster.retry(&look).await {
+            Ok(live) => live,
+            Err(_) => cluster.describe(names).await?,
+        };
+        match (building(&live.catalog), down(&live.members).first()) {
+            (0, _) => return Ok(live.catalog),
+            (_, Some(node)) => {
+                cluster.warn(&format!(
+                    "node {node} is down, so views and global indexes are still being built; see `nodetool viewbuildstatus`"
+                ));
+                return Ok(live.catalog);
+            }
+            (count, None) => cluster.progress.begin("views to build", count),
+        }
+        tokio::time::sleep(BUILD_INTERVAL).await;
+    }
+}

@@ -1,0 +1,214 @@
+//! Finds out what a restore would do, before it changes anything.
+
+use std::collections::BTreeMap;
+
+use node_snapshot::{ColumnMap, Description, Member, Names, SavedTable, Step};
+
+use crate::cluster::Cluster;
+use crate::schema::{self, is_strongly_consistent, replication};
+use crate::session::resumes;
+use crate::source::Source;
+
+/// What the operator has allowed.
+pub(crate) struct Consent {
+    pub(crate) merges: bool,
+    /// Then a truncated table keeps what was written since.
+    pub(crate) undoes: bool,
+}
+
+/// What a restore is going to do.
+pub(crate) struct Plan {
+    pub(crate) live: Description,
+    /// A line for each keyspace that is created, and each table.
+    pub(crate) actions: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// The tables with data of their own that get rows.
+    pub(crate) merged: Vec<String>,
+    /// The views and indexes that cannot be created, and why.
+    pub(crate) unfit: BTreeMap<String, String>,
+}
+
+pub(crate) fn keyspaces(source: &Source) -> Names {
+    Names(source.catalog.keyspaces.keys().cloned().collect())
+}
+
+/// Whether the keyspaces, types and tables that exist can take the rows, and the others can be created.
+pub(crate) async fn plan(
+    cluster: &Cluster<'_>,
+    source: &Source,
+    consent: &Consent,
+) -> Result<Plan, String> {
+    let live = cluster.describe(&keyspaces(source)).await?;
+    schema::check_types(&source.catalog, &live.catalog)?;
+    let mut plan = Plan {
+        live,
+        actions: Vec::new(),
+        warnings: Vec::new(),
+        merged: Vec::new(),
+        unfit: BTreeMap::new(),
+    };
+    plan.add_keyspaces(source);
+    for saved in &source.catalog.tables {
+        plan.add_table(cluster, source, saved, consent).await?;
+    }
+    if plan.live.can_plan {
+        plan.try_statements(cluster, source).await?;
+    }
+    Ok(plan)
+}
+
+impl Plan {
+    /// A keyspace that exists is not altered.
+    fn add_keyspaces(&mut self, source: &Source) {
+        let words = |text: &str| String::from_iter(text.split_whitespace());
+        for (name, saved) in &source.catalog.keyspaces {
+            let Some(live) = self.live.catalog.keyspaces.get(name) else {
+                self.actions.push(format!(
+                    "keyspace {name}: create it with the replication {}",
+                    replication(saved)
+                ));
+                continue;
+            };
+            match [saved, live].map(is_strongly_consistent) {
+                [true, false] => self.warnings.push(format!(
+                    "keyspace {name} was saved with consistency = 'global', but exists without it: its tables will be only eventually consistent. \
+                     To keep strong consistency, drop the keyspace first, or use another name with --as"
+                )),
+                [false, true] => self.warnings.push(format!(
+                    "keyspace {name} was saved as eventually consistent, but exists with consistency = 'global': its tables will be strongly consistent"
+                )),
+                [true, true] | [false, false] => {}
+            }
+            if words(replication(saved)) != words(replication(live)) {
+                self.warnings.push(format!(
+                    "keyspace {name} exists, and keeps the replication {} instead of {}",
+                    replication(live),
+                    replication(saved)
+                ));
+            }
+        }
+    }
+
+    async fn add_table(
+        &mut self,
+        cluster: &Cluster<'_>,
+        source: &Source,
+        saved: &SavedTable,
+        consent: &Consent,
+    ) -> Result<(), String> {
+        let (name, live) = (saved.full_name(), &self.live.catalog);
+        let Some(target) = live.table(&saved.keyspace, &saved.name) else {
+            let dependents = String::from_iter(
+                saved
+                    .dependents
+                    .iter()
+                    .map(|one| format!(", with {}", one.name)),
+            );
+            self.actions.push(format!(
+                "{name}: create the table{dependents}, and load its rows"
+            ));
+            return Ok(());
+        };
+        ColumnMap::new(saved, target).map_err(|why| {
+            format!("cannot restore into {name}: {why}; use another name with --as")
+        })?;
+        if live
+            .keyspaces
+            .get(&saved.keyspace)
+            .is_some_and(is_strongly_consistent)
+            && let Some(replica) = target
+                .ranges
+                .iter()
+                .find(|range| cluster.is_absent(range.host))
+        {
+            return Err(format!(
+                "{name} is strongly consistent, and is loaded only into all its replicas; start, replace or remove node {}, or leave the table out with --except",
+                cluster.address(replica.host)
+            ));
+        }
+        // Once totals are folded, a saved one would count twice, or one sum would replace the other.
+        let may_merge =
+            (consent.merges || consent.undoes && target.id == saved.id) && !saved.has_counters();
+        let action = if resumes(source, saved, target) {
+            "resume loading its rows"
+        } else if !has_data(cluster, &self.live.members, target, may_merge).await? {
+            "load the rows into the empty table"
+        } else if may_merge {
+            self.merged.push(name.clone());
+            "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
+        } else {
+            let remedy = if saved.has_counters() {
+                "counters cannot be merged, so use another name with --as, or leave it out with --except"
+            } else {
+                "truncate it, use another name with --as, add to it with --merge, or leave it out with --except"
+            };
+            return Err(format!("{name} has rows or tombstones; {remedy}"));
+        };
+        if target.restore.is_some() && !resumes(source, saved, target) {
+            self.warnings.push(format!(
+                "this ends another restore into {name}, which is not complete"
+            ));
+        }
+        self.actions.push(format!("{name}: {action}"));
+        Ok(())
+    }
+
+    async fn try_statements(
+        &mut self,
+        cluster: &Cluster<'_>,
+        source: &Source,
+    ) -> Result<(), String> {
+        let (saved, live) = (&source.catalog, &self.live.catalog);
+        let mut statements = schema::statements(saved, live, |_| None);
+        let required = Vec::from_iter(statements.iter().map(|one| one.subject.clone()));
+        // The original table has the views and indexes that its owner wants now.
+        let copies = saved.tables.iter().filter(|table| {
+            live.table(&table.keyspace, &table.name)
+                .is_none_or(|target| target.id != table.id)
+        });
+        statements.extend(copies.flat_map(schema::dependent_statements));
+        for (statement, why) in schema::failures(cluster, &statements, false).await? {
+            let subject = &statement.subject;
+            if required.contains(subject) {
+                return Err(statement.failure(&why));
+            }
+            let keyspace = subject.split('.').next().unwrap_or_default();
+            let [was_strong, is_strong] = [saved, live].map(|catalog| {
+                catalog
+                    .keyspaces
+                    .get(keyspace)
+                    .is_some_and(is_strongly_consistent)
+            });
+            if is_strong && !was_strong {
+                return Err(format!(
+                    "cannot create {subject}: {why}\nUse another keyspace with --as, or leave it out with --except."
+                ));
+            }
+            self.warnings.push(format!(
+                "{subject} cannot be created, and is left out: {why}"
+            ));
+            self.unfit.insert(subject.clone(), why);
+        }
+        Ok(())
+    }
+}
+
+/// If the table `may_merge`, a node that cannot tell counts as having data: a restore is also the way to mend a damaged table.
+async fn has_data(
+    cluster: &Cluster<'_>,
+    members: &[Member],
+    table: &SavedTable,
+    may_merge: bool,
+) -> Result<bool, String> {
+    let responses = cluster
+        .on_each::<bool>(members, Step::HasData(table.id))
+        .await?;
+    if responses
+        .iter()
+        .any(|(_, response)| *response.as_ref().unwrap_or(&may_merge))
+    {
+        return Ok(true);
+    }
+    cluster.responders(responses)?;
+    Ok(false)
+}

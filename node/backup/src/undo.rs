@@ -1,0 +1,258 @@
+//! Chooses what `--undo` brings back, from the journals and the automatic snapshots of the nodes.
+//!
+//! **It is the last destructive statement in its scope or nothing, and no table of it returns twice.**
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
+use node_snapshot::{Description, Id, Journal, KeptTable, Loss, LossKind, Names, Step};
+
+use crate::cluster::Cluster;
+use crate::snapshots::{self, Found, Incarnation};
+
+/// A statement, or several that every node has applied at once.
+struct Last<'l> {
+    /// In microseconds since the epoch.
+    at: i64,
+    /// As in CQL.
+    text: String,
+    /// Empty if only its snapshot tells of it.
+    losses: Vec<&'l Loss>,
+    tables: BTreeSet<Incarnation>,
+}
+
+/// The losses that the nodes have recorded, each once and with its time, the oldest first.
+///
+/// A node that applies several statements at once knows only an interval for each, so the earliest end counts.
+fn history(journals: &BTreeMap<Id, Journal>) -> Vec<(i64, &Loss)> {
+    let mut statements = Vec::from_iter(journals.values().flat_map(|journal| &journal.statements));
+    statements.sort_by_key(|statement| (statement.at, Reverse(statement.after)));
+    let (mut all, mut times, mut tables) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
+    for statement in statements {
+        for loss in &statement.losses {
+            let key = (loss.kind, &loss.keyspace, &loss.table, &loss.name);
+            if times.get(&key).is_none_or(|at| *at <= statement.after)
+                && loss.incarnation.is_none_or(|table| tables.insert(table))
+            {
+                times.insert(key, statement.at);
+                all.push((statement.at, loss));
+            }
+        }
+    }
+    all
+}
+
+/// The scope of a table has its columns, views and indexes.
+fn is_in(names: &Names, loss: &Loss) -> bool {
+    names.has(&loss.keyspace, Some(&loss.table))
+        || matches!(loss.kind, LossKind::View | LossKind::Index)
+            && names.has(&loss.keyspace, Some(&loss.name))
+}
+
+fn statement(loss: &Loss) -> String {
+    let Loss {
+        keyspace,
+        table,
+        name,
+        ..
+    } = loss;
+    match loss.kind {
+        LossKind::Keyspace => format!("DROP KEYSPACE {keyspace}"),
+        LossKind::Table => format!("DROP TABLE {keyspace}.{name}"),
+        LossKind::Rows => format!("TRUNCATE {keyspace}.{name}"),
+        LossKind::View => format!("DROP MATERIALIZED VIEW {keyspace}.{name}"),
+        LossKind::Index => format!("DROP INDEX {keyspace}.{name}"),
+        LossKind::Column => format!("ALTER TABLE {keyspace}.{table} DROP {name}"),
+        LossKind::Type => format!("DROP TYPE {keyspace}.{name}"),
+    }
+}
+
+fn last_recorded<'l>(history: &[(i64, &'l Loss)], names: &Names) -> Option<Last<'l>> {
+    let at = history.iter().rfind(|(_, loss)| is_in(names, loss))?.0;
+    let together = history
+        .iter()
+        .filter(|(time, _)| *time == at)
+        .map(|(_, loss)| *loss);
+    let losses = Vec::from_iter(together.clone().filter(|loss| is_in(names, loss)));
+    let text = match together
+        .clone()
+        .find(|loss| loss.kind == LossKind::Keyspace)
+    {
+        Some(keyspace) => statement(keyspace),
+        None => Vec::from_iter(losses.iter().map(|loss| statement(loss))).join("; "),
+    };
+    let tables = losses.iter().filter_map(|loss| loss.incarnation).collect();
+    Some(Last {
+        at,
+        text,
+        losses,
+        tables,
+    })
+}
+
+/// The newest snapshot that no journal has, as one of the previous release.
+fn last_unrecorded<'l>(history: &[(i64, &Loss)], kept: &[(Id, KeptTable)]) -> Option<Last<'l>> {
+    let mut seen = BTreeSet::from_iter(history.iter().filter_map(|(_, loss)| loss.incarnation));
+    let earliest = Vec::from_iter(
+        kept.iter()
+            .map(|(_, one)| one)
+            .filter(|one| seen.insert(one.incarnation)),
+    );
+    let last = earliest.last()?;
+    let tagged = earliest.iter().filter(|one| one.tag == last.tag);
+    Some(Last {
+        at: last.created_at,
+        text: if last.tag.starts_with("dropped") {
+            "DROP"
+        } else {
+            "TRUNCATE"
+        }
+        .to_owned(),
+        losses: Vec::new(),
+        tables: tagged.map(|one| one.incarnation).collect(),
+    })
+}
+
+impl Last<'_> {
+    /// `` `TRUNCATE k.t` of 2026-12-30T08:00:00Z, 2h 5m ago``.
+    fn describe(&self, now: i64) -> String {
+        let time = Timestamp::from_second(self.at / 1_000_000).unwrap_or_default();
+        let age = SignedDuration::from_secs(now.saturating_sub(self.at).max(0) / 1_000_000);
+        format!("`{}` of {time}, {age:#} ago", self.text)
+    }
+
+    fn warn_of_omissions(
+        &self,
+        cluster: &Cluster<'_>,
+        kept: &BTreeSet<Incarnation>,
+        undone: &BTreeSet<Incarnation>,
+    ) {
+        for loss in &self.losses {
+            let why = match loss.incarnation {
+                Some(table) if undone.contains(&table) => "it was brought back before",
+                Some(table) if !kept.contains(&table) => "no node has its snapshot",
+                Some(_) | None => continue,
+            };
+            cluster.warn(&format!(
+                "{}.{} is left out: {why}",
+                loss.keyspace, loss.name
+            ));
+        }
+        if self.losses.is_empty() {
+            cluster.warn("no journal has this statement, as during or before an upgrade, so it is not known whether a view, an index or a column was dropped later");
+        }
+    }
+
+    /// Why it cannot be undone by its snapshot, if it is no DROP or TRUNCATE of tables alone.
+    fn obstacle(&self) -> Option<String> {
+        if let Some(create) = self.losses.iter().find_map(|loss| loss.create.as_ref()) {
+            return Some(format!(
+                "Views and indexes have no snapshot. Create it again:\n{create}"
+            ));
+        }
+        let has = |kind| self.losses.iter().any(|loss| loss.kind == kind);
+        let why = if has(LossKind::Column) {
+            "A dropped column has no snapshot. Restore a backup under another name with --as, and copy its values."
+        } else if has(LossKind::Type) {
+            "A type has no snapshot. Create it again."
+        } else if self.losses.len() > 1 && !has(LossKind::Keyspace) {
+            "The order of these statements is not known. Name one table."
+        } else {
+            return None;
+        };
+        Some(why.to_owned())
+    }
+}
+
+/// The statement to undo, for the operator, and its snapshot. A copy under the name `rename` can be made any number of times.
+pub(crate) async fn find(
+    cluster: &Cluster<'_>,
+    live: &Description,
+    names: &Names,
+    rename: Option<&str>,
+) -> Result<(String, Found), String> {
+    let (scope, mut journals) = (names.0.concat(), BTreeMap::new());
+    let kept = snapshots::kept(cluster, &live.members, names).await?;
+    if live.has_journals {
+        let read = cluster.on_present::<Journal>(&live.members, Step::ReadJournal(names.clone()));
+        journals.extend(
+            read.await?
+                .into_iter()
+                .map(|(member, journal)| (member.host, journal)),
+        );
+    }
+    let history = history(&journals);
+    let candidates = last_unrecorded(&history, &kept)
+        .into_iter()
+        .chain(last_recorded(&history, names));
+    let no_snapshot = |of: &str| {
+        format!(
+            "no node has an automatic snapshot of {of}: it has expired or was cleared, or auto_snapshot or allow_auto_snapshot was off"
+        )
+    };
+    let last = candidates.max_by_key(|last| last.at).ok_or_else(|| {
+        format!(
+            "{}; see `nodetool listsnapshots`. Views and indexes have none: create them again",
+            no_snapshot(&format!("`{scope}`"))
+        )
+    })?;
+    let statement = last.describe(live.now);
+    let refuse = |why: &str| {
+        let mut earlier = kept
+            .iter()
+            .filter(|(_, one)| !last.tables.contains(&one.incarnation));
+        let hint = earlier.next_back().map(|(_, one)| {
+            format!("\nFor an earlier statement, name its table, or its snapshot: the newest is --snapshot {}", one.tag)
+        });
+        format!(
+            "cannot undo the last DROP or TRUNCATE in `{scope}`, {statement}.\n{why}{}\nNothing was changed.",
+            hint.unwrap_or_default()
+        )
+    };
+    if let Some(why) = last.obstacle() {
+        return Err(refuse(&why));
+    }
+    let copies = Vec::from_iter(
+        kept.iter()
+            .filter(|(_, one)| last.tables.contains(&one.incarnation)),
+    );
+    let Some((_, first)) = copies.first() else {
+        return Err(refuse(&format!(
+            "Its rows are gone, as {}.",
+            no_snapshot("it")
+        )));
+    };
+    let forgotten = copies.iter().filter_map(|(host, _)| journals.get(host));
+    if forgotten
+        .map(|journal| journal.forgotten_until)
+        .min()
+        .is_some_and(|until| last.at <= until)
+    {
+        return Err(refuse(&format!(
+            "The nodes do not know whether a later statement has followed. To load its rows anyway, use --snapshot {} --merge.",
+            first.tag
+        )));
+    }
+    let mut wanted = BTreeSet::from_iter(copies.iter().map(|(_, one)| one.incarnation));
+    let is_copy = rename.is_some_and(|name| {
+        let own = Names(vec![name.to_owned()]);
+        let mut losses = last.losses.iter();
+        name != scope && !losses.any(|loss| own.has(&loss.keyspace, Some(&loss.table)))
+    });
+    let undone = journals
+        .values()
+        .flat_map(|journal| &journal.undone)
+        .filter(|_| !is_copy);
+    let undone = BTreeSet::from_iter(undone.copied());
+    if wanted.is_subset(&undone) {
+        return Err(refuse(&format!(
+            "It is already undone. Loading its rows again could bring deleted ones back; for that, use --snapshot {} --merge.",
+            first.tag
+        )));
+    }
+    last.warn_of_omissions(cluster, &wanted, &undone);
+    wanted.retain(|table| !undone.contains(table));
+    let found = snapshots::automatic(cluster, &live.members, &kept, &first.tag, &wanted).await?;
+    Ok((statement, found))
+}

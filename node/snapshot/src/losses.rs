@@ -1,0 +1,210 @@
+//! Finds what a frame of group 0 drops or truncates, and writes it into the journal before it takes effect.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::{Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in};
+use cql_types::{TableId, Uuid, timeuuid_micros};
+use node_cluster::{ClusterState, load, reload};
+use node_env::Deadline;
+use node_group0::is_partial_snapshot;
+use node_local::LocalFrame;
+use system_tables::{catalog, system, system_schema};
+
+use crate::journal::{Loss, LossKind, Statement};
+use crate::store::Snapshots;
+
+/// Group 0 waits no longer for the journal, which is then written in the background.
+const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Follows the frames of group 0.
+#[derive(Default)]
+pub(crate) struct Recorder {
+    has_started: Cell<bool>,
+    /// Whether the last frame had a part of a Raft snapshot.
+    is_installing: Cell<bool>,
+}
+
+impl Recorder {
+    /// `ttl` gives `None` if the node takes no automatic snapshots.
+    pub(crate) async fn record(
+        &self,
+        snapshots: &Arc<Snapshots>,
+        before: &ClusterState,
+        frame: &LocalFrame,
+        ttl: &dyn Fn() -> Option<u32>,
+    ) {
+        let journal = &snapshots.journal;
+        let mut must_save = !self.has_started.replace(true)
+            && time(before).is_some_and(|time| journal.forget_after(time));
+        if let Some(statement) = self.statement(before, frame) {
+            journal.add_statement(statement);
+            // Without a snapshot, there is nothing that it could be mistaken for.
+            must_save |= ttl().is_some() || !snapshots.kept().load().is_empty();
+        }
+        if must_save {
+            let (node, (done, saved)) = (Arc::clone(snapshots), tokio::sync::oneshot::channel());
+            let save = move || {
+                node.journal.save();
+                let _is_awaited = done.send(());
+            };
+            if let Err(error) = snapshots
+                .env
+                .spawn
+                .offload_job("save the journal", Box::new(save))
+            {
+                tracing::warn!(%error, "failed to save the journal of DROP and TRUNCATE");
+            }
+            let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
+        }
+    }
+
+    fn statement(&self, before: &ClusterState, frame: &LocalFrame) -> Option<Statement> {
+        let was_installing = self.is_installing.replace(is_partial_snapshot(frame));
+        if self.is_installing.get() {
+            return None;
+        }
+        let (tablets, schema) = (
+            system::tablets::TABLE.schema().id,
+            system_schema::tables::TABLE.declaration().keyspace,
+        );
+        let rows = frame.mutations().iter();
+        let statics = rows
+            .clone()
+            .filter(|one| one.table == tablets && one.update.static_row.is_some());
+        let mut truncated = BTreeSet::from_iter(
+            statics.filter_map(|one| Uuid::from_slice(one.key.as_bytes()).ok().map(TableId)),
+        );
+        let mut tables = rows.clone().filter_map(|one| catalog::find(one.table));
+        let system_cache = || Arc::new(frame.system_cache().clone());
+        // Group 0 has loaded the same rows without an error.
+        let after = if was_installing {
+            truncated.extend(before.user_tablets().map(|(table, _)| table));
+            load(system_cache(), Arc::clone(&before.local)).ok()?
+        } else if tables.any(|table| table.declaration().keyspace == schema) {
+            reload(before, system_cache(), rows).ok()?.state
+        } else {
+            truncated.first()?;
+            ClusterState {
+                system_cache: system_cache(),
+                ..before.clone()
+            }
+        };
+        let mut losses = Vec::new();
+        for keyspace in before
+            .schema
+            .keyspaces()
+            .filter(|one| one.kind == KeyspaceKind::User)
+        {
+            let now = after.schema.keyspace(&keyspace.name);
+            if now.is_none_or(|now| !Arc::ptr_eq(now, keyspace)) {
+                add_dropped(&mut losses, before, &after, keyspace);
+            }
+        }
+        for table in truncated
+            .into_iter()
+            .filter_map(|id| before.schema.table_by_id(id))
+        {
+            if table.view.is_none()
+                && after.schema.table_by_id(table.id).is_some()
+                && after.truncation(table.id) != before.truncation(table.id)
+            {
+                losses.push(of_rows(LossKind::Rows, before, table));
+            }
+        }
+        losses.first()?;
+        Some(Statement {
+            after: time(before).unwrap_or(0),
+            at: time(&after)?,
+            losses,
+        })
+    }
+}
+
+fn time(state: &ClusterState) -> Option<i64> {
+    Some(state.newest_change())
+        .filter(|id| !id.is_nil())
+        .and_then(|id| timeuuid_micros(&id))
+}
+
+fn loss(kind: LossKind, keyspace: &str, table: &str, name: &str) -> Loss {
+    Loss {
+        kind,
+        keyspace: keyspace.to_owned(),
+        table: table.to_owned(),
+        name: name.to_owned(),
+        incarnation: None,
+        create: None,
+    }
+}
+
+fn of_rows(kind: LossKind, before: &ClusterState, table: &Table) -> Loss {
+    Loss {
+        incarnation: Some((table.id.0.into(), before.truncation(table.id).0)),
+        ..loss(kind, &table.keyspace, &table.name, &table.name)
+    }
+}
+
+fn add_dropped(
+    losses: &mut Vec<Loss>,
+    before: &ClusterState,
+    after: &ClusterState,
+    keyspace: &Keyspace,
+) {
+    let name = &*keyspace.name;
+    match after.schema.keyspace(name) {
+        None => losses.push(loss(LossKind::Keyspace, name, "", name)),
+        Some(now) => {
+            let dropped = keyspace
+                .types
+                .keys()
+                .filter(|one| !now.types.contains_key(*one));
+            losses.extend(dropped.map(|one| loss(LossKind::Type, name, "", one)));
+        }
+    }
+    for table in keyspace
+        .tables
+        .values()
+        .filter(|table| table.view.is_none())
+    {
+        let now = match after.schema.table_by_id(table.id) {
+            Some(now) if Arc::ptr_eq(now, table) => continue,
+            Some(now) => now,
+            None => {
+                losses.push(of_rows(LossKind::Table, before, table));
+                continue;
+            }
+        };
+        let part = |kind, own: &str, create| Loss {
+            create,
+            ..loss(kind, name, &table.name, own)
+        };
+        for view in before.schema.views_of(table) {
+            if !view.is_index() && after.schema.table_by_id(view.id).is_none() {
+                let create = describe_table_in(keyspace, view, Internals::Hide);
+                losses.push(part(LossKind::View, &view.name, Some(create)));
+            }
+        }
+        for index in table.indexes() {
+            if now
+                .indexes()
+                .iter()
+                .all(|other| other.number != index.number)
+            {
+                losses.push(part(
+                    LossKind::Index,
+                    &index.name,
+                    Some(describe_index(table, index)),
+                ));
+            }
+        }
+        for column in &now.dropped {
+            let mut known = table.dropped.iter();
+            if !known.any(|old| old.name == column.name && old.dropped_at == column.dropped_at) {
+                losses.push(part(LossKind::Column, &column.name, None));
+            }
+        }
+    }
+}

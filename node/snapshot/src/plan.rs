@@ -1,0 +1,110 @@
+//! Tries the statements of a restore on a copy of the schema, by the same code that runs them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cql_schema::{Change, DataCenter, Proposer, Replication, Schema, apply};
+use cql_types::{HostId, TableId, Uuid, WriteTime};
+use node_cluster::ClusterState;
+
+use crate::error::StepError;
+use crate::execute::{parse, schema_change};
+
+/// Numbers what is never created.
+struct Trial {
+    data_centers: Vec<DataCenter>,
+    next: u128,
+}
+
+impl Proposer for Trial {
+    fn table_id(&mut self) -> TableId {
+        TableId(self.version())
+    }
+
+    fn version(&mut self) -> Uuid {
+        self.next -= 1;
+        Uuid::from_u128(self.next)
+    }
+
+    fn write_time(&self) -> WriteTime {
+        WriteTime(0)
+    }
+
+    fn data_centers(&self) -> Vec<DataCenter> {
+        self.data_centers.clone()
+    }
+}
+
+/// For each statement, why it would fail. Later ones are tried without it.
+pub(crate) fn plan(
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+    statements: &[String],
+    is_from_scratch: bool,
+) -> Vec<Option<String>> {
+    let mut nodes = BTreeMap::from([(&*state.local.data_center, 0)]);
+    for (_, node) in state.topology.present() {
+        *nodes.entry(&node.data_center).or_default() += 1;
+    }
+    let data_centers = nodes.into_iter().map(|(name, nodes)| DataCenter {
+        name: Arc::from(name),
+        nodes,
+    });
+    let mut trial = Trial {
+        data_centers: data_centers.collect(),
+        next: u128::MAX,
+    };
+    let mut schema = if is_from_scratch {
+        Schema::empty(Uuid::nil())
+    } else {
+        state.schema.clone()
+    };
+    let mut run = |text: &str| {
+        let change = schema_change(&parse(text)?, &schema, &[])?;
+        if let Change::CreateTable(create) = &change
+            && !is_from_scratch
+            && let Some(keyspace) = schema.keyspace(&create.keyspace)
+            && keyspace.is_strongly_consistent
+        {
+            check_live_nodes(state, down, &keyspace.replication)?;
+        }
+        schema = apply(&change, &schema, &mut trial)?.schema;
+        Ok::<_, StepError>(())
+    };
+    statements
+        .iter()
+        .map(|text| run(text).err().map(String::from))
+        .collect()
+}
+
+/// A strongly consistent table is loaded only into all its replicas, so it must be possible to place them on live nodes.
+fn check_live_nodes(
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+    replication: &Replication,
+) -> Result<(), StepError> {
+    let factors = match replication {
+        Replication::Simple { rf } => vec![(None, *rf)],
+        Replication::NetworkTopology { per_dc } => per_dc
+            .iter()
+            .map(|(name, rf)| (Some(&**name), *rf))
+            .collect(),
+        Replication::Local | Replication::Everywhere => Vec::new(),
+    };
+    for (data_center, factor) in factors {
+        let nodes = state.topology.present().filter(|(_, node)| {
+            node.accepts_tablets() && data_center.is_none_or(|name| *name == *node.data_center)
+        });
+        let (dead, live): (Vec<_>, Vec<_>) = nodes
+            .map(|(host, _)| host)
+            .partition(|host| down.contains(host));
+        if !dead.is_empty() && live.len() < factor as usize {
+            return Err(StepError::Permanent(format!(
+                "a strongly consistent table is loaded only into all its replicas, and these nodes are down: {}; \
+                 start, replace or remove them, or leave it out with --except",
+                state.topology.format_addresses(dead).unwrap_or_default()
+            )));
+        }
+    }
+    Ok(())
+}
