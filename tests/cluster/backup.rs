@@ -4,8 +4,12 @@ mod bad_input;
 mod content;
 mod faults;
 mod formats;
+mod plans;
+mod replicas;
+mod resume;
 mod s3;
 mod snapshots;
+mod undo;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

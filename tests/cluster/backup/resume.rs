@@ -1,0 +1,75 @@
+//! Commands that are killed, and commands that meet.
+
+use super::{POINTS, count, cql, inject, location, messina, refused, until_hit, with_rows};
+
+#[tokio::test]
+async fn a_restore_that_is_killed_after_any_statement_resumes() {
+    const POINT: &str = "restore_after_statement";
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    cql(
+        &node,
+        "CREATE TABLE k.a (p int PRIMARY KEY, n counter)\nUPDATE k.a SET n = n + 5 WHERE p = 1",
+    )
+    .await;
+    messina(&node, &format!("backup {directory}"))
+        .await
+        .unwrap();
+    // The keyspace, and for each table its creation and three changes of its marker.
+    for statement in 0..9 {
+        let copy = format!("copy{statement}");
+        inject(
+            &node,
+            &format!("{POINT}?action=await_message&one_shot=true&skip={statement}"),
+        )
+        .await;
+        let hits = node.api("GET", &format!("{POINTS}/{POINT}/enters")).await;
+        let hits: usize = hits.unwrap().1.parse().unwrap();
+        let command = node.spawn_tool("restore", &[&directory, "--as", &copy, "--no-roles"]);
+        until_hit(&node, POINT, hits + statement + 1).await;
+        drop(command);
+        node.api("DELETE", &format!("{POINTS}/{POINT}"))
+            .await
+            .unwrap();
+        // Clients use a table as soon as it exists.
+        let has_table = statement >= 2;
+        if has_table {
+            cql(&node, &format!("INSERT INTO {copy}.t (p) VALUES (100)")).await;
+        }
+        let line = format!("restore {directory} --as {copy}");
+        messina(&node, &line).await.expect(&line);
+        assert_eq!(
+            count(&node, &format!("{copy}.t")).await,
+            40 + usize::from(has_table)
+        );
+        assert_eq!(
+            count(&node, &format!("{copy}.a WHERE n = 5 ALLOW FILTERING")).await,
+            1
+        );
+        let unmarked = format!(
+            "system_schema.tables WHERE keyspace_name = '{copy}' AND comment = '' ALLOW FILTERING"
+        );
+        assert_eq!(count(&node, &unmarked).await, 2);
+        refused(&node, &line, "has rows or tombstones").await;
+    }
+}
+
+#[tokio::test]
+async fn a_running_backup_keeps_others_from_its_location() {
+    const POINT: &str = "backup_before_export";
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    inject(&node, &format!("{POINT}?action=await_message")).await;
+    let mut first = node.spawn_tool("backup", &[&directory]);
+    until_hit(&node, POINT, 1).await;
+    for line in [
+        format!("backup {directory}"),
+        format!("backup prune {directory} --keep 1"),
+    ] {
+        refused(&node, &line, "another backup or prune is running").await;
+    }
+    node.api("DELETE", &format!("{POINTS}/{POINT}"))
+        .await
+        .unwrap();
+    first.until_it_says("Saved backup").await;
+}
