@@ -6,8 +6,12 @@ mod content;
 mod deleted_replicas;
 mod faults;
 mod formats;
+mod plans;
+mod replicas;
+mod resume;
 mod s3;
 mod snapshots;
+mod undo;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

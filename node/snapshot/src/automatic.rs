@@ -19,6 +19,7 @@ use system_tables::types::SpaceState;
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges};
 use crate::deleted_replicas::grown_manifests;
 use crate::error::StepError;
+use crate::losses::Recorder;
 use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
 use crate::marker::RestoreMarker;
 use crate::store::Snapshots;
@@ -31,6 +32,7 @@ pub struct AutoSnapshots {
     snapshots: Arc<Snapshots>,
     ttl: Box<dyn Fn() -> Option<u32>>,
     pins: RefCell<BTreeMap<TableId, Vec<WatermarkPin>>>,
+    recorder: Recorder,
 }
 
 impl AutoSnapshots {
@@ -41,6 +43,7 @@ impl AutoSnapshots {
             snapshots,
             ttl,
             pins: RefCell::default(),
+            recorder: Recorder::default(),
         }
     }
 
@@ -169,6 +172,9 @@ impl Retention for AutoSnapshots {
         frame: &'a LocalFrame,
     ) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
+            self.recorder
+                .record(&self.snapshots, before, frame, &*self.ttl)
+                .await;
             let dropped = self.manifest(before, frame);
             for manifest in dropped
                 .into_iter()

@@ -19,6 +19,7 @@ use crate::catalog::{Names, SavedTable};
 use crate::engine_files::remove_dir_all;
 use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
+use crate::journal::JournalFile;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::step::KeptTable;
 
@@ -48,6 +49,7 @@ pub struct Snapshots {
     pub(crate) factory: Option<Box<dyn Factory>>,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) journal: JournalFile,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
@@ -78,6 +80,7 @@ impl Snapshots {
             storage: storage.clone(),
             factory,
             changing: Arc::default(),
+            journal: JournalFile::new(env, storage.data_directory(), SYNC_SNAPSHOT),
             directory: storage.data_directory().join("snapshots"),
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
@@ -112,6 +115,8 @@ impl Snapshots {
                 Some(_) | None => {}
             }
         }
+        let newest = manifests.values().map(|one| one.created_at).max();
+        this.journal.open(newest.unwrap_or(0));
         this.change(|all| *all = manifests);
         Ok(Arc::new(this))
     }
@@ -148,10 +153,7 @@ impl Snapshots {
 
     pub(crate) fn kept_tables(&self, names: &Names) -> Vec<KeptTable> {
         let mut found = Vec::new();
-        for one in self.all().iter().filter(|one| one.content == Content::Kept) {
-            if one.tag.starts_with(ReplicationChange::TAG_PREFIX) {
-                continue;
-            }
+        for one in self.all().iter().filter(|one| one.is_of_drop_or_truncate()) {
             let tables = one.catalog.tables.iter();
             let named = tables.filter(|table| names.has(&table.keyspace, Some(&table.name)));
             found.extend(named.map(|table| KeptTable {
