@@ -20,6 +20,7 @@ mod elements;
 mod key;
 pub(crate) mod liveness;
 mod row;
+mod spelling;
 mod updater;
 
 pub use check::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};

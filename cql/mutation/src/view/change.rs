@@ -9,7 +9,7 @@ use crate::mutation::Mutation;
 use crate::row::{Deletion, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
-const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
+pub(super) const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
 
 /// One base row under a write. A deletion of its partition or of a range around it appears as a row deletion.
 #[derive(Clone, Copy)]
@@ -17,6 +17,8 @@ pub(super) struct RowChange<'a> {
     pub(super) key: &'a PartitionKey,
     pub(super) token: Token,
     pub(super) clustering: &'a [u8],
+    /// The clustering values as written, where the encoded key cannot give them back.
+    pub(super) spelling: Option<&'a [u8]>,
     pub(super) old: RowRef<'a>,
     pub(super) written: RowRef<'a>,
     /// The merge of the two.
@@ -36,11 +38,15 @@ pub(super) fn for_each_change(
         let merged = old.as_ref().zip(written.as_ref());
         let merged = merged.map(|(old, written)| old.merged(written));
         let written = written.as_deref().map_or(NOTHING, RowBuf::as_ref);
+        let old = old.as_deref().map_or(NOTHING, RowBuf::as_ref);
+        // Not of the merged row: its deletion takes this away, too.
+        let spelling = old.written_clustering().max(written.written_clustering());
         visit(&RowChange {
             key: &write.key,
             token: write.token,
             clustering,
-            old: old.as_deref().map_or(NOTHING, RowBuf::as_ref),
+            spelling: spelling.map(|written| written.bytes),
+            old,
             written,
             new: merged.as_ref().map_or(written, RowBuf::as_ref),
         });

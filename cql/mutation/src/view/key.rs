@@ -103,13 +103,8 @@ fn clustering_values<'v>(
     if base.clustering().is_empty() {
         return Ok(Values::new());
     }
-    // Not of the merged row: its deletion takes this away, too.
-    if let Some(written) = change
-        .old
-        .written_clustering()
-        .max(change.written.written_clustering())
-    {
-        return Ok(TupleIter::trusted(written.bytes).flatten().collect());
+    if let Some(spelling) = change.spelling {
+        return Ok(TupleIter::trusted(spelling).flatten().collect());
     }
     buffer.reserve(change.clustering.len() + 16);
     let mut decoder = ClusteringDecoder::new(base.clustering_types(), change.clustering);

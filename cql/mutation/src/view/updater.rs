@@ -5,17 +5,19 @@ use std::sync::Arc;
 use cql_schema::{ColumnNumber, IndexTarget, Table, View, ViewKind};
 use cql_types::{KeyError, Seconds, WriteTime};
 
-use super::change::{RowChange, for_each_change, written_rows};
+use super::change::{NOTHING, RowChange, for_each_change, written_rows};
 use super::elements::IndexedElements;
 use super::key::{ViewKey, of_index, of_view};
 use super::liveness::LIVENESS;
 use super::row::{
     Projection, element_path, element_tombstone, expiry_bytes, is_void, without_value,
 };
+use super::spelling;
+use crate::clustering::ClusteringKey;
 use crate::codec::DecodeError;
 use crate::mutation::Mutation;
 use crate::read::{ColumnSet, RowSelection};
-use crate::row::{CellRef, CellValue, ColumnRef, RowBuf, RowBuilder, RowRef};
+use crate::row::{CellRef, CellValue, ColumnRef, Deletion, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
 /// A change of one view row.
@@ -32,6 +34,8 @@ pub struct ViewUpdate {
 pub struct ViewUpdates {
     /// In no order; they commute.
     pub updates: Vec<ViewUpdate>,
+    /// For the base table, to be applied with the write: they keep the spelling of clustering keys that name view partitions.
+    pub base: Vec<Mutation>,
     /// Why base rows cannot be in a view: as a rule, their keys would be too long.
     pub skipped: Vec<KeyError>,
     /// Without one, all updates are kept.
@@ -79,6 +83,8 @@ pub struct ViewUpdater {
     selection: Option<RowSelection>,
     projection: Projection,
     key_cell: Option<ColumnNumber>,
+    /// See [`spelling`].
+    follows_spelling: bool,
 }
 
 impl ViewUpdater {
@@ -101,6 +107,8 @@ impl ViewUpdater {
                     .unwrap_or_default(),
             },
             key_cell: definition.key_cell(),
+            follows_spelling: materialized
+                .is_some_and(|definition| spelling::decides_partition(&base, &view, definition)),
             base,
             view,
             definition,
@@ -138,6 +146,7 @@ impl ViewUpdater {
         };
         let mut numbers = row.raw_columns().map(|column| column.number);
         row.deletion().is_some()
+            || self.follows_spelling && row.written_clustering().is_some()
             || numbers.any(|number| number == key_cell || self.projection.copied.contains(number))
     }
 
@@ -191,6 +200,66 @@ impl ViewUpdater {
         {
             return;
         }
+        if self.follows_spelling && change.spelling.is_some() {
+            self.follow_spelling(change, now, out);
+        } else {
+            self.derive_in_place(change, now, out);
+        }
+    }
+
+    /// Moves the view row if the write changes the spelling that names its partition.
+    fn follow_spelling(&self, change: &RowChange<'_>, now: Seconds, out: &mut ViewUpdates) {
+        let spelled = |spelling| RowChange {
+            spelling,
+            ..*change
+        };
+        let (before, after) = (
+            spelled(spelling::of_row(change.old)),
+            spelled(spelling::after(change)),
+        );
+        let correction = after
+            .spelling
+            .and_then(|bytes| spelling::correction(change.new, bytes));
+        out.base.extend(correction.map(|row| {
+            let update = PartitionUpdate::of_row(ClusteringKey::new(change.clustering), row);
+            Mutation::new(&self.base, change.key.clone(), update)
+        }));
+        let partition = |change| self.key(change, &[]).ok().map(|key| key.partition);
+        let newest = change.old.max_timestamp().filter(|_| {
+            spelling::has_content(change.old)
+                && before.spelling != after.spelling
+                && partition(&before) != partition(&after)
+        });
+        let Some(timestamp) = newest else {
+            return self.derive_in_place(&after, now, out);
+        };
+        let value = match self.key_cell.map(|number| change.old.cell(number)) {
+            None => Some(&[][..]),
+            Some(Some(ColumnRef::Simple(cell))) => cell.live_value(Seconds::MIN),
+            Some(Some(ColumnRef::Complex(_)) | None) => None,
+        };
+        let first = out.updates.len();
+        if let Some(value) = value {
+            let deletion = Deletion {
+                timestamp,
+                deleted_at: now,
+            };
+            let row = RowBuilder::new().delete_row(deletion).take();
+            self.add(self.key(&before, value), |_| row, true, out);
+        }
+        let whole = RowChange {
+            old: NOTHING,
+            written: change.new,
+            ..after
+        };
+        self.derive_in_place(&whole, now, out);
+        // The other replicas may lack the cells that move, or have got the writes in another order.
+        for update in out.updates.iter_mut().skip(first) {
+            update.is_retraction = true;
+        }
+    }
+
+    fn derive_in_place(&self, change: &RowChange<'_>, now: Seconds, out: &mut ViewUpdates) {
         let Some(column) = self
             .key_cell
             .and_then(|number| self.base.column_by_number(number))

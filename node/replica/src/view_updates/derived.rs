@@ -66,7 +66,7 @@ pub(crate) fn affected_partitions<'w>(
 /// The view updates of a write, by where they go.
 #[derive(Default)]
 pub(crate) struct Derived {
-    /// Their only replica is this shard.
+    /// Their only replica is this shard, or they are for the base partition itself.
     local: Vec<Mutation>,
     synchronous: Vec<ViewMutation>,
     asynchronous: Vec<ViewMutation>,
@@ -145,6 +145,7 @@ impl Derived {
                 }
             }
         }
+        self.local.append(&mut derived.base);
         self.budget = derived.budget;
         self.skipped += derived.skipped.len() as u64;
     }

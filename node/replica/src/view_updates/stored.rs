@@ -131,7 +131,9 @@ impl StoredReader<'_> {
             .update
             .rows
             .iter()
-            .any(|(_, row)| row.as_ref().cells().next().is_some());
+            .map(|(_, row)| row.as_ref())
+            // Another spelling of its key may move the whole view row.
+            .any(|row| row.cells().next().is_some() || row.written_clustering().is_some());
         let columns: ColumnSet = if has_cells {
             views.iter().flat_map(ViewUpdater::columns).collect()
         } else {

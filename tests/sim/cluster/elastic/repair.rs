@@ -2,6 +2,7 @@
 
 mod bounded_state;
 mod damage;
+mod spellings;
 mod tombstones;
 
 use cql_types::Consistency::{All, One};
