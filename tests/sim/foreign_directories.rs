@@ -71,8 +71,9 @@ fn logs_without_their_data_are_rejected_and_kept() {
         machine.disk = MemoryDisk::new();
         let why = refused(&mut machine).await;
         assert!(why.contains("/node/engine"), "{why}");
-        let format = Path::new("/node/FORMAT");
-        machine.sim.files.remove(format).unwrap();
+        for file in ["/node/FORMAT", "/node/BALLOT_FLOOR"] {
+            machine.sim.files.remove(Path::new(file)).unwrap();
+        }
         let why = refused(&mut machine).await;
         assert!(why.contains("/node/log"), "{why}");
     });

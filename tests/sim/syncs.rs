@@ -3,7 +3,7 @@
 //! The storage's own tests show the same for its parts; here the whole node is booted, and written by clients.
 //! The others are shown there only, because they need a cut at one certain step, a full disk, or logs in a place of their own:
 //! those of the names of data directory and format file, of removed and of replayed logs, of the space of segments, and of statistics.
-//! That of snapshots is shown in `snapshots`.
+//! That of snapshots is shown in `snapshots`, and the file of the ballot floor meets power cuts in `ballot_floors`.
 
 use std::collections::BTreeSet;
 
@@ -69,6 +69,7 @@ fn every_sync_of_a_node_is_known() {
         SYNC_LOG_REMOVALS,
         SYNC_LOG_REPLAY,
         SYNC_LOG_SEGMENT,
+        SyncPoint("ballot_floor.file"),
         SyncPoint("storage.statistics"),
     ];
     let known: BTreeSet<&str> = known.iter().map(|point| point.0).collect();

@@ -51,7 +51,7 @@ pub use injected_bug::InjectedBugs;
 pub use injection::{Injected, InjectionPoint, Injections};
 pub use latency::LatencyHistogram;
 pub use metrics::{Counter, Metric};
-pub use node_clock::{ClockStatus, NodeClock, PeerClock};
+pub use node_clock::{ClockStatus, ConditionalTimes, NodeClock, PeerClock};
 pub use pause::Pause;
 pub use published::{Published, Reader, Setting};
 pub use resolver::{Resolver, SimResolver, SystemResolver};

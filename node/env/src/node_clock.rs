@@ -18,6 +18,7 @@
 //!
 //! No thread of its own: somebody calls [`NodeClock::follow_wall`] every second or so.
 
+mod conditional;
 mod peers;
 
 use std::fmt;
@@ -31,6 +32,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::clock::{Clock, micros};
 use peers::{Vote, vote};
 
+pub use conditional::ConditionalTimes;
 pub use peers::{ClockStatus, PeerClock};
 
 /// By how much the wall clock may be corrected without anybody asking why.
@@ -64,6 +66,7 @@ pub struct NodeClock {
     unchecked_limit: AtomicI64,
     /// The status is [`ClockStatus::Outvoted`]: for requests, which take no lock.
     is_outvoted: AtomicBool,
+    conditional: ConditionalTimes,
     wall: Mutex<WallState>,
 }
 
@@ -125,6 +128,7 @@ impl NodeClock {
             purge_limit: AtomicI64::new(UNLIMITED),
             unchecked_limit: AtomicI64::new(UNLIMITED),
             is_outvoted: AtomicBool::new(false),
+            conditional: ConditionalTimes::default(),
             wall: Mutex::new(WallState {
                 jump_timeout: JUMP_TIMEOUT,
                 trusted: offset,
@@ -229,6 +233,14 @@ impl NodeClock {
         peer.skew(self.offset.load(Ordering::Acquire))
     }
 
+    /// By how many microseconds this clock is ahead of the slowest other one, or 0; `None` while no other node answers.
+    #[must_use]
+    pub fn lead(&self) -> Option<i64> {
+        let wall = self.lock();
+        let lead = wall.peers().map(|peer| self.skew(&peer).max(0)).max();
+        lead.or(wall.peers.is_none().then_some(0))
+    }
+
     /// Whether two clocks that differ by so many microseconds count as having one time.
     #[must_use]
     pub fn is_tolerable(skew: i64) -> bool {
@@ -278,10 +290,17 @@ impl NodeClock {
     }
 
     /// A write time for the node's own tables, larger than all before it, those of earlier runs included, whatever the wall
-    /// clock does: their rows must never lose against an older row. It is for order only, and may be days ahead.
+    /// clock does: their rows must never lose against an older row. It is for order only, and may be days ahead,
+    /// so no time of user data may be derived from it.
     #[must_use]
     pub fn write_time(&self) -> WriteTime {
         next_above(&self.last_own, self.now())
+    }
+
+    /// The times that conditional updates have used without storing a ballot.
+    #[must_use]
+    pub const fn conditional_times(&self) -> &ConditionalTimes {
+        &self.conditional
     }
 
     /// Makes every later [`NodeClock::write_time`] larger than `time`.

@@ -134,6 +134,11 @@ impl Group0 {
         self.now.corrected = corrected;
     }
 
+    /// Sets the bound on the conditional updates that this node has applied as the only replica.
+    pub(crate) fn set_ballot_floor(&mut self, floor: WriteTime) {
+        self.coordinator.set_ballot_floor(floor);
+    }
+
     /// Sets after how many ticks of silence a node is down.
     pub(crate) fn set_down_ticks(&mut self, ticks: u64) {
         self.peers.down_ticks = ticks;
@@ -266,9 +271,7 @@ impl Group0 {
     }
 
     fn send_status(&mut self, to: Option<HostId>) {
-        let report = self
-            .coordinator
-            .local_report(self.machine.state(), self.now);
+        let report = self.coordinator.local_report(self.machine.state());
         self.status.send(to, &self.machine, report, &mut self.out);
     }
 

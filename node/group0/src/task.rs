@@ -13,7 +13,7 @@ use cql_types::{HostId, Space, TableId};
 use node_cluster::{
     ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, SpaceAssignment, SystemTableCache,
 };
-use node_env::{Deadline, Env, InjectionPoint, Published, Reader};
+use node_env::{Deadline, Env, InjectionPoint, Published, Reader, injected_bug};
 use node_local::{LocalStore, SpaceAllocator};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -543,7 +543,17 @@ impl Group0Task {
         let clock = &self.runner.env.clock;
         self.group0
             .set_corrected_time(clock.is_write_time_ahead().then(|| clock.newest_time()));
-        let now = clock.write_time();
+        let (now, used) = (clock.write_time(), clock.conditional_times());
+        self.group0.set_ballot_floor(
+            if injected_bug!(self.runner.env.bugs, BallotFloorFromClock) {
+                now
+            } else if used.is_resumed() {
+                used.bound()
+            } else {
+                // The commit logs that tell the bound are not replayed yet.
+                clock.newest_time()
+            },
+        );
         let effects = self.group0.step(event, now);
         self.publish_leader();
         self.run_effects(effects).await;

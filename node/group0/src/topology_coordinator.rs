@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::HostId;
+use cql_types::{HostId, WriteTime};
 use node_cluster::{ClusterState, LocalProgress, Topology};
 use node_env::injected_bug;
 use node_topology::{
@@ -68,11 +68,15 @@ pub(crate) struct TopologyCoordinator {
 
 impl TopologyCoordinator {
     /// This node's report in a state, at a time behind all its writes.
-    pub(crate) fn local_report(&mut self, state: &ClusterState, now: Now) -> &NodeReport {
+    pub(crate) fn local_report(&mut self, state: &ClusterState) -> &NodeReport {
         let topology = &state.topology;
         (self.local.version, self.local.fence_version) = (topology.version, topology.fence_version);
-        self.local.write_time = now.local.0;
         &self.local
+    }
+
+    /// See [`NodeReport::write_time`].
+    pub(crate) fn set_ballot_floor(&mut self, floor: WriteTime) {
+        self.local.write_time = floor.0;
     }
 
     /// No local shard uses a version before this one any more.
@@ -188,7 +192,7 @@ impl TopologyCoordinator {
     /// Notes this node's own report, and since when the current stages are known.
     fn refresh(&mut self, cx: &Context<'_>) {
         let state = cx.machine.state();
-        let report = self.local_report(state, cx.now).clone();
+        let report = self.local_report(state).clone();
         self.reports.insert(state.local.host_id, report);
         self.reports
             .retain(|host, _| state.topology.is_member(*host));

@@ -98,7 +98,11 @@ impl Replica {
             injections: env.injections.clone(),
             locks: Rc::default(),
             undecided: Undecided::default(),
-            ballot_floors: BallotFloors::new(env.clock.write_time()),
+            ballot_floors: BallotFloors::new(if injected_bug!(env.bugs, BallotFloorFromClock) {
+                env.clock.write_time()
+            } else {
+                env.clock.conditional_times().of_earlier_runs()
+            }),
             clock: Arc::clone(&env.clock),
             process_id,
             host_hash,

@@ -107,6 +107,8 @@ pub(crate) struct ReplicaContext<'c> {
     pub(crate) table_floor: Ballot,
     /// A new write time of the node's clock; `None` if the other nodes have outvoted that.
     pub(crate) write_time: &'c dyn Fn() -> Option<WriteTime>,
+    /// Whether an update of this time need not store its ballot, because the node's bound on such times now covers it.
+    pub(crate) may_omit_ballot: &'c dyn Fn(WriteTime) -> bool,
 }
 
 impl Operation {
@@ -193,7 +195,7 @@ impl Operation {
                     .map_err(|error| WriteError::Rejected(WriteCause::Condition(error)))?;
                 let change = update.map(|update| {
                     // A promise must be overruled, and a ballot ahead of the clock must outlive a restart.
-                    if state.is_empty() && ballot.0 == time {
+                    if state.is_empty() && ballot.0 == time && (replica.may_omit_ballot)(time) {
                         Change {
                             update,
                             unstored_ballot: Some(ballot),

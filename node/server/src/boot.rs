@@ -12,6 +12,7 @@
 
 mod backups;
 mod balancer;
+mod ballot_floor_file;
 mod clock_file;
 mod clock_readings;
 mod clocks;

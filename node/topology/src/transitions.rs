@@ -19,7 +19,8 @@ pub struct NodeReport {
     pub version: i64,
     /// The fence that it has applied.
     pub fence_version: i64,
-    /// No conditional update that it has applied as the only replica is later than this, in µs.
+    /// No conditional update that it has applied as the only replica is later than this, in µs. It is a time that such an
+    /// update has used, and not that of its clock, because it becomes the least write time of the table's transactions.
     pub write_time: i64,
     /// Its streams.
     pub progress: LocalProgress,

@@ -70,6 +70,7 @@ pub fn updates(bytes: &Bytes) {
         .read(&TABLE, Seconds(5))
         .map(|_| rows.unwrap_or_default());
     let replica = ReplicaContext {
+        may_omit_ballot: &|_| true,
         writer: CounterWriter {
             id: [1; 12],
             is_only_replica: true,

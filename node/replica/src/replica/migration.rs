@@ -83,7 +83,12 @@ impl Replica {
         let _ = self.injections.pass(BEFORE_SERVING).await;
         // Retry if any shard saw a different tablet map: ownership may have changed.
         if same_tablet_map && self.state().tablets.moves() == moves {
-            self.ballot_floors.raise_all(self.clock.write_time());
+            let floor = if injected_bug!(self.store.bugs(), BallotFloorFromClock) {
+                self.clock.write_time()
+            } else {
+                self.clock.conditional_times().bound()
+            };
+            self.ballot_floors.raise_all(floor);
             self.pending_tablets.borrow_mut().clear();
         }
     }

@@ -317,6 +317,7 @@ impl Replica {
             },
             table_floor: place.ballot_floor,
             write_time: &|| (!self.clock.is_outvoted()).then(|| self.clock.request_time()),
+            may_omit_ballot: &|time| self.clock.conditional_times().try_use(time),
         };
         // A stream or a replay can bring a value back whose commit was purged here.
         found.state.accepted.take_if(|proposal| {
@@ -334,8 +335,6 @@ impl Replica {
         let unstored_ballot = change.as_ref().and_then(|change| change.unstored_ballot);
         if let Some(Ballot(time)) = unstored_ballot {
             self.ballot_floors.raise(*token, time);
-            // For the next shard or node that gets the tablet.
-            self.clock.raise_above(time);
         }
         let mutations = change.map_or_else(Vec::new, |Change { update, .. }| {
             vec![Mutation {

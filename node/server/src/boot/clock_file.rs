@@ -13,6 +13,8 @@ use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint, offload};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::ballot_floor_file::{BallotFloorFile, remove};
+
 const FILE: &str = "CLOCK";
 const NEW_FILE: &str = "CLOCK.new";
 const FILE_BYTES_MAX: u64 = 1 << 10;
@@ -38,6 +40,7 @@ struct Content {
 pub struct ClockFile {
     env: Env,
     directory: Arc<Path>,
+    pub(super) ballot_floor: BallotFloorFile,
     /// As the last run left it.
     found: Option<Content>,
     /// When this run last wrote it, or began with it; `None` while there is no file.
@@ -59,6 +62,7 @@ impl ClockFile {
         Self {
             env: env.clone(),
             directory: directory.into(),
+            ballot_floor: BallotFloorFile::open(env, directory),
             found,
             written: Arc::new(Mutex::new(written)),
         }
@@ -140,11 +144,4 @@ fn read(files: &dyn Files, path: &Path) -> Result<Option<Content>, Box<dyn std::
     };
     let bytes = read_all(&*file, FILE_BYTES_MAX)?;
     Ok(Some(serde_json::from_slice(&bytes)?))
-}
-
-fn remove(files: &dyn Files, path: &Path) -> Result<(), FileError> {
-    match files.remove(path) {
-        Err(error) if error.kind == FileErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
 }

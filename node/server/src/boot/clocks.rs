@@ -94,6 +94,8 @@ pub(super) async fn check_at_start(node: &NodeShared, is_member: bool) {
     if let Some(assigned) = node.storage.largest_assigned().filter(|_| is_member) {
         node.clock_file.resume(assigned);
     }
+    let largest = node.storage.largest_assigned().filter(|_| is_member);
+    node.clock_file.ballot_floor.resume(largest).await;
     if members(&node.published.load()).next().is_none() {
         return node.env.clock.set_single_node();
     }
@@ -109,8 +111,12 @@ pub(super) async fn run_maintenance(node: NodeShared) {
         let mut has_failed = false;
         loop {
             let stored = node.clock_file.refresh().await;
+            let stored = stored.and(node.clock_file.ballot_floor.refresh().await);
             if let (Err(why), false) = (&stored, has_failed) {
-                tracing::warn!(why, "failed to persist the clock correction; retrying");
+                tracing::warn!(
+                    why,
+                    "failed to persist the clock correction or the ballot floor; retrying"
+                );
             }
             has_failed = stored.is_err();
             sleep(PERIOD).await;

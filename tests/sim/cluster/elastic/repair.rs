@@ -1,5 +1,6 @@
 //! Repair: what it exchanges, and when it runs.
 
+mod ballot_floors;
 mod bounded_state;
 mod damage;
 mod spellings;
