@@ -50,6 +50,7 @@ mod terms;
 mod conditional;
 mod counter;
 mod fragments;
+mod surviving;
 mod view;
 
 mod codec;

@@ -12,6 +12,7 @@
 //! | `conditional`, `serial_read`, `settle` | the three callers |
 //! | `transaction` | attempts until one succeeds: the queue, ballots, backoff, the deadline |
 //! | `attempt` | one ballot, from prepare to commit |
+//! | `old_commit` | what a commit carries when it is sent again |
 //! | `round`, `majority` | one request to the acceptors; which of them get it first |
 //! | `ballots`, `prune` | choosing ballots; deleting committed values |
 
@@ -20,6 +21,7 @@ mod ballots;
 mod conditional;
 mod error;
 mod majority;
+mod old_commit;
 mod prune;
 mod round;
 mod serial_read;

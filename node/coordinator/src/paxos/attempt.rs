@@ -7,7 +7,7 @@ use cql_mutation::{
     ConditionError, ConditionalResult, ConditionalUpdate, Mutation, PartitionUpdate, ReadCommand,
     ReadResult,
 };
-use cql_types::Consistency;
+use cql_types::{Consistency, HostId};
 use node_env::injected_bug;
 use node_paxos::{Ballot, Next, Proposal, Proposer, Summary, Value, state_row};
 use node_replica::{
@@ -16,6 +16,7 @@ use node_replica::{
 use smallvec::SmallVec;
 
 use super::error::Failure;
+use super::old_commit::update_to_resend;
 use super::prune::Committed;
 use super::round::Acceptors;
 use super::service::{CasOptions, Paxos};
@@ -129,7 +130,7 @@ impl Attempt<'_> {
             value: Some(value),
         }) = summary.missing_commit.as_ref().or(own_commit)
         {
-            self.commit_again(*ballot, value)?.await?;
+            Box::pin(self.commit_again(&promises.holders(*ballot), *ballot, value)).await?;
         }
         match next {
             Next::Evaluate => {
@@ -142,30 +143,19 @@ impl Attempt<'_> {
         }
     }
 
-    /// Sends an earlier commit to the replicas that may lack it.
-    fn commit_again(&self, ballot: Ballot, value: &Value) -> Result<PendingWrite, WriteError> {
-        /// However short the grace is, the acceptors of a value get so long to spread it.
-        const AGE_MIN_S: u32 = 3 * 3_600;
+    /// Sends an earlier commit, which `holders` have, to the replicas that may lack it.
+    async fn commit_again(
+        &self,
+        holders: &[HostId],
+        ballot: Ballot,
+        value: &Value,
+    ) -> Result<(), WriteError> {
         self.paxos
             .local
             .note(|| "Paxos: sending the last commit to the replicas that lack it".to_owned());
-        // A delete since then may have been purged, and the update would come back.
-        let grace = self
-            .acceptors
-            .partition
-            .table
-            .options
-            .gc_grace_seconds
-            .max(AGE_MIN_S);
-        let is_too_old = ballot.0.seconds()
-            < self.paxos.ballots.clock.purge_seconds().before(grace)
-            || self.acceptors.is_repaired(ballot);
-        self.commit(
-            ballot,
-            value,
-            is_too_old.then(PartitionUpdate::default),
-            self.acceptors.quorum.clone(),
-        )
+        let update = update_to_resend(self.paxos, self.acceptors, holders, (ballot, value)).await?;
+        self.commit(ballot, value, Some(update), self.acceptors.quorum.clone())?
+            .await
     }
 
     async fn finish(&self, value: Value, memory: &Memory) -> Result<Progress, Failure> {

@@ -36,11 +36,20 @@ pub(super) struct Acceptors {
 }
 
 /// The promises of a majority.
-pub(super) struct Promises(SmallVec<[(AcceptorState, Option<ReadResult>); 3]>);
+pub(super) struct Promises(SmallVec<[(AcceptorState, Option<ReadResult>, HostId); 3]>);
 
 impl Promises {
     pub(super) fn summary(&self) -> Summary {
-        Summary::of(self.0.iter().map(|(state, _)| state))
+        Summary::of(self.0.iter().map(|(state, ..)| state))
+    }
+
+    /// The acceptors whose last commit has this ballot.
+    pub(super) fn holders(&self, ballot: Ballot) -> SmallVec<[HostId; 3]> {
+        let holders = self
+            .0
+            .iter()
+            .filter(|(state, ..)| state.committed == ballot);
+        holders.map(|(.., host)| *host).collect()
     }
 
     /// The rows, if all have sent the same.
@@ -48,7 +57,7 @@ impl Promises {
         let rows = self.0.pop()?.1?;
         self.0
             .iter()
-            .all(|(_, other)| {
+            .all(|(_, other, _)| {
                 other
                     .as_ref()
                     .is_some_and(|other| other.has_same_rows(&rows))
@@ -78,16 +87,6 @@ impl<F: Future> Votes<F> {
 }
 
 impl Acceptors {
-    /// Whether a repair has brought the update that was committed under a ballot to all replicas, so that a later tombstone may
-    /// be gone.
-    pub(super) fn is_repaired(&self, ballot: Ballot) -> bool {
-        let Partition { table, token, .. } = &self.partition;
-        self.state.tablets.get(table.id).is_some_and(|map| {
-            ballot.0 < map.ballot_floor()
-                && ballot.0.seconds() < map.repair_times(*token).repaired_before(table)
-        })
-    }
-
     /// # Errors
     /// The table is gone, or no majority is alive.
     pub(super) fn new(
@@ -209,7 +208,9 @@ impl Acceptors {
                 matches!(vote, Ok(Updated::Vote(Vote::Promised(..) | Vote::Accepted))),
             );
             match vote {
-                Ok(Updated::Vote(Vote::Promised(state, rows))) => promises.push((state, rows)),
+                Ok(Updated::Vote(Vote::Promised(state, rows))) => {
+                    promises.push((state, rows, host))
+                }
                 Ok(Updated::Vote(Vote::Accepted)) => {}
                 Ok(Updated::Vote(Vote::Rejected(ballot))) => {
                     rejection = rejection.max(Some::<Ballot>(ballot))

@@ -150,6 +150,9 @@ pub enum WriteCause {
         "timed out waiting for the partition or for memory or disk space; nothing was written, try again later"
     )]
     PartitionBusy,
+    /// The rows of an old Paxos commit cannot be read from a replica that has it.
+    #[error("cannot read the rows of the last commit for the replicas that lack it: {0}")]
+    CommitUnreadable(Box<str>),
     /// Other proposers kept preempting a lightweight transaction.
     #[error("other lightweight transactions are contending for the partition")]
     Contention,

@@ -3,6 +3,7 @@
 mod ballot_floors;
 mod bounded_state;
 mod damage;
+mod old_commits;
 mod spellings;
 mod tombstones;
 
