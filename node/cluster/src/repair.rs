@@ -5,7 +5,7 @@ use cql_types::{Seconds, TableId, Token, WriteTime};
 use node_env::injected_bug;
 
 use crate::state::ClusterState;
-use crate::tablet::RepairTimes;
+use crate::tablet::{RepairTimes, TabletMap};
 use crate::token_ranges::TokenRanges;
 
 /// The cluster feature with which tablets are repaired.
@@ -47,5 +47,32 @@ impl ClusterState {
                 .tablets
                 .get(table.id)
                 .is_some_and(|map| began < map.repair_times(token).repaired_before(table))
+    }
+
+    /// Whether a tombstone that came after a write may be purged, so that replaying the write could bring deleted data back.
+    /// `is_past_grace` says whether the write could arrive after `gc_grace_seconds`.
+    ///
+    /// Beyond the grace, `false` holds only in a state that has all recorded repairs.
+    #[must_use]
+    pub fn may_have_purged(
+        &self,
+        table: &Table,
+        token: Token,
+        began: Seconds,
+        is_past_grace: bool,
+    ) -> bool {
+        let gc = table.options.tombstone_gc;
+        // One replica is never repaired, and purges by age alone.
+        let awaits_repair = |map: &TabletMap| {
+            gc.awaits_repair()
+                && map
+                    .tablet(token)
+                    .is_some_and(|tablet| !tablet.replica_sets().is_single)
+                && began >= map.repair_times(token).repaired_before(table)
+        };
+        self.predates_repair(table, token, began)
+            || is_past_grace
+                && gc.mode != TombstoneGcMode::Disabled
+                && !self.tablets.get(table.id).is_some_and(awaits_repair)
     }
 }

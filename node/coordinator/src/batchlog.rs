@@ -17,7 +17,8 @@
 //!             └ still there after twice the write timeout ─► its node replays it to all replicas, once a minute
 //! ```
 //!
-//! Nobody holds back tombstones on other nodes, so a mutation that could arrive after the grace of its table is not replayed.
+//! Nobody holds back tombstones on other nodes, so a mutation is not replayed once a later tombstone may be purged. Where
+//! tombstones wait for repair, that takes a repair of all its replicas, and no outage is long enough by itself.
 //!
 //! # Cost
 //! One sync before the batch, its bytes once more in the log, and a small deletion that many batches share.

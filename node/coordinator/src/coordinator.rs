@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::{HostId, ShardId, TableId, Token};
+use cql_types::{HostId, Seconds, ShardId, TableId, Token};
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
@@ -32,6 +32,7 @@ use crate::paxos::{Ballots, MajorityChoice, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
 use crate::read::{DroppedIndexGuard, PagedReader, ReplicatedReader};
+use crate::read_barrier::ReadBarrier;
 use crate::remote_replicas::RemoteReplicas;
 use crate::schema_agreement::SchemaAgreement;
 use crate::strong_write::StrongWriter;
@@ -64,6 +65,8 @@ pub struct CoordinatorParts {
     pub peer_schemas: PeerSchemas,
     /// The leader of group 0; nil while none is known.
     pub leader: Box<dyn Fn() -> HostId>,
+    /// For replays of old writes.
+    pub read_barrier: ReadBarrier,
     /// The states of the cluster.
     pub states: Arc<Published<ClusterState>>,
     /// The node's clock.
@@ -122,6 +125,7 @@ impl Coordinator {
             down,
             peer_schemas,
             leader,
+            read_barrier,
             states,
             clock,
             mut rng,
@@ -209,6 +213,7 @@ impl Coordinator {
             options: options.clone(),
             counters: Arc::clone(&counters),
             injections: injections.clone(),
+            read_barrier,
             queues: HintQueues::new(hint_backlog),
         });
         let writer = Rc::new(ReplicatedWriter {
@@ -329,6 +334,18 @@ impl Coordinator {
     #[must_use]
     pub fn view_backlog(&self) -> &ViewBacklog {
         self.local.replica().view_backlog()
+    }
+
+    /// When the oldest large deletion of a table was made that this node has stored and may not have applied yet.
+    ///
+    /// # Errors
+    /// Why the pending view updates cannot be read.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn oldest_pending_deletion(&self, table: TableId) -> Result<Option<Seconds>, String> {
+        let found = Box::pin(self.view_sender.oldest_deletion(table)).await;
+        found.map_err(|error| error.to_string())
     }
 
     /// Builds views.

@@ -18,11 +18,14 @@
 //! * It dies before the tombstone is durable: the page is sent again, which changes nothing.
 //! * A hint could bring back a row whose tombstone is gone. So it expires before the grace of its table is over, counted from
 //!   the write and with a margin for the call. Its cells have the time of the write; its key only gives the order.
+//! * The hints of a write at ANY that no replica took are its only copies. They have no TTL, and wait for their targets; see
+//!   `only_copies`.
 //! * It could bring back a row of a truncated table. So it names the last truncation, and the replica compares.
 
 mod backlog;
 mod manager;
 mod missed_writes;
+mod only_copies;
 mod replay;
 mod store;
 
@@ -30,7 +33,7 @@ use std::rc::Rc;
 
 pub use backlog::HintBacklog;
 pub use manager::HintManager;
-pub(crate) use manager::{HintQueues, HintReceipt, lifetime_s};
+pub(crate) use manager::{HintQueues, HintReceipt, Retention, lifetime_s};
 pub use missed_writes::{Missed, MissedWrites};
 
 impl HintManager {

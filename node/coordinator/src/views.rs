@@ -12,6 +12,7 @@ mod builder;
 mod delivery;
 mod key_check;
 mod pairing;
+mod pending_deletions;
 mod replay;
 mod sender;
 

@@ -79,6 +79,8 @@ pub(crate) struct LocalSession {
     current: RefCell<Option<CurrentChunk>>,
     snapshot: RefCell<Option<(RepairSnapshot, Deadline)>>,
     has_written: Cell<bool>,
+    /// When the oldest deletion was made that this node has stored, and that the snapshot may lack.
+    pending_deletion: Cell<Option<Seconds>>,
     holds: Vec<TombstoneHold>,
 }
 
@@ -105,6 +107,7 @@ impl LocalSession {
             current: RefCell::default(),
             snapshot: RefCell::default(),
             has_written: Cell::new(false),
+            pending_deletion: Cell::new(None),
             holds: Vec::new(),
         };
         let storage = node.storage.for_repair();
@@ -190,6 +193,25 @@ impl LocalSession {
 
     /// Replicas flush at different times, so their newest files would differ in all recent writes.
     pub(crate) async fn take_snapshot(&self) -> Result<(), NodeError> {
+        let table = self
+            .node
+            .states
+            .load()
+            .schema
+            .table_by_id(self.table)
+            .cloned();
+        if table.is_some_and(|table| !table.views().is_empty())
+            && !injected_bug!(self.node.env.bugs, AcknowledgeDeferredDeletion)
+        {
+            // First, so that one which is no longer pending is in the snapshot.
+            let oldest = self
+                .node
+                .coordinator
+                .oldest_pending_deletion(self.table)
+                .await;
+            self.pending_deletion
+                .set(oldest.map_err(NodeError::Failed)?);
+        }
         self.flush().await?;
         self.snapshot.take();
         self.snapshot();
@@ -227,6 +249,9 @@ impl LocalSession {
     ) -> Result<PaxosPage, NodeError> {
         let (from, state) = (ExportCursor::from(from), self.check(tokens)?);
         let (mut range, mut behind) = self.range_at(tokens, &from)?;
+        // Like an undecided value, it is an old write that the replicas may still get.
+        let pending = self.pending_deletion.get();
+        let pending = pending.map(|second| second.0.saturating_mul(1_000_000));
         // Lost state is passed by: another replica has each value that a majority has accepted.
         range.first = from.token;
         let losses = self.node.storage.for_repair().lost_ranges();
@@ -238,7 +263,7 @@ impl LocalSession {
                 let after = lost.last.next().filter(|next| *next <= range.last);
                 let next = after.map(ExportCursor::before).or(behind).map(Cursor::from);
                 return Ok(PaxosPage {
-                    undecided: None,
+                    undecided: pending,
                     next,
                 });
             }
@@ -295,7 +320,11 @@ impl LocalSession {
             Ok::<_, NodeError>((found, page.next.or(behind).map(Cursor::from)))
         };
         let (found, next) = offload(&self.node.env.spawn, "scan Paxos state", scan).await??;
-        let undecided = found.iter().map(|(.., origin)| origin.0.0).min();
+        let undecided = found
+            .iter()
+            .map(|(.., origin)| origin.0.0)
+            .chain(pending)
+            .min();
         // Nobody else may know of a value that was streamed here.
         for (key, ballot, _) in found {
             self.node

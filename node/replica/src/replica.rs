@@ -23,7 +23,7 @@ use crate::pending_tablets::{PendingTablets, ShardAddress};
 use crate::shard_handle::ShardStats;
 use crate::undecided::Undecided;
 use crate::view::ShardView;
-use crate::view_updates::ViewBacklog;
+use crate::view_updates::{DeletionProgress, ViewBacklog};
 
 pub use migration::MIGRATION_POINTS;
 pub use serve::serve_shards;
@@ -53,6 +53,7 @@ pub struct Replica {
     view_locks: Rc<PartitionLocks>,
     view_reads: Semaphore,
     view_backlog: Rc<ViewBacklog>,
+    deletions: DeletionProgress,
     undecided: Undecided,
     ballot_floors: BallotFloors,
     clock: Arc<NodeClock>,
@@ -97,6 +98,7 @@ impl Replica {
             drain,
             injections: env.injections.clone(),
             locks: Rc::default(),
+            deletions: DeletionProgress::default(),
             undecided: Undecided::default(),
             ballot_floors: BallotFloors::new(if injected_bug!(env.bugs, BallotFloorFromClock) {
                 env.clock.write_time()

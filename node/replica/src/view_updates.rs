@@ -7,8 +7,13 @@
 //! ```
 //!
 //! What is done in one poll needs no lock, only that nobody holds it. `docs/internals/views.md` has the whole design.
+//!
+//! # Invariant
+//! No write is acknowledged before it is applied. Only a client's large deletion is stored first and applied later, and its
+//! ticket waits for that. A hint, repair or replay is applied before its call returns, and is repeated by its sender otherwise.
 
 mod backlog;
+mod deletion_progress;
 mod derived;
 mod large_deletion;
 mod loss;
@@ -16,6 +21,7 @@ mod stored;
 mod ticket;
 
 pub use backlog::{BaseWrite, PendingUpdate, ViewBacklog, ViewCounters, ViewMutation, ViewWork};
+pub(crate) use deletion_progress::{DeletionId, DeletionProgress};
 pub(crate) use derived::{AffectedPartition, Derived, affected_partitions};
 pub(crate) use large_deletion::{deletes_ranges, deletions_within};
 pub use loss::{LossCause, PossibleLoss, PossibleLosses};

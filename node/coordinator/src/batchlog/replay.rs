@@ -208,6 +208,9 @@ impl BatchlogManager {
         row: &batchlog_v2::Row,
         mutations: Vec<Mutation>,
     ) -> Result<(), WriteError> {
+        if self.is_past_grace(row.written_at, &mutations) {
+            self.writer.hints.read_barrier.pass().await?;
+        }
         let (state, tables) = (&self.local.state(), || tables_of(&mutations));
         if state.last_truncation(tables()) != checked.last_truncation(tables()) {
             return Err(WriteError::Stale);
@@ -226,6 +229,21 @@ impl BatchlogManager {
                 .await?;
         }
         Ok(())
+    }
+
+    /// The age of a batch by the time that its replay has arrived, in seconds.
+    fn age_at_arrival_s(&self, written_at: Timestamp) -> u64 {
+        // An entry without an age has come since the last round, which would have given it one.
+        let age = age(&self.clock, written_at).unwrap_or(PERIOD);
+        (age + self.options.get().write_timeout).as_secs()
+    }
+
+    /// Whether only the repair times can tell if a batch over several nodes may still be replayed.
+    fn is_past_grace(&self, written_at: Timestamp, mutations: &[Mutation]) -> bool {
+        let (state, age_s) = (self.local.state(), self.age_at_arrival_s(written_at));
+        let mut tables = tables_of(mutations).filter_map(|id| state.schema.table_by_id(id));
+        is_replicated(&state, mutations)
+            && tables.any(|table| age_s >= table.options.gc_grace_seconds.into())
     }
 
     /// Removes an entry, whose coordinator may have a clock that is ahead of this one.
@@ -250,8 +268,11 @@ impl BatchlogManager {
         written_at: Timestamp,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        // An entry without an age has come since the last round, which would have given it one.
-        let age_at_arrival = age(&self.clock, written_at).unwrap_or(PERIOD) + deadline.remaining();
+        let (age_s, began) = (
+            self.age_at_arrival_s(written_at),
+            Seconds(written_at.0 / 1_000),
+        );
+        let mut skipped = 0_usize;
         let (mut groups, mut strong) = (Vec::new(), Vec::new());
         for mutation in mutations {
             let table = state
@@ -259,9 +280,10 @@ impl BatchlogManager {
                 .table_by_id(mutation.table)
                 .zip(state.route(mutation.table));
             let (table, route) = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
-            if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into()
-                && !state.predates_repair(table, mutation.token, Seconds(written_at.0 / 1_000))
-            {
+            let is_past_grace = age_s >= table.options.gc_grace_seconds.into();
+            if state.may_have_purged(table, mutation.token, began, is_past_grace) {
+                skipped += 1;
+            } else {
                 if table.is_strongly_consistent {
                     strong.push(StrongWrite::new(state, mutation, |_, mutation| {
                         Operation::Replay(mutation)
@@ -286,6 +308,14 @@ impl BatchlogManager {
                     mutation,
                 );
             }
+        }
+        if skipped > 0 {
+            tracing::warn!(
+                mutations = skipped,
+                age_s,
+                "not replaying a part of a logged batch, because tombstones of later deletes may be purged; raise \
+                 gc_grace_seconds, or use the tombstone_gc mode repair with several replicas"
+            );
         }
         self.writer
             .write_groups(state, groups, None, HintPolicy::NoHint, deadline)

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{HostId, WriteTime};
 use node_env::{Injections, NodeClock, Setting};
@@ -17,6 +18,7 @@ use tokio::sync::{Notify, oneshot};
 use super::backlog::{HintBacklog, Queue, StragglerBytes};
 use crate::counters::CoordinatorCounters;
 use crate::options::CoordinatorOptions;
+use crate::read_barrier::ReadBarrier;
 use crate::remote_replicas::RemoteReplicas;
 use crate::system_tables::SystemTableStore;
 
@@ -31,6 +33,8 @@ pub struct HintManager {
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) counters: Arc<CoordinatorCounters>,
     pub(crate) injections: Injections,
+    /// Also for the replays of batches and view updates.
+    pub(crate) read_barrier: ReadBarrier,
     pub(crate) queues: HintQueues,
 }
 
@@ -56,6 +60,25 @@ pub(crate) struct HintQueues {
     /// By the clock that never jumps.
     pub(super) down_since: RefCell<BTreeMap<HostId, Duration>>,
     pub(super) backlog: HintBacklog,
+}
+
+/// How long a hint is kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retention {
+    /// For the hint window, and within the grace of its table. After that, repair brings the write from another replica.
+    Window,
+    /// Until its target is back: it acknowledges a write at ANY that no replica has.
+    OnlyCopy,
+}
+
+/// A hint that was read from its queue.
+#[derive(Clone)]
+pub(super) struct Hint {
+    pub(super) mutation: Mutation,
+    /// The last truncation of its table before its write.
+    pub(super) truncation: WriteTime,
+    pub(super) began: WriteTime,
+    pub(super) retention: Retention,
 }
 
 /// A hint on its way to the disk.

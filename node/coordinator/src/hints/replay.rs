@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Seconds, WriteTime};
+use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::TabletReplica;
 use node_env::{Deadline, NodeClock};
 use node_replica::ShardView;
 use node_replica::messages::hints::encode;
 use node_replica::messages::write::WriteRequest;
-use node_replica::{Fence, WriteError};
+use node_replica::{Fence, WriteCause, WriteError};
 use node_rpc::verb;
 use smallvec::{SmallVec, smallvec};
 use system_tables::TableReader as _;
@@ -21,7 +22,8 @@ use system_tables::system::messina_hints;
 use tokio::time::sleep;
 
 use super::backlog::Queue;
-use super::manager::{HintManager, lifetime_s, send_timeout_s};
+use super::manager::{Hint, HintManager, Retention, lifetime_s, send_timeout_s};
+use super::only_copies::{self, retention_of};
 use crate::clock_check::await_checked_clock;
 use crate::remote_replicas::write_result;
 use crate::system_tables::ReplayError;
@@ -160,7 +162,7 @@ impl HintManager {
     ) -> Result<Option<WriteTime>, ReplayError> {
         let is_up = self.remote.is_up(queue.target);
         // For a node that is down, a look at one hint tells which have expired.
-        let (rows, began) = self
+        let (rows, stamps) = self
             .read_hints(queue, after, if is_up { PAGE_HINTS } else { 1 })
             .await?;
         let Some(last) = rows.last().map(messina_hints::Row::clustering) else {
@@ -174,9 +176,14 @@ impl HintManager {
         }
         let bytes: usize = rows.iter().map(|row| row.mutation.len()).sum();
         let found = rows.len() as u64;
-        let oldest = began.iter().copied().min().unwrap_or(WriteTime::MIN);
-        let hints = self.unexpired_hints(rows, began);
-        let sent = self.send_to_replicas(queue.target, hints, oldest).await?;
+        if stamps
+            .iter()
+            .any(|(_, retention)| *retention == Retention::OnlyCopy)
+        {
+            self.read_barrier.pass().await?;
+        }
+        let hints = self.unexpired_hints(rows, stamps)?;
+        let sent = self.send_to_replicas(queue.target, hints).await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
         let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
@@ -190,44 +197,48 @@ impl HintManager {
     }
 
     /// By when hints must be applied so that none is older than the grace of its table.
-    fn send_deadline(&self, hints: &[(WriteTime, Mutation)]) -> Deadline {
+    fn send_deadline(&self, hints: &[Hint]) -> Deadline {
         let state = self.local.state();
         let tables = hints
             .iter()
-            .filter_map(|(_, hint)| state.schema.table_by_id(hint.table));
-        let least_s = tables.map(|table| send_timeout_s(table)).min();
+            .filter_map(|hint| state.schema.table_by_id(hint.mutation.table));
+        // Only copies are also sent for tables without a grace.
+        let timeouts = tables.map(|table| send_timeout_s(table));
+        let least_s = timeouts.filter(|seconds| *seconds > 0).min();
         Deadline::after(least_s.map_or(PAGE_TIMEOUT, |seconds| Duration::from_secs(seconds.into())))
     }
 
     /// Sends hints to where their tablets are now. Returns how many were not discarded.
-    async fn send_to_replicas(
-        &self,
-        target: HostId,
-        hints: Vec<(WriteTime, Mutation)>,
-        began: WriteTime,
-    ) -> Result<u64, WriteError> {
+    async fn send_to_replicas(&self, target: HostId, hints: Vec<Hint>) -> Result<u64, WriteError> {
         let (state, hold) = (self.local.state(), self.local.replica().hold_version());
         let (count, mut by_host) = (hints.len() as u64, BTreeMap::<HostId, Vec<_>>::new());
         for hint in hints {
-            for host in recipients(&state, target, &hint.1) {
+            for host in recipients(&state, target, &hint.mutation) {
                 by_host.entry(host).or_default().push(hint.clone());
             }
         }
         // Another node that is down must not hold up this queue.
         let down = by_host.extract_if(.., |host, _| *host != target && !self.remote.is_up(*host));
-        let receipts = Vec::from_iter(down.filter_map(|(host, mut hints)| {
-            hints.retain(|(truncation, hint)| *truncation >= state.last_truncation([hint.table]));
-            self.submit(
-                &state,
-                host,
-                hints.into_iter().map(|(_, hint)| hint).collect(),
-                began,
-            )
-        }));
+        let mut receipts = Vec::new();
+        for (host, hints) in down {
+            for hint in hints {
+                if hint.truncation >= state.last_truncation([hint.mutation.table]) {
+                    let terms = (hint.began, hint.retention);
+                    let receipt = self.submit(&state, host, vec![hint.mutation], terms);
+                    receipts.push((host, hint.retention, receipt));
+                }
+            }
+        }
         drop(state);
-        for receipt in receipts {
-            // One that cannot be stored is counted as dropped.
-            self.await_any_stored(vec![receipt]).await;
+        let storing = receipts
+            .into_iter()
+            .map(async |(host, retention, receipt)| {
+                // Any other that cannot be stored is counted as dropped.
+                let is_stored = self.await_any_stored(Vec::from_iter(receipt)).await;
+                (!is_stored && retention == Retention::OnlyCopy).then_some(host)
+            });
+        if let Some(host) = join_all(storing).await.into_iter().flatten().next() {
+            return Err(WriteError::Unreachable(WriteCause::NodeDown(host)));
         }
         let mut discarded = 0;
         for (host, hints) in by_host {
@@ -241,7 +252,7 @@ impl HintManager {
     async fn send_deliverable(
         &self,
         target: HostId,
-        hints: &[(WriteTime, Mutation)],
+        hints: &[Hint],
         version: i64,
     ) -> Result<u64, WriteError> {
         let (mut unsent, mut sent) = (vec![hints], 0);
@@ -250,9 +261,9 @@ impl HintManager {
             let sending = self.send_hints(target, hints, version, deadline);
             match (sending.await, hints) {
                 (Ok(()), _) => sent += hints.len() as u64,
-                (Err(error), [(_, hint)]) if error.is_rejection() => tracing::warn!(
+                (Err(error), [hint]) if error.is_rejection() => tracing::warn!(
                     node = %target,
-                    table = %hint.table,
+                    table = %hint.mutation.table,
                     %error,
                     "discarding a hint that its target rejects; the replica misses this write"
                 ),
@@ -270,11 +281,14 @@ impl HintManager {
     async fn send_hints(
         &self,
         host: HostId,
-        hints: &[(WriteTime, Mutation)],
+        hints: &[Hint],
         version: i64,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        let (truncations, mutations): (Vec<_>, Vec<_>) = hints.iter().cloned().unzip();
+        let (truncations, mutations): (Vec<_>, Vec<_>) = hints
+            .iter()
+            .map(|hint| (hint.truncation, hint.mutation.clone()))
+            .unzip();
         let request = encode(
             &truncations,
             &WriteRequest::new(
@@ -293,13 +307,13 @@ impl HintManager {
         write_result(host, response.await)
     }
 
-    /// The next hints of a queue, and when the write of each began.
+    /// The next hints of a queue, each with when its write began and how it is kept.
     async fn read_hints(
         &self,
         queue: Queue,
         after: WriteTime,
         limit: u64,
-    ) -> Result<(Vec<messina_hints::Row>, Vec<WriteTime>), ReplayError> {
+    ) -> Result<(Vec<messina_hints::Row>, Vec<(WriteTime, Retention)>), ReplayError> {
         let table = &messina_hints::TABLE;
         let first = messina_hints::Clustering {
             written_at: after.0 + 1,
@@ -318,14 +332,15 @@ impl HintManager {
                 let stored = page.partition(table.schema(), &key, &Slices::all());
                 let stored = stored.map_err(ReplayError::Cache)?;
                 let cells = stored.iter().flat_map(|stored| &stored.rows);
-                let began =
-                    Vec::from_iter(cells.filter_map(|(_, row)| row.as_ref().max_timestamp()));
+                let stamps = Vec::from_iter(cells.filter_map(|(_, row)| {
+                    Some((row.as_ref().max_timestamp()?, retention_of(row.as_ref())))
+                }));
                 assert_eq!(
-                    began.len(),
+                    stamps.len(),
                     rows.len(),
                     "a page must contain only live rows"
                 );
-                return Ok((rows, began));
+                return Ok((rows, stamps));
             }
         }
     }
@@ -334,17 +349,27 @@ impl HintManager {
     fn unexpired_hints(
         &self,
         rows: Vec<messina_hints::Row>,
-        began: Vec<WriteTime>,
-    ) -> Vec<(WriteTime, Mutation)> {
+        stamps: Vec<(WriteTime, Retention)>,
+    ) -> Result<Vec<Hint>, WriteError> {
         let (state, now) = (self.local.state(), self.clock.newest_time());
         let window_s = u32::try_from(self.options.get().hints.window.as_secs()).unwrap_or(u32::MAX);
         let mut hints = Vec::with_capacity(rows.len());
-        for (row, began) in rows.into_iter().zip(began) {
+        for (row, (began, retention)) in rows.into_iter().zip(stamps) {
             let mutation = Mutation::decode(&row.mutation).inspect_err(|error| {
                 tracing::warn!(%error, "discarding a hint that cannot be decoded; the replica misses this write");
             });
             let Ok(mutation) = mutation else { continue };
-            let table = state.schema.table_by_id(mutation.table);
+            let (table, token) = (state.schema.table_by_id(mutation.table), mutation.token);
+            let hint = Hint {
+                mutation,
+                truncation: WriteTime(row.truncation),
+                began,
+                retention,
+            };
+            if retention == Retention::OnlyCopy {
+                hints.extend(only_copies::to_send(&state, &self.clock, hint)?);
+                continue;
+            }
             // One of a clock that was ahead has no age, and counts as the oldest that there can be.
             let began = if began <= now || NodeClock::is_tolerable(began.0.saturating_sub(now.0)) {
                 began.seconds()
@@ -353,11 +378,11 @@ impl HintManager {
             };
             if table.is_some_and(|table| {
                 now.seconds() < began.after(lifetime_s(table))
-                    && !state.predates_repair(table, mutation.token, began)
+                    && !state.predates_repair(table, token, began)
             }) {
-                hints.push((WriteTime(row.truncation), mutation));
+                hints.push(hint);
             }
         }
-        hints
+        Ok(hints)
     }
 }

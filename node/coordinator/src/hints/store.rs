@@ -15,7 +15,7 @@ use system_tables::system::messina_hints;
 use tokio::sync::oneshot;
 
 use super::backlog::{Queue, poll_until};
-use super::manager::{HintManager, HintReceipt, UnstoredHint, lifetime_s};
+use super::manager::{HintManager, HintReceipt, Retention, UnstoredHint, lifetime_s};
 use crate::injection_points::STORE_HINTS;
 use crate::remote_replicas::verb_supported;
 
@@ -74,7 +74,7 @@ impl HintManager {
         state: &ClusterState,
         target: HostId,
         mutations: Vec<Mutation>,
-        began: WriteTime,
+        (began, retention): (WriteTime, Retention),
     ) -> Option<HintReceipt> {
         let options = self.options.get().hints;
         let Ok(shard) = i16::try_from(self.local.shard().0) else {
@@ -96,7 +96,7 @@ impl HintManager {
             )
         };
         // The limit of memory rejects new writes. Those in flight have had theirs all along.
-        if !self.should_hint(state, target) {
+        if retention == Retention::Window && !self.should_hint(state, target) {
             self.counters.hints_dropped.add(mutations.len() as u64);
             mutations.iter().for_each(|mutation| note(mutation, now));
             return None;
@@ -104,17 +104,28 @@ impl HintManager {
         let queue = Queue { shard, target };
         let receipt = mutations.into_iter().map(|mutation| {
             let (stored, receipt) = oneshot::channel();
-            let grace_s = state
-                .schema
-                .table_by_id(mutation.table)
-                .map_or(0, |table| lifetime_s(table));
+            let table = state.schema.table_by_id(mutation.table);
+            let grace_s = table.map_or(0, |table| lifetime_s(table));
             let ttl_s = u32::try_from(options.window.as_secs())
                 .map_or(grace_s, |window_s| window_s.min(grace_s));
-            note(&mutation, began.seconds().after(ttl_s));
-            if ttl_s == 0 || began.seconds().after(ttl_s) <= now {
+            let is_over = |seconds| seconds == 0 || began.seconds().after(seconds) <= now;
+            let stamp = match retention {
+                Retention::Window => {
+                    note(&mutation, began.seconds().after(ttl_s));
+                    (!is_over(ttl_s)).then(|| Stamp::expiring(began, ttl_s))
+                }
+                Retention::OnlyCopy => table
+                    .filter(|table| {
+                        !is_over(grace_s)
+                            || mutation.update.deletions() == mutation.update
+                            || !state.may_have_purged(table, mutation.token, began.seconds(), true)
+                    })
+                    .map(|_| Stamp::from(began)),
+            };
+            let Some(stamp) = stamp else {
                 self.counters.hints_dropped.add(1);
                 return receipt;
-            }
+            };
             let time = self.clock.write_time();
             let mut row = messina_hints::Row {
                 written_at: time.0,
@@ -125,7 +136,7 @@ impl HintManager {
             let hint = UnstoredHint {
                 queue,
                 row,
-                stamp: Stamp::expiring(began, ttl_s),
+                stamp,
                 stored,
             };
             *self

@@ -17,7 +17,7 @@ use node_replica::{
 use smallvec::SmallVec;
 
 use super::pairing::partner;
-use crate::hints::HintManager;
+use crate::hints::{HintManager, Retention};
 use crate::options::CoordinatorOptions;
 use crate::quorum::{Quorum, Verdict};
 use crate::remote_replicas::RemoteReplicas;
@@ -288,9 +288,10 @@ impl ViewDelivery {
             return Err(failure.unwrap_or(WriteError::Unreachable(WriteCause::NoReplicas)));
         }
         for host in missed {
+            let began = self.clock.request_time();
             let receipt =
                 self.hints
-                    .submit(state, host, mutations.clone(), self.clock.request_time());
+                    .submit(state, host, mutations.clone(), (began, Retention::Window));
             if !self.hints.await_any_stored(Vec::from_iter(receipt)).await {
                 self.note_loss(mutations, LossCause::NoHint);
             }

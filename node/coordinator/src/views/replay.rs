@@ -5,12 +5,13 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use cql_mutation::ReadCommand;
+use cql_mutation::{Mutation, ReadCommand};
 use cql_types::{Seconds, WriteTime};
 use futures_util::future::join_all;
-use node_env::Injections;
+use node_env::{Injections, injected_bug};
 use node_replica::{LossCause, WriteError, batchlog_entry};
 use system_tables::system::messina_view_updates::{self, Clustering, Key, Row, TABLE};
+use tokio::sync::OnceCell;
 use tokio::time::sleep;
 
 use super::delivery::ViewDelivery;
@@ -81,10 +82,11 @@ impl Replay<'_> {
             return Ok(0);
         }
         await_checked_clock(&self.delivery.clock).await;
+        let is_current = OnceCell::new();
         let outcomes = join_all(
             stored
                 .iter()
-                .map(|(_, row)| self.deliver(queue.version, row)),
+                .map(|(_, row)| self.deliver(queue.version, row, &is_current)),
         )
         .await;
         let (mut runs, mut ids) = (Vec::<RangeInclusive<i64>>::new(), Vec::new());
@@ -114,35 +116,66 @@ impl Replay<'_> {
         Ok(left)
     }
 
-    /// Whether the update is delivered, or never can be.
-    async fn deliver(&self, version: i32, row: &Row) -> bool {
-        let (local, now) = (&self.delivery.local, self.delivery.clock.expiry_seconds());
-        let losses = &local.replica().view_backlog().losses;
+    /// Whether the update is delivered, or never can be. The rows of a page share one read barrier in `is_current`.
+    async fn deliver(&self, version: i32, row: &Row, is_current: &OnceCell<bool>) -> bool {
         let Ok((Some(truncation), mut mutations)) = batchlog_entry::decode(version, &row.mutations)
         else {
+            let losses = &self.delivery.local.replica().view_backlog().losses;
             losses.note(None, LossCause::Damaged);
             return true;
         };
-        let state = local.state();
-        mutations.retain(|mutation| {
+        let began = WriteTime(row.id).seconds();
+        let is_past_grace = self.keep_harmless(&mut mutations, truncation, began);
+        if mutations.is_empty() {
+            return true;
+        }
+        if !self.delivery.is_available(&mutations) {
+            return false;
+        }
+        if is_past_grace {
+            let barrier = async || self.delivery.hints.read_barrier.pass().await.is_ok();
+            if !*is_current.get_or_init(barrier).await {
+                return false;
+            }
+            self.keep_harmless(&mut mutations, truncation, began);
+        }
+        self.injections.pass(SEND_VIEW_UPDATE).await.is_ok()
+            && self.delivery.deliver(mutations, truncation).await.is_ok()
+    }
+
+    /// Leaves out what is void, and what could bring deleted data back. Returns whether some of the rest is older than the grace
+    /// of its table, and is kept because no repair is known to have covered it.
+    fn keep_harmless(
+        &self,
+        mutations: &mut Vec<Mutation>,
+        truncation: WriteTime,
+        began: Seconds,
+    ) -> bool {
+        let (local, now) = (&self.delivery.local, self.delivery.clock.expiry_seconds());
+        let (state, mut has_old) = (local.state(), false);
+        let drops_deletions = injected_bug!(state.local.bugs, AcknowledgeDeferredDeletion);
+        mutations.retain_mut(|mutation| {
             let table = state.schema.table_by_id(mutation.table);
             let Some(table) = table.filter(|table| state.last_truncation([table.id]) <= truncation)
             else {
                 return false;
             };
-            let is_expired = WriteTime(row.id).seconds().after(lifetime_s(table)) <= now
-                || state.predates_repair(table, mutation.token, WriteTime(row.id).seconds());
-            if is_expired {
-                losses.note(Some(table.id), LossCause::Expired);
+            let is_past_grace = began.after(lifetime_s(table)) <= now;
+            let is_expired = state.may_have_purged(table, mutation.token, began, is_past_grace)
+                || drops_deletions && is_past_grace;
+            if !is_expired {
+                has_old |= is_past_grace;
+                return true;
             }
-            !is_expired
+            if table.view.is_some() || drops_deletions {
+                let losses = &local.replica().view_backlog().losses;
+                losses.note(Some(table.id), LossCause::Expired);
+                return false;
+            }
+            // A large deletion never expires. Nobody was told that the values beside it are written.
+            mutation.update = mutation.update.deletions();
+            !mutation.update.is_empty()
         });
-        drop(state);
-        if mutations.is_empty() {
-            return true;
-        }
-        self.delivery.is_available(&mutations)
-            && self.injections.pass(SEND_VIEW_UPDATE).await.is_ok()
-            && self.delivery.deliver(mutations, truncation).await.is_ok()
+        has_old
     }
 }

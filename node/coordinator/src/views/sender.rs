@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cql_types::WriteTime;
+use cql_types::{Seconds, TableId, WriteTime};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::{Injections, injected_bug};
 use node_replica::{ApplyError, PendingUpdate, ViewBacklog, ViewWork, ViewWriter};
@@ -14,9 +14,10 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::delivery::{Terms, ViewDelivery};
+use super::pending_deletions::oldest_deletion;
 use super::replay::{Replay, delete_updates};
 use crate::injection_points::SEND_VIEW_UPDATE;
-use crate::system_tables::SystemTableStore;
+use crate::system_tables::{ReplayError, SystemTableStore};
 
 /// How long delivered updates are gathered for one tombstone.
 const DELETE_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,6 +60,14 @@ impl ViewSender {
     /// Never ends.
     pub(crate) async fn run(&self) {
         tokio::join!(biased; self.send_queued(), self.delete_delivered(), self.replay_postponed());
+    }
+
+    /// See [`oldest_deletion`].
+    pub(crate) async fn oldest_deletion(
+        &self,
+        table: TableId,
+    ) -> Result<Option<Seconds>, ReplayError> {
+        oldest_deletion(&self.tables, table).await
     }
 
     fn backlog(&self) -> &ViewBacklog {

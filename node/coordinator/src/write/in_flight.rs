@@ -32,7 +32,7 @@ use super::response_handler::{
     Decision, Derived, HintPolicy, ReplicaGroup, WriteResponseHandler, may_be_applied,
 };
 use crate::background::BackgroundTasks;
-use crate::hints::{HintManager, HintReceipt};
+use crate::hints::{HintManager, HintReceipt, Retention};
 use crate::options::CoordinatorOptions;
 use crate::quorum::{Quorum, Verdict};
 use crate::remote_replicas::{RemoteReplicas, addresses, write_result};
@@ -327,9 +327,20 @@ impl InFlightWrites {
                 .unwrap_or_else(|| self.clock.newest_time())
         };
         let receipts = missed.filter_map(|(host, error)| {
-            let receipt =
-                self.hints
-                    .submit(&handler.state, *host, handler.request.mutations(), began());
+            // The window bounds what is kept for a node that stays down, also at ANY.
+            let is_only_copy = handler.quorum.level() == Consistency::Any
+                && handler.straggler_bytes.is_none()
+                && handler.quorum.verdict() != Verdict::Reached
+                && self.hints.should_hint(&handler.state, *host);
+            let retention = if is_only_copy {
+                Retention::OnlyCopy
+            } else {
+                Retention::Window
+            };
+            let mutations = handler.request.mutations();
+            let receipt = self
+                .hints
+                .submit(&handler.state, *host, mutations, (began(), retention));
             // Its mutations may fit one by one, but a write at ANY cannot count on that.
             receipt.filter(|_| !error.is_rejection())
         });

@@ -36,6 +36,11 @@ pub enum ApplyError {
     /// It is stored, and its deletions are still being applied piece by piece.
     #[error("it deletes many rows of a table with views, and goes on in the background")]
     DeletionPending,
+    /// Only some pieces of its deletions are applied, and it is not stored.
+    #[error(
+        "it deletes many rows of a table with views, and did not finish in time; the next attempt continues it"
+    )]
+    DeletionUnfinished,
     /// Its fencing token is stale: a table was truncated, or the fence was raised, after the write had begun.
     #[error("the table was truncated or the topology changed during the write")]
     Stale,
@@ -53,7 +58,10 @@ impl ApplyError {
     pub fn is_unknown(&self) -> bool {
         match self {
             Self::Storage(error) => error.is_unknown(),
-            Self::Log(_) | Self::ViewsPending | Self::DeletionPending => true,
+            Self::Log(_)
+            | Self::ViewsPending
+            | Self::DeletionPending
+            | Self::DeletionUnfinished => true,
             Self::NoTable(_)
             | Self::Moved(_)
             | Self::MustWait(_)

@@ -119,6 +119,9 @@ pub enum WriteCause {
     /// Hints were not applied within the sender's margin.
     #[error("the hints timed out before they were applied")]
     HintsTimedOut,
+    /// Why the node cannot tell whether a stored write may still be sent.
+    #[error("cannot tell whether an old write may be replayed: {0}")]
+    ReplayUndecided(Box<str>),
     /// Other parts of the write were applied.
     #[error("one part was applied and another failed: {0}")]
     Partial(Box<WriteError>),
@@ -244,7 +247,9 @@ impl From<ApplyError> for WriteError {
         let kind = match &error {
             ApplyError::Stale => return Self::Stale,
             ApplyError::ViewsPending => return Self::Unknown(WriteCause::ViewsPending),
-            ApplyError::Log(_) | ApplyError::DeletionPending => Self::Unknown,
+            ApplyError::Log(_) | ApplyError::DeletionPending | ApplyError::DeletionUnfinished => {
+                Self::Unknown
+            }
             ApplyError::ViewRead(_) => Self::Failed,
             ApplyError::Storage(error) if error.is_unknown() => Self::Unknown,
             ApplyError::NoTable(_)

@@ -15,6 +15,7 @@ use super::LocalShards;
 use crate::error::{ApplyError, WriteCause, WriteError};
 use crate::fencing::Origin;
 use crate::request::{ReplicaRequest, Write};
+use crate::view_updates::deletes_ranges;
 use crate::write_routing::{ShardWrite, group_by_shard, split_into_frames};
 
 impl LocalShards {
@@ -107,8 +108,15 @@ impl LocalShards {
         deadline: Deadline,
     ) -> Result<Vec<Mutation>, WriteError> {
         let written = if shard == self.shard() {
+            let is_in_pieces = origin.level.is_none()
+                && mutations
+                    .iter()
+                    .any(|one| deletes_ranges(one) && self.state().has_views(one.table));
             let writing = self.replica.write(mutations, origin);
             let Ok(applied) = deadline.run(writing).await else {
+                if is_in_pieces {
+                    return Err(ApplyError::DeletionUnfinished.into());
+                }
                 return Err(WriteError::Overloaded(self.overload_cause()));
             };
             match applied {

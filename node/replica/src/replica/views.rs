@@ -16,12 +16,15 @@ use crate::fencing::Origin;
 use crate::partition_locks::PartitionGuard;
 use crate::view::ShardView;
 use crate::view_updates::{
-    AffectedPartition, Applied, BaseWrite, Derived, Extent, LossCause, PendingUpdate, StoredReader,
-    affected_partitions, deletes_ranges, deletions_within,
+    AffectedPartition, Applied, BaseWrite, DeletionId, Derived, Extent, LossCause, PendingUpdate,
+    StoredReader, affected_partitions, deletes_ranges, deletions_within,
 };
 
 /// The rows in a piece of a large deletion, unless their keys are long.
 const PIECE_ROWS: u64 = 256;
+
+/// How long one attempt of a hint or repair works on a large deletion: less than a step of a repair may take.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// Applies writes to tables with views on one shard.
 #[derive(Clone, Copy)]
@@ -167,7 +170,28 @@ impl<'r> ViewWriter<'r> {
     /// Applies a write that storage has admitted without its view updates.
     pub(super) async fn write(self, mutations: Vec<Mutation>) -> Result<Applied, ApplyError> {
         let prepared = self.prepare_admitted(&mutations, Extent::Bounded).await?;
-        self.commit(prepared, mutations)
+        if !prepared.is_deferred()
+            || self.origin.level.is_some()
+            || injected_bug!(self.replica.store.bugs(), AcknowledgeDeferredDeletion)
+        {
+            return self.commit(prepared, mutations);
+        }
+        drop(prepared);
+        // Its sender repeats it until it is acknowledged, so storing each attempt would only fill the backlog.
+        let writer = Self {
+            waits_for_room: true,
+            ..self
+        };
+        let deleting = Box::pin(writer.delete_in_pieces(&mutations));
+        match Deadline::after(ATTEMPT_TIMEOUT).run(deleting).await {
+            Ok(Ok(())) => {}
+            // The error has only the piece.
+            Ok(Err(ApplyError::Moved(_))) => return Err(ApplyError::Moved(mutations)),
+            Ok(Err(error)) => return Err(error),
+            Err(_) => return Err(ApplyError::DeletionUnfinished),
+        }
+        let prepared = writer.admit(&mutations, Extent::NamedRows).await?;
+        writer.commit(prepared, mutations)
     }
 
     async fn admit(self, mutations: &[Mutation], extent: Extent) -> Result<Prepared, ApplyError> {
@@ -388,7 +412,8 @@ impl<'r> ViewWriter<'r> {
     /// between is shadowed by the pieces before it, or is seen by those after it.
     async fn delete_in_pieces(self, mutations: &[Mutation]) -> Result<(), ApplyError> {
         for write in mutations.iter().filter(|write| deletes_ranges(write)) {
-            let (mut rest, mut rows) = (Slice::all(), PIECE_ROWS);
+            let id = DeletionId::of(self.replica.state().space(write.table, write.token), write);
+            let (mut rest, mut rows) = (self.replica.deletions.rest(id), PIECE_ROWS);
             while rest.start < rest.end {
                 self.replica.view_backlog.await_room().await;
                 let piece = Slice {
@@ -409,7 +434,8 @@ impl<'r> ViewWriter<'r> {
                     prepared => prepared?,
                 };
                 self.commit(prepared, deletions)?;
-                (rest.start, rows) = (piece.end, PIECE_ROWS.min(2 * rows));
+                rest = self.replica.deletions.advance(id, piece.end);
+                rows = PIECE_ROWS.min(2 * rows);
                 tokio::task::yield_now().await;
             }
         }

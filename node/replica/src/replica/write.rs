@@ -172,10 +172,11 @@ impl Replica {
     /// Applies mutations as soon as storage admits them and their tablets have arrived.
     ///
     /// # Errors
-    /// As [`Replica::apply`], and when storage is full or overloaded; nothing was applied.
+    /// As [`Replica::apply`], and when storage is full or overloaded; nothing was applied, except some pieces of a large
+    /// deletion in a table with views, if the write has no consistency level.
     ///
     /// # Cancel safety
-    /// Safe: nothing was applied.
+    /// As after an error.
     pub async fn write(
         &self,
         mutations: Vec<Mutation>,

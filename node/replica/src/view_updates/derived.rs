@@ -205,6 +205,12 @@ impl Derived {
         origin: Origin,
         append: impl FnOnce(Vec<Mutation>, Option<WriteTime>) -> Result<LogPosition, ApplyError>,
     ) -> Result<Applied, ApplyError> {
+        assert!(
+            !self.is_deferred
+                || origin.level.is_some()
+                || injected_bug!(state.local.bugs, AcknowledgeDeferredDeletion),
+            "a write without a ticket would be acknowledged before it is applied"
+        );
         let version = match origin.fencing_token {
             FencingToken::Fenced(fence) => origin.level.map(|_| fence.version),
             FencingToken::Local | FencingToken::Planned(_) | FencingToken::Session(_) => None,

@@ -16,10 +16,42 @@ use super::shared::NodeShared;
 /// Drivers have been told that the node is gone, and act on that after about a second.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
-/// Hints for a node that stays down do not hold it back for longer.
+/// Hints for a node that stays down do not hold it back for longer, unless they are the only copies of writes at ANY.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Between two searches for such copies.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Waits until no view update is pending, and no hint is left that may be the only copy of an acknowledged write.
+async fn await_only_copies(node: &NodeShared, coordinator: &Coordinator) {
+    for shard in &node.requests {
+        while shard
+            .stats()
+            .await
+            .is_some_and(|stats| stats.has_pending_view_updates)
+        {
+            tracing::warn!(
+                "the decommission waits, because view updates of this node lack a majority of their replicas; start the nodes \
+                 that are down, or remove them with `nodetool removenode`"
+            );
+            sleep(SEARCH_INTERVAL).await;
+        }
+    }
+    loop {
+        match coordinator.hints().find_only_copy().await {
+            Ok(None) => return,
+            Ok(Some(host)) => tracing::warn!(
+                node = node.published.load().topology.format_addresses([host]),
+                "the decommission waits, because this node has the only copy of writes at ANY for another; start that node, \
+                 or remove it with `nodetool removenode`"
+            ),
+            Err(why) => tracing::warn!(why, "failed to read the hints before leaving; retrying"),
+        }
+        sleep(SEARCH_INTERVAL).await;
+    }
+}
 
 /// Runs on one shard; never ends.
 pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
@@ -61,8 +93,9 @@ pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
         .await
         .is_err()
     {
+        await_only_copies(&node, &coordinator).await;
         tracing::warn!(
-            "leaving with hints, view updates or logged batches that could not be delivered; the replicas that are down miss these writes"
+            "leaving with hints or logged batches that could not be delivered; the replicas that are down miss these writes until they are repaired"
         );
     }
     if node.view_checks.required() > 0 {

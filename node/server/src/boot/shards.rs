@@ -4,10 +4,12 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
-use cql_types::{ShardId, Space, TableId};
-use node_coordinator::{Coordinator, CoordinatorParts, VirtualTables};
+use cql_types::{HostId, ShardId, Space, TableId};
+use node_coordinator::{Coordinator, CoordinatorParts, ReadBarrier, VirtualTables};
 use node_env::{Env, Setting, TaskGroup, injected_bug};
+use node_group0::Group0Handle;
 use node_query::{EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
@@ -214,7 +216,6 @@ impl ShardInit {
         let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;
         let peers = Rc::new(Peers::new(shared.endpoint.clone(), inbox.number));
-        let group0 = shared.group0.clone();
         let coordinator = Rc::new(Coordinator::new(CoordinatorParts {
             replica: Rc::clone(&replica),
             shard_client,
@@ -222,7 +223,8 @@ impl ShardInit {
             strong: shared.strong.clone(),
             down: shared.down.subscribe(),
             peer_schemas: shared.peer_schemas.clone(),
-            leader: Box::new(move || group0.leader()),
+            read_barrier: read_barrier(shared.group0.clone()),
+            leader: leader(shared.group0.clone()),
             states: Arc::clone(&shared.published),
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),
@@ -388,4 +390,19 @@ fn start_streaming(
         streams: shared.streams.clone(),
     };
     Ok((source.register_handlers(handlers), receiver))
+}
+
+fn leader(group0: Group0Handle) -> Box<dyn Fn() -> HostId> {
+    Box::new(move || group0.leader())
+}
+
+fn read_barrier(group0: Group0Handle) -> ReadBarrier {
+    const TIMEOUT: Duration = Duration::from_secs(10);
+    ReadBarrier::new(move || {
+        let group0 = group0.clone();
+        async move {
+            let passed = group0.read_barrier(TIMEOUT).await;
+            passed.map_err(|error| error.to_string())
+        }
+    })
 }

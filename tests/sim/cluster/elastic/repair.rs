@@ -3,7 +3,9 @@
 mod ballot_floors;
 mod bounded_state;
 mod damage;
+mod large_deletions;
 mod old_commits;
+mod only_copies;
 mod spellings;
 mod tombstones;
 

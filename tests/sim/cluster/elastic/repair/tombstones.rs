@@ -125,11 +125,10 @@ fn a_failed_flush_of_hints_records_no_time() {
         let cluster = Cluster::for_repair(bugs, 4, &table(900, "repair")).await;
         let (replicas, others) = cluster.replicas(0);
         cluster.set_hint_window(900);
-        others[0].run(All, INSERT).await;
         for point in ["rpc_send_write", "rpc_send_hints"] {
             others[0].inject(point, Action::Fail);
         }
-        others[0].run(Any, DELETE).await;
+        others[0].run(Any, INSERT).await;
         sleep(2 * SECOND).await;
         let tablets = node_api::RepairTablets::Owning(vec![messina_sim::tablets::token(
             &others[0].state(),
@@ -140,7 +139,8 @@ fn a_failed_flush_of_hints_records_no_time() {
             .await;
         assert!(bugs.any() || outcome.unwrap_err().contains("hints were not delivered"));
         others[0].end_injections();
-        stays_deleted(&cluster).await
+        sleep(5 * SECOND).await;
+        replicas[0].run(All, "SELECT p FROM k.t").await == [0]
     });
 }
 

@@ -1,0 +1,131 @@
+//! The hints of writes at ANY that no replica took: each may be the only copy of an acknowledged write.
+//!
+//! # Invariant
+//! Such a hint has no TTL, and is removed only when its replicas have it, or it is void. Its values are left out only if they
+//! could undo a later delete whose tombstone may be purged. Its tombstones are always delivered.
+
+use std::ops::Bound;
+
+use cql_mutation::{Mutation, Partitions, ReadCommand, RowRef, Slices};
+use cql_types::{HostId, WriteTime};
+use node_env::NodeClock;
+use node_replica::{ShardView, WriteCause, WriteError};
+use system_tables::TableReader as _;
+use system_tables::system::messina_hints;
+
+use super::manager::{Hint, HintManager, Retention, lifetime_s};
+use crate::system_tables::ReplayError;
+
+/// The most hints, and about the most bytes, of one page of a search.
+const PAGE_HINTS: u64 = 256;
+const PAGE_BYTES: u64 = 256 << 10;
+
+/// How a stored hint is kept.
+pub(super) fn retention_of(row: RowRef<'_>) -> Retention {
+    match row.liveness() {
+        Some(marker) if marker.ttl == 0 => Retention::OnlyCopy,
+        Some(_) | None => Retention::Window,
+    }
+}
+
+/// What is to be sent of an only copy, in a state that has passed a read barrier.
+///
+/// # Errors
+/// That cannot be told yet.
+pub(super) fn to_send(
+    state: &ShardView,
+    clock: &NodeClock,
+    mut hint: Hint,
+) -> Result<Option<Hint>, WriteError> {
+    let (id, token) = (hint.mutation.table, hint.mutation.token);
+    let route = state
+        .route(id)
+        .filter(|route| !route.is_newer_than(hint.truncation));
+    let Some((table, route)) = state.schema.table_by_id(id).zip(route) else {
+        return Ok(None);
+    };
+    let (truncation, now) = (state.last_truncation([id]), clock.newest_time());
+    if hint.truncation < truncation {
+        // The node was cut off when it took the write, so only the clocks can tell whether the TRUNCATE came first.
+        let lead = clock.lead().ok_or_else(|| {
+            let why = "no other node has told its time yet";
+            WriteError::Failed(WriteCause::ReplayUndecided(why.into()))
+        })?;
+        if hint.began > now || WriteTime(hint.began.0.saturating_sub(lead)) <= truncation {
+            return Ok(None);
+        }
+        hint.truncation = truncation;
+    }
+    let sets = route.replica_sets(token);
+    if !sets.write.is_empty()
+        && sets
+            .write
+            .iter()
+            .all(|one| state.topology.is_excluded(one.host))
+    {
+        // The tablet is about to begin again on another node.
+        return Err(WriteError::Unreachable(WriteCause::NoReplicas));
+    }
+    let began = hint.began.min(now).seconds();
+    let is_past_grace = began.after(lifetime_s(table)) <= now.seconds();
+    if state.may_have_purged(table, token, began, is_past_grace) {
+        let deletions = hint.mutation.update.deletions();
+        if deletions != hint.mutation.update {
+            tracing::warn!(
+                keyspace = %table.keyspace,
+                table = %table.name,
+                "discarding the values of a write at ANY that reached no replica in time, because tombstones of later \
+                 deletes may be purged; raise gc_grace_seconds, or use the tombstone_gc mode repair with several replicas"
+            );
+        }
+        hint.mutation.update = deletions;
+    }
+    Ok(Some(hint).filter(|hint| !hint.mutation.update.is_empty()))
+}
+
+impl HintManager {
+    /// A node for which some shard keeps a hint that may be the only copy of an acknowledged write.
+    ///
+    /// # Errors
+    /// Why the hints cannot be read.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn find_only_copy(&self) -> Result<Option<HostId>, String> {
+        let found = Box::pin(self.scan_for_only_copy()).await;
+        found.map_err(|error| error.to_string())
+    }
+
+    async fn scan_for_only_copy(&self) -> Result<Option<HostId>, ReplayError> {
+        let (table, now) = (&messina_hints::TABLE, self.clock.expiry_seconds());
+        let all = Partitions::Range {
+            start: Bound::Unbounded,
+            end: Bound::Unbounded,
+        };
+        let mut command = ReadCommand::all_of(table.schema(), all, now);
+        (command.page.rows, command.page.bytes) = (PAGE_HINTS, PAGE_BYTES);
+        loop {
+            let (page, _) = self.tables.read_page(table.schema(), &mut command).await?;
+            let state = self.local.state();
+            for queue in messina_hints::scan(&page)? {
+                let stored =
+                    page.partition(table.schema(), &table.key(&queue.key)?, &Slices::all());
+                let stored = stored.map_err(ReplayError::Cache)?;
+                let rows = stored.iter().flat_map(|stored| &stored.rows);
+                let has_one = rows.zip(&queue.rows).any(|((_, cells), row)| {
+                    retention_of(cells.as_ref()) == Retention::OnlyCopy
+                        && Mutation::peek(&row.mutation)
+                            .is_ok_and(|header| state.route(header.table).is_some())
+                });
+                if has_one {
+                    return Ok(Some(HostId(queue.key.target)));
+                }
+            }
+            if command.resume.is_none() {
+                return Ok(None);
+            }
+            drop(state);
+            tokio::task::yield_now().await;
+        }
+    }
+}

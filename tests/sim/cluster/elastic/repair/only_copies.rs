@@ -1,0 +1,133 @@
+//! A write that no replica has, as a hint at ANY or a part of a logged batch, does not expire while it can do no harm.
+
+use cql_types::Consistency::{All, Any, One};
+use node_env::InjectedBugs;
+use node_env::injection::Action;
+use rstest::rstest;
+use tokio::time::sleep;
+
+use super::super::super::isolate;
+use super::super::{Cluster, SECOND, TABLE};
+use crate::machine::run;
+
+const INSERT: &str = "INSERT INTO k.t (p) VALUES (0)";
+const SELECT: &str = "SELECT p FROM k.t";
+
+/// With one node more than replicas, and a hint window of 10 s.
+async fn with_spare_node(factor: u8, options: &str) -> Cluster {
+    let table = format!("{TABLE} WITH {options}");
+    let cluster =
+        Cluster::with_bugs(InjectedBugs::NONE, 3.max(factor + 1), factor.into(), &table).await;
+    cluster.stop_balancer().await;
+    cluster.set_hint_window(10);
+    cluster
+}
+
+#[rstest]
+#[case::beyond_the_window(1, "gc_grace_seconds = 900")]
+#[case::beyond_the_grace(2, "gc_grace_seconds = 5")]
+#[case::without_a_grace(2, "gc_grace_seconds = 0")]
+fn a_write_at_any_outlasts_an_outage(#[case] factor: u8, #[case] options: &str) {
+    run(1, async {
+        let mut cluster = with_spare_node(factor, options).await;
+        let number = cluster.replicas(0).1[0].number;
+        isolate(&cluster.network, number);
+        cluster.node(number).run(Any, INSERT).await;
+        let hints = cluster.node(number).node.shards[0]
+            .service
+            .executor
+            .coordinator()
+            .hints();
+        assert!(hints.find_only_copy().await.unwrap().is_some());
+        let machine = cluster.kill(number).await;
+        sleep(20 * SECOND).await;
+        cluster.network.heal();
+        cluster.start(number, machine).await;
+        sleep(15 * SECOND).await;
+        assert_eq!(cluster.node(number).run(All, SELECT).await, [0]);
+        assert_eq!(cluster.node(number).own_rows("messina_hints").await, 0);
+    });
+}
+
+/// The node that has the hints learns of the repair only after it can reach the replicas again.
+#[test]
+fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes() {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let cluster = with_spare_node(2, options).await;
+        let (replicas, others) = cluster.replicas(0);
+        let (replica, holder) = (replicas[0], others[0]);
+        let token = |key| messina_sim::tablets::token(&holder.state(), key);
+        let other = (1..)
+            .find(|key| {
+                !cluster
+                    .replicas(*key)
+                    .0
+                    .iter()
+                    .any(|one| one.number == holder.number)
+            })
+            .unwrap();
+        replica.insert(All, "k.t", other).await.unwrap();
+        let tablets = node_api::RepairTablets::Owning(vec![token(0), token(other)]);
+        isolate(&cluster.network, holder.number);
+        holder.run(Any, INSERT).await;
+        holder
+            .run(Any, &format!("DELETE FROM k.t WHERE p = {other}"))
+            .await;
+        replica.run(All, "DELETE FROM k.t WHERE p = 0").await;
+        sleep(10 * SECOND).await;
+        let request = node_api::RepairRequest {
+            tablets,
+            ..super::whole()
+        };
+        replica.try_repair(request).await.unwrap();
+        cluster.purge_all().await;
+        holder.inject("rpc_receive_group0", Action::Fail);
+        cluster.network.heal();
+        sleep(5 * SECOND).await;
+        holder.end_injections();
+        sleep(20 * SECOND).await;
+        assert_eq!(replica.run(All, SELECT).await, [0; 0]);
+    });
+}
+
+#[test]
+fn a_write_at_any_survives_only_the_truncation_that_came_before_it() {
+    run(1, async {
+        let mut cluster = with_spare_node(1, "gc_grace_seconds = 900").await;
+        // It gets no replica, so the TRUNCATE does not need it.
+        cluster.join(4).await;
+        cluster.set_hint_window(900);
+        sleep(2 * SECOND).await;
+        let holder = cluster.node(4);
+        let replica = cluster.replicas(0).0[0];
+        isolate(&cluster.network, holder.number);
+        sleep(10 * SECOND).await;
+        holder.insert(Any, "k.t", 0).await.unwrap();
+        replica.run(One, "TRUNCATE k.t").await;
+        holder.insert(Any, "k.t", 1).await.unwrap();
+        cluster.network.heal();
+        sleep(20 * SECOND).await;
+        assert_eq!(replica.run(All, SELECT).await, [1]);
+    });
+}
+
+#[rstest]
+#[case("", vec![0, 1])]
+#[case("'mode': 'timeout'", vec![])]
+fn a_logged_batch_outlasts_the_grace_where_tombstones_wait_for_repair(
+    #[case] mode: &str,
+    #[case] expected: Vec<i32>,
+) {
+    run(1, async {
+        let options = format!("gc_grace_seconds = 1 AND tombstone_gc = {{{mode}}}");
+        let cluster = with_spare_node(2, &options).await;
+        let node = cluster.node(1);
+        node.inject("batch_logged", Action::Fail);
+        let batch = format!("BEGIN BATCH {INSERT}; INSERT INTO k.t (p) VALUES (1); APPLY BATCH");
+        node.request(One, &batch).await.unwrap_err();
+        sleep(70 * SECOND).await;
+        assert_eq!(node.run(All, SELECT).await, expected);
+        assert_eq!(cluster.node(2).own_rows("batchlog_v2").await, 0);
+    });
+}
