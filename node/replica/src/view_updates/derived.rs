@@ -66,7 +66,7 @@ pub(crate) fn affected_partitions<'w>(
 /// The view updates of a write, by where they go.
 #[derive(Default)]
 pub(crate) struct Derived {
-    /// Their only replica is this shard.
+    /// Their only replica is this shard, or they are for the base partition itself.
     local: Vec<Mutation>,
     synchronous: Vec<ViewMutation>,
     asynchronous: Vec<ViewMutation>,
@@ -145,6 +145,7 @@ impl Derived {
                 }
             }
         }
+        self.local.append(&mut derived.base);
         self.budget = derived.budget;
         self.skipped += derived.skipped.len() as u64;
     }
@@ -204,6 +205,12 @@ impl Derived {
         origin: Origin,
         append: impl FnOnce(Vec<Mutation>, Option<WriteTime>) -> Result<LogPosition, ApplyError>,
     ) -> Result<Applied, ApplyError> {
+        assert!(
+            !self.is_deferred
+                || origin.level.is_some()
+                || injected_bug!(state.local.bugs, AcknowledgeDeferredDeletion),
+            "a write without a ticket would be acknowledged before it is applied"
+        );
         let version = match origin.fencing_token {
             FencingToken::Fenced(fence) => origin.level.map(|_| fence.version),
             FencingToken::Local | FencingToken::Planned(_) | FencingToken::Session(_) => None,

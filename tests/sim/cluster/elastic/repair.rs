@@ -1,7 +1,12 @@
 //! Repair: what it exchanges, and when it runs.
 
+mod ballot_floors;
 mod bounded_state;
 mod damage;
+mod large_deletions;
+mod old_commits;
+mod only_copies;
+mod spellings;
 mod tombstones;
 
 use cql_types::Consistency::{All, One};
