@@ -138,7 +138,7 @@ impl BackupService {
         let view = || (self.states.load(), self.down.load());
         Ok(match step {
             Step::Describe(names) => {
-                let ((state, down), now) = (view(), env.clock.write_time().0);
+                let ((state, down), now) = (view(), env.clock.newest_time().0);
                 let run = move || respond(describe(&state, &names, &down, now));
                 offload(&env.spawn, "describe the cluster", run).await?
             }
@@ -344,7 +344,7 @@ impl BackupService {
         if let Some(manifest) = self.existing(&tag, may_exist)? {
             return Ok(manifest);
         }
-        let (state, created_at) = (self.states.load(), env.clock.write_time().0);
+        let (state, created_at) = (self.states.load(), env.clock.newest_time().0);
         let list = move || {
             let mut catalog = Catalog::of(&state, &names, local_ranges);
             catalog.select(&names).map(|()| catalog)
