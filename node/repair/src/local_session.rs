@@ -460,6 +460,8 @@ impl LocalSession {
                     "a mutation lies outside of the tablet".to_owned(),
                 ));
             }
+            let known = shards.replica().await_columns(&mutations).await;
+            known.map_err(WriteError::from)?;
             let state = self.check(tokens)?;
             if self.open.restores
                 || mutations

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use cql_mutation::{CellValue, ColumnRef, Mutation};
-use cql_types::{TableId, WriteTime};
+use cql_types::WriteTime;
 use node_env::NodeClock;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
 
 use crate::error::MessageError;
+use crate::messages::mutations;
 pub use crate::messages::mutations::decode_next;
-use crate::messages::mutations::{self, split_first};
 
 /// The format of an entry: the last truncation of its tables, eight bytes, and each mutation behind its length, four bytes;
 /// big-endian. Format 1 has no truncation.
@@ -89,27 +89,19 @@ pub fn age(clock: &NodeClock, written_at: Timestamp) -> Option<Duration> {
     }
 }
 
-/// The tables of the batch whose entry this write is; none for any other write.
-pub(crate) fn tables_in_entry(write: &[Mutation]) -> Vec<TableId> {
-    let mut tables = Vec::new();
+/// The truncation and the mutations of the batch whose entry this write is; `None` for any other write.
+pub(crate) fn batch_in_entry(write: &[Mutation]) -> Option<(WriteTime, Vec<Mutation>)> {
     if let [entry] = write
         && entry.table == TABLE.id()
         && let [(_, row)] = &entry.update.rows[..]
         && let Some(column) = TABLE.schema().column("data")
         && let Some(ColumnRef::Simple(cell)) = row.as_ref().cell(column.number)
         && let CellValue::Live(data) = cell.value
-        && let Some((_truncation, mut data)) = data.split_first_chunk::<8>()
+        && let Ok((Some(truncation), batch)) = decode(VERSION, data)
     {
-        while let Some((mutation, rest)) = split_first(data)
-            && let Ok(header) = Mutation::peek(mutation)
-        {
-            if tables.last() != Some(&header.table) {
-                tables.push(header.table);
-            }
-            data = rest;
-        }
+        return Some((truncation, batch));
     }
-    tables
+    None
 }
 
 /// Sends a late entry of another node, or its removal, to the second stage: the clean-up may have passed its position.

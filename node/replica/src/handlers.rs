@@ -17,7 +17,7 @@ use node_storage::LogPosition;
 
 use crate::messages;
 
-pub use service::{ReplicaService, SCHEMA_TIMEOUT};
+pub use service::ReplicaService;
 
 impl ReplicaService {
     /// Adds the verbs of coordinators to the handlers of this shard.

@@ -23,6 +23,7 @@ pub mod batchlog_entry;
 mod error;
 mod fencing;
 mod handlers;
+mod known_columns;
 mod local_shards;
 pub mod messages;
 mod paging;
@@ -49,7 +50,8 @@ pub use error::{
     ResponseCounts, Unavailable, WriteCause, WriteError,
 };
 pub use fencing::{Fence, FencingToken, Origin};
-pub use handlers::{ReplicaService, SCHEMA_TIMEOUT};
+pub use handlers::ReplicaService;
+pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
 pub use node_storage::{LogError, LogPosition, WriteBatch};

@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::ViewUpdater;
+use cql_mutation::{Mutation, PartitionUpdate, ViewUpdater};
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, MIGRATION_FEATURE, ReplicaSets, Tablet, TabletMap};
@@ -18,6 +18,7 @@ use node_storage::SpaceRange;
 
 use crate::error::WriteError;
 use crate::fencing::{Fence, FencingToken};
+use crate::known_columns::KnownColumns;
 
 /// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
@@ -41,6 +42,7 @@ pub struct Route {
     host: HostId,
     truncation: WriteTime,
     created_with_id: Option<WriteTime>,
+    columns: Option<KnownColumns>,
     /// Ascending.
     ranges: Vec<SpaceRange>,
     /// Its materialized views and global indexes.
@@ -239,6 +241,21 @@ impl ShardView {
         }
     }
 
+    /// Whether these mutations have only columns and fields that this state has given out. No others may be stored, because a
+    /// recovery of group 0 may take back the change that has added them.
+    #[must_use]
+    pub fn knows_columns(&self, mutations: &[Mutation]) -> bool {
+        let mut mutations = mutations.iter();
+        mutations.all(|one| self.knows_columns_of(one.table, &one.update))
+    }
+
+    pub(crate) fn knows_columns_of(&self, table: TableId, update: &PartitionUpdate) -> bool {
+        self.route(table).is_none_or(|route| {
+            let columns = route.columns.as_ref();
+            columns.is_none_or(|columns| columns.cover(update))
+        })
+    }
+
     /// The error for a write to a token that no shard here owns: the coordinator has missed a move, or the table is gone.
     pub(crate) fn not_owned(&self, table: TableId) -> WriteError {
         match self.route(table) {
@@ -315,6 +332,7 @@ impl ShardView {
             host: local.host_id,
             truncation: self.state.truncation(table),
             created_with_id: self.state.created_with_id(table),
+            columns: KnownColumns::of(&self.state, table),
             tablets: tablets.clone(),
             ranges: ranges.collect(),
         })

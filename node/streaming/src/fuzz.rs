@@ -9,6 +9,7 @@ use crate::message::{ChunkRequest, decode_chunk, encode_chunk};
 
 fn request() -> ChunkRequest {
     ChunkRequest {
+        schema_time: None,
         session: 1,
         table: 7,
         first: i64::MIN,

@@ -5,7 +5,8 @@
 
 use bytes::Bytes;
 use cql_mutation::{DecodeError, Mutation};
-use cql_types::{TableId, Token, Uuid, length_u32};
+use cql_types::{TableId, Token, Uuid, length_u32, timeuuid_micros};
+use node_cluster::ClusterState;
 use node_rpc::body::{self, BadBody};
 use node_storage::{ExportChunk, ExportCursor, StoredRows, StoredRowsError};
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,9 @@ pub(crate) struct ChunkRequest {
     pub(crate) last: i64,
     /// The last truncation of the table that the receiver has applied.
     pub(crate) truncation: i64,
+    /// The time of the receiver's version of the table. A source with a later one may have columns that the receiver lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) schema_time: Option<i64>,
     /// The Paxos state, and not the rows.
     pub(crate) is_paxos_state: bool,
     pub(crate) cursor: Cursor,
@@ -31,6 +35,11 @@ pub(crate) struct ChunkRequest {
     /// For a strongly consistent tablet: the id of the source in the Raft group, whose id is the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) member: Option<u64>,
+}
+
+/// The time of a table's version in a state.
+pub(crate) fn schema_time(state: &ClusterState, table: TableId) -> Option<i64> {
+    timeuuid_micros(&state.schema.table_by_id(table)?.version)
 }
 
 /// An [`ExportCursor`] on the wire.

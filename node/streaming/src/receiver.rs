@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use crate::copy::TabletCopy;
 use crate::job::StreamJob;
-use crate::message::{ChunkError, ChunkRequest, decode_chunk};
+use crate::message::{ChunkError, ChunkRequest, decode_chunk, schema_time};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
 use crate::write::write_rows;
 
@@ -397,6 +397,7 @@ impl Stream<'_> {
                 first: job.first.0,
                 last: job.last.0,
                 truncation: job.truncation.0,
+                schema_time: None,
                 is_paxos_state,
                 cursor: cursor.into(),
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
@@ -434,10 +435,14 @@ impl Stream<'_> {
 
     /// Asks until the source responds.
     async fn fetch(&self, source: HostId, request: &ChunkRequest) -> Result<Bytes, ReceiveError> {
-        let (receiver, request) = (self.receiver, body::to_bytes(request));
+        let (receiver, mut request) = (self.receiver, request.clone());
         let (mut retries, mut refusals) = (0, 0);
         loop {
             let state = receiver.states.load();
+            // With each attempt, since one that was refused for an older version succeeds when this node has caught up.
+            request.schema_time = schema_time(&state, self.job.table)
+                .filter(|_| !injected_bug!(receiver.env.bugs, StoreAheadOfGroup0));
+            let request = body::to_bytes(&request);
             let addresses = state
                 .topology
                 .nodes

@@ -17,7 +17,7 @@ use node_storage::{ExportCursor, SmallRows, Storage, StorageError, StoredRows};
 
 use crate::copy::TabletCopy;
 use crate::job::StreamJob;
-use crate::message::{ChunkRequest, encode_chunk};
+use crate::message::{ChunkRequest, encode_chunk, schema_time};
 use crate::streams::Streams;
 
 /// The receiver may have applied the stage a moment earlier.
@@ -34,6 +34,8 @@ enum SourceError {
         "the session is not open on the source, or its table was truncated on only one of the nodes so far"
     )]
     NoSession,
+    #[error("the receiver has not applied the latest change of the table yet")]
+    ReceiverBehind,
     #[error("the cursor is outside of the tablet")]
     Cursor,
     #[error("the source cannot flush: {0}")]
@@ -107,8 +109,13 @@ impl StreamSource {
         };
         let chunk = offload(&self.env.spawn, "export a chunk", export).await??;
         // A range that was discarded meanwhile may have returned anything.
-        if !job.is_current(&self.states.load()) {
+        let state = self.states.load();
+        if !job.is_current(&state) {
             return Err(SourceError::NoSession);
+        }
+        // After the export, so that this state has every column of the chunk. A recovery may take back what the receiver lacks.
+        if request.schema_time.is_some() && request.schema_time < schema_time(&state, table) {
+            return Err(SourceError::ReceiverBehind);
         }
         self.streams.counters().sent_bytes.add(chunk.len() as u64);
         Ok(chunk.into())

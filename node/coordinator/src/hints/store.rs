@@ -96,7 +96,8 @@ impl HintManager {
             )
         };
         // The limit of memory rejects new writes. Those in flight have had theirs all along.
-        if !self.should_hint(state, target) {
+        // A Paxos proposer may commit a value that is newer than its schema, and must not store that.
+        if !self.should_hint(state, target) || !self.local.state().knows_columns(&mutations) {
             self.counters.hints_dropped.add(mutations.len() as u64);
             mutations.iter().for_each(|mutation| note(mutation, now));
             return None;

@@ -14,9 +14,15 @@ pub enum ApplyError {
     /// A tablet has moved since the write was routed. These are the mutations, to be sent to the new owner.
     #[error("the partition has moved to another shard; try again")]
     Moved(Vec<Mutation>),
-    /// Its view updates cannot be made in this poll. These are the mutations, for a caller that can wait.
+    /// Its view updates cannot be made in this poll, or its columns are not known yet. These are the mutations, for a caller that can wait.
     #[error("the write must wait for its view updates; try again")]
     MustWait(Vec<Mutation>),
+    /// It has a column or a field of a user type from a schema change that this node has not applied.
+    #[error(
+        "a replica has not applied the schema change that adds a column or field of the write; try again, and check \
+         `nodetool describecluster` if that does not help"
+    )]
+    UnknownColumn,
     /// Too many view updates are pending on the shard, or too many writes wait for the partition.
     #[error(
         "View update backlog is too high on node containing the base replica; nothing was written, try again later"
@@ -57,6 +63,7 @@ impl ApplyError {
             Self::NoTable(_)
             | Self::Moved(_)
             | Self::MustWait(_)
+            | Self::UnknownColumn
             | Self::ViewBacklogFull
             | Self::ViewUpdatesTooLarge
             | Self::ViewRead(_)

@@ -186,6 +186,9 @@ pub enum WriteCause {
     /// It is in the log of a replica that will not learn the outcome.
     #[error("its Raft leader has changed")]
     LeaderChanged,
+    /// The replica's member of a Raft group does not run.
+    #[error("its replica has stopped after an error, which its log names")]
+    ReplicaStopped,
     /// Too many requests wait for one Raft group.
     #[error(
         "too many requests are waiting for this tablet; try again later, or spread them over more partitions"
@@ -242,7 +245,7 @@ impl From<ApplyError> for WriteError {
             ApplyError::Stale => return Self::Stale,
             ApplyError::ViewsPending => return Self::Unknown(WriteCause::ViewsPending),
             ApplyError::Log(_) | ApplyError::DeletionPending => Self::Unknown,
-            ApplyError::ViewRead(_) => Self::Failed,
+            ApplyError::UnknownColumn | ApplyError::ViewRead(_) => Self::Failed,
             ApplyError::Storage(error) if error.is_unknown() => Self::Unknown,
             ApplyError::NoTable(_)
             | ApplyError::ViewUpdatesTooLarge

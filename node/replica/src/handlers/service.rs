@@ -2,20 +2,17 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{TableId, WriteTime};
-use node_env::{Deadline, InjectedBugs, NodeClock};
+use node_env::{Deadline, InjectedBugs, NodeClock, injected_bug};
 
-use crate::error::{ReadCause, ReadError, ReplicaBehind};
+use crate::error::{ReadCause, ReadError, ReplicaBehind, WriteError};
 use crate::fencing::Fence;
+use crate::known_columns::SCHEMA_TIMEOUT;
 use crate::local_shards::LocalShards;
 use crate::truncation::{refers_to_dropped_table, tables_of};
-
-/// How long a live node is given to apply a schema change.
-pub const SCHEMA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Serves the requests of coordinators on one shard.
 pub struct ReplicaService {
@@ -46,6 +43,23 @@ impl ReplicaService {
             deadline,
         )
         .await
+    }
+
+    /// Waits until this node knows all that a batchlog entry depends on. So a table that it does not know at the replay was
+    /// dropped, and no recovery takes back the truncation or a column of the entry.
+    pub(super) async fn admit_batch(
+        &self,
+        truncation: WriteTime,
+        batch: &[Mutation],
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        for table in tables_of(batch) {
+            self.await_table(table, deadline).await?;
+        }
+        let is_enough = |known| known >= truncation || injected_bug!(self.bugs, StoreAheadOfGroup0);
+        self.await_truncation(tables_of(batch), is_enough, deadline)
+            .await?;
+        Ok(self.local.replica().await_columns(batch).await?)
     }
 
     /// The table of a request, once this node knows it and the truncation that the request names.

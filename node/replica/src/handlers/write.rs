@@ -6,7 +6,7 @@ use node_env::injected_bug;
 use node_rpc::{Reply, Request};
 
 use super::service::ReplicaService;
-use crate::batchlog_entry::{redirect_late_entry, tables_in_entry};
+use crate::batchlog_entry::{batch_in_entry, redirect_late_entry};
 use crate::error::{ApplyError, WriteError};
 use crate::fencing::Origin;
 use crate::messages::response::encode_write;
@@ -24,9 +24,13 @@ pub(super) fn serve(
         Err(error) => return failed(error.into()),
     };
     redirect_late_entry(&service.clock, &mut mutations);
-    let logged = tables_in_entry(&mutations);
     let local = &*service.local;
     let state = local.state();
+    let unknown_batch = batch_in_entry(&mutations).filter(|(truncation, batch)| {
+        tables_of(batch).any(|table| state.schema.table_by_id(table).is_none())
+            || state.last_truncation(tables_of(batch)) < *truncation
+            || !state.knows_columns(batch)
+    });
     if injected_bug!(service.bugs, SkipWriteFence) {
         fence = fence_of(&state, tables_of(&mutations));
     }
@@ -36,9 +40,7 @@ pub(super) fn serve(
     };
     if local_owner(&state, &mutations) == Some(local.shard())
         && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
-        && logged
-            .iter()
-            .all(|table| state.schema.table_by_id(*table).is_some())
+        && unknown_batch.is_none()
         && local.replica().can_admit(&mutations)
     {
         mutations = match local.replica().apply(mutations, origin) {
@@ -49,11 +51,10 @@ pub(super) fn serve(
     }
     let service = Rc::clone(service);
     Reply::later(async move {
-        // So a table that the node that stores a batch does not know later was dropped.
-        for table in logged {
-            if let Err(behind) = service.await_table(table, deadline).await {
-                return Ok(encode_write(Err(behind.into())));
-            }
+        if let Some((truncation, batch)) = unknown_batch
+            && let Err(error) = service.admit_batch(truncation, &batch, deadline).await
+        {
+            return Ok(encode_write(Err(error)));
         }
         Ok(encode_write(
             match service.admit_write(fence, &mutations, deadline).await {

@@ -10,6 +10,7 @@ use cql_types::Seconds;
 use system_tables::system::messina_hints::TABLE;
 
 use super::{hints, read, response, write};
+use crate::known_columns;
 
 pub use super::fuzz_updates::updates;
 
@@ -32,6 +33,10 @@ pub fn bodies(bytes: &Bytes) {
         read::decode(bytes),
         response::decode_write(bytes),
     ));
+    if let Ok((.., mutations)) = write::decode(bytes) {
+        let columns = known_columns::example(1);
+        let _are_known = mutations.iter().all(|one| columns.cover(&one.update));
+    }
     if let Ok(content) = response::decode_read(bytes) {
         let command = ReadCommand {
             narrowing: Some(Narrowing::new(1 << 10).into()),

@@ -26,7 +26,7 @@ pub(crate) fn encode<'m>(
 }
 
 /// The bytes of the first mutation, and the rest.
-pub(crate) fn split_first(data: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_first(data: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = data.split_first_chunk()?;
     rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)
 }

@@ -19,7 +19,7 @@ use super::Replica;
 use super::views::ViewWriter;
 use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
 use crate::fencing::{FencingToken, Origin};
-use crate::update::{Change, Found, ReplicaContext, Update, Updated};
+use crate::update::{Change, Found, Operation, ReplicaContext, Update, Updated};
 use crate::view_updates::{Applied, Extent};
 
 /// So many state rows are looked at in one page of a search for undecided values.
@@ -265,6 +265,14 @@ impl Replica {
             && !route.is_local(update.token);
         if is_shared || !view.permits(update.fencing_token, [id]) {
             return Err(WriteError::Stale);
+        }
+        // A value that its proposer has found on another replica may be newer than the schemas of both.
+        if let Operation::Propose(proposal) = &update.operation
+            && let Some(value) = &proposal.value
+            && value.origin != proposal.ballot
+            && !view.knows_columns_of(id, &value.update()?)
+        {
+            return Err(ApplyError::UnknownColumn.into());
         }
         let pending_tablets = self.pending_tablets.borrow();
         let is_served = route.owner(update.token) == Some(self.shard)

@@ -13,6 +13,7 @@ use super::Replica;
 use super::views::ViewWriter;
 use crate::error::ApplyError;
 use crate::fencing::{FencingToken, Origin};
+use crate::known_columns::SCHEMA_TIMEOUT;
 use crate::request::Write;
 use crate::truncation::tables_of;
 use crate::view::ShardView;
@@ -38,6 +39,9 @@ impl Replica {
     ) -> Result<LogPosition, ApplyError> {
         let view = self.state();
         match self.check(&view, &mut mutations, origin.fencing_token)? {
+            _ if origin.fencing_token.is_replicated() && !view.knows_columns(&mutations) => {
+                Err(ApplyError::MustWait(mutations))
+            }
             Tables::Plain => self.append(&view, mutations, origin.assigned),
             Tables::WithViews => ViewWriter::new(self, origin).apply_now(&view, mutations),
         }
@@ -78,6 +82,10 @@ impl Replica {
         mutations: Vec<Mutation>,
         assigned: Option<WriteTime>,
     ) -> Result<LogPosition, ApplyError> {
+        debug_assert!(
+            view.knows_columns(&mutations),
+            "a write has a column or field that this node has not applied"
+        );
         let mut batch = WriteBatch {
             mutations: Vec::with_capacity(mutations.len()),
             assigned,
@@ -181,6 +189,9 @@ impl Replica {
         mutations: Vec<Mutation>,
         origin: Origin,
     ) -> Result<Applied, ApplyError> {
+        if origin.fencing_token.is_replicated() {
+            self.await_columns(&mutations).await?;
+        }
         self.store.admit(WriteBatch::bytes_of(&mutations)).await?;
         self.await_tablets(&mutations).await;
         match self.apply(mutations, origin) {
@@ -192,6 +203,28 @@ impl Replica {
                 ticket: None,
             }),
         }
+    }
+
+    /// Waits until this node [knows the columns](ShardView::knows_columns) of mutations from another node.
+    ///
+    /// # Errors
+    /// It does not soon: it is cut off from group 0, or that has no quorum.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn await_columns(&self, mutations: &[Mutation]) -> Result<(), ApplyError> {
+        let is_known = || self.state().knows_columns(mutations);
+        if is_known() {
+            return Ok(());
+        }
+        let mut states = self.states.borrow().clone();
+        let applied = async {
+            while !is_known() {
+                states.changed().await;
+            }
+        };
+        let applied = Box::pin(Deadline::after(SCHEMA_TIMEOUT).run(applied)).await;
+        applied.map_err(|_| ApplyError::UnknownColumn)
     }
 
     /// Waits until the tablets of these partitions have arrived, unless one belongs to another shard.
