@@ -76,9 +76,22 @@ impl PeerMessage {
             )
     }
 
+    /// The entries that its receiver is to append.
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = LogEntry> {
+        let is_append = self.0.get_msg_type() == MessageType::MsgAppend;
+        let entries = if is_append { self.0.get_entries() } else { &[] };
+        entries.iter().map(LogEntry::from_proto)
+    }
+
+    /// Whether it offers a snapshot.
+    #[must_use]
+    pub fn has_snapshot(&self) -> bool {
+        self.0.get_msg_type() == MessageType::MsgSnapshot
+    }
+
     /// The snapshot that it carries.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
-        (self.0.get_msg_type() == MessageType::MsgSnapshot)
+        self.has_snapshot()
             .then(|| Snapshot::from_proto(self.0.get_snapshot()))
     }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::Token;
+use cql_types::{HostId, Token};
 use node_api::{AdminError, LostTablet};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, Metric, metrics};
+use node_strong::{LogEnd, RECOVERY_FEATURE};
 use node_topology::{TabletRecovery, survivors};
 
 use crate::boot::NodeShared;
@@ -81,34 +82,58 @@ pub(crate) fn problems(
     quorum.into_iter().chain(failed)
 }
 
-/// The survivor whose log has all that is committed in any of the others.
+/// The survivor that has all committed writes of the others.
 async fn best_survivor(
     node: &NodeShared,
     state: &ClusterState,
     table: &Arc<Table>,
     tablet: &Tablet,
 ) -> Result<TabletRecovery, AdminError> {
-    let (mut best, last_token) = (None, tablet.last_token);
+    let (mut ends, last_token) = (Vec::new(), tablet.last_token);
+    let refuse = |host: HostId, why: &str| AdminError::Failed {
+        why: format!(
+            "node {} has a replica of {}.{}, and {why}. Nothing was changed",
+            state.topology.format_addresses([host]).unwrap_or_default(),
+            table.keyspace,
+            table.name
+        ),
+    };
     for host in survivors(state, tablet)
         .into_iter()
         .map(|replica| replica.host)
     {
-        let asking = node.strong.log_end(
-            state,
-            table,
-            last_token,
-            host,
-            Deadline::after(RESPONSE_TIMEOUT),
-        );
-        let end = asking.await.ok_or_else(|| AdminError::Failed {
-            why: format!(
-                "node {} has a replica of {}.{} and does not respond; start it, or remove it too. Nothing was changed",
-                state.topology.format_addresses([host]).unwrap_or_default(), table.keyspace, table.name
-            ),
+        let deadline = Deadline::after(RESPONSE_TIMEOUT);
+        let end = node
+            .strong
+            .log_end(state, table, last_token, host, deadline)
+            .await;
+        let end = end.map_err(|why| {
+            refuse(
+                host,
+                &format!("{why}; start or restart that node, or remove it too"),
+            )
         })?;
-        best = best.max(Some((end, host)));
+        ends.push((end, host));
     }
-    let Some((_, survivor)) = best else {
+    // Release 0.4 takes a split that it has not applied for an empty log. Only a replica that has applied it is surely better.
+    let is_unsure = |(end, host): &&(LogEnd, HostId)| {
+        let peer = state.topology.nodes.get(host);
+        end.index == 0 && peer.is_some_and(|peer| !peer.features.contains(RECOVERY_FEATURE))
+    };
+    let has_own_log = |(end, _): &(LogEnd, HostId)| end.index > 0 && end.ancestor.is_none();
+    if ends.len() > 1
+        && !ends.iter().any(has_own_log)
+        && let Some((_, host)) = ends.iter().find(is_unsure)
+    {
+        return Err(refuse(
+            *host,
+            "its release cannot say which writes it has of a tablet that was just split; upgrade that node",
+        ));
+    }
+    let Some((_, survivor)) = ends
+        .into_iter()
+        .max_by_key(|(end, host)| (end.rank(), *host))
+    else {
         unreachable!("a tablet that can be recovered has a survivor")
     };
     Ok(TabletRecovery {
@@ -147,6 +172,7 @@ pub async fn recover_tablets(node: NodeShared, force: bool) -> Result<Vec<LostTa
         left.push(recovery);
     }
     drop(state);
+    // In the order of their tokens: a tablet that was split off is recovered before any replica gives up the log of its parent.
     while force && !left.is_empty() {
         node.group0
             .recover_tablets(left.clone())

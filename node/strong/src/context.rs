@@ -16,7 +16,7 @@ use node_rpc::Peers;
 use node_streaming::StreamReceiver;
 use tokio::sync::Semaphore;
 
-use crate::envelope::{Content, Envelope, Outbox};
+use crate::envelope::{Content, Envelope, Outbox, Versions};
 use crate::frames::Frames;
 use crate::handle::{Request, Responder, StrongHandle};
 use crate::log_store::Identity;
@@ -135,6 +135,7 @@ impl Context {
             let envelope = Envelope {
                 group,
                 truncation: route.truncation(),
+                versions: Versions::for_content(&self.state, identity.table, &content),
                 content,
             };
             self.outbox

@@ -3,16 +3,21 @@
 use std::collections::BTreeMap;
 
 use bytes::{Buf as _, Bytes};
-use cql_types::{HostId, ShardId, WriteTime};
+use cql_types::{HostId, ShardId, TableId, WriteTime};
 use node_cluster::{ClusterState, TabletReplica};
 use node_raft::{GroupId, PeerMessage};
 use node_replica::MessageError;
 use node_rpc::{Peer, Peers, verb};
 
 use crate::command::{put_sized, take_sized};
+use crate::request::schema_time;
+
+/// Nodes with this feature read the versions in a message, and say in which log a tablet is whose split they have not applied.
+pub const RECOVERY_FEATURE: &str = "recoverable_tablet_logs";
 
 const RAFT: u8 = 1;
 const QUIESCE: u8 = 2;
+const VERSIONS: u8 = 3;
 
 /// A body is sent when it has so many bytes.
 const BODY_BYTES: usize = 256 << 10;
@@ -24,7 +29,40 @@ pub(crate) struct Envelope {
     /// The last truncation of its table that the sender knows. A member that knows a later one drops the message, so a leader
     /// that has missed a TRUNCATE acknowledges no write that this would void.
     pub(crate) truncation: WriteTime,
+    /// Those of the sender, with entries or a snapshot.
+    pub(crate) versions: Option<Versions>,
     pub(crate) content: Content,
+}
+
+/// How far a node has applied group 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Versions {
+    pub(crate) topology: i64,
+    /// The time of the table's version.
+    pub(crate) schema_time: i64,
+}
+
+impl Versions {
+    pub(crate) fn of(state: &ClusterState, table: TableId) -> Self {
+        let table = state.schema.table_by_id(table);
+        Self {
+            topology: state.topology.version,
+            schema_time: table.map_or(i64::MIN, |table| schema_time(table)),
+        }
+    }
+
+    /// Those to send with a message, if its receiver stores something and all nodes can read them.
+    pub(crate) fn for_content(
+        state: &ClusterState,
+        table: TableId,
+        content: &Content,
+    ) -> Option<Self> {
+        let has_data = match content {
+            Content::Raft(message) => message.entries().len() > 0 || message.has_snapshot(),
+            Content::Quiesce { .. } => false,
+        };
+        (has_data && state.feature_enabled(RECOVERY_FEATURE)).then(|| Self::of(state, table))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -42,6 +80,11 @@ impl Envelope {
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.extend(self.group.0.to_be_bytes());
         out.extend(self.truncation.0.to_le_bytes());
+        if let Some(versions) = self.versions {
+            out.push(VERSIONS);
+            out.extend(versions.topology.to_le_bytes());
+            out.extend(versions.schema_time.to_le_bytes());
+        }
         match &self.content {
             Content::Raft(message) => {
                 out.push(RAFT);
@@ -68,7 +111,15 @@ impl Envelope {
             GroupId(bytes.try_get_u128()?),
             WriteTime(bytes.try_get_i64_le()?),
         );
-        let content = match bytes.try_get_u8()? {
+        let (mut kind, mut versions) = (bytes.try_get_u8()?, None);
+        if kind == VERSIONS {
+            versions = Some(Versions {
+                topology: bytes.try_get_i64_le()?,
+                schema_time: bytes.try_get_i64_le()?,
+            });
+            kind = bytes.try_get_u8()?;
+        }
+        let content = match kind {
             RAFT => {
                 // Copied: the log keeps the entries, and must not keep the connection's buffer with them.
                 let message = PeerMessage::decode(Bytes::copy_from_slice(take_sized(bytes)?));
@@ -84,6 +135,7 @@ impl Envelope {
         Ok(Self {
             group,
             truncation,
+            versions,
             content,
         })
     }

@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
     use crate::command::{Split, Writes};
-    use crate::envelope::Content;
+    use crate::envelope::{Content, Versions};
     use crate::operation::{LogEnd, Outcome};
     use crate::request::Header;
 
@@ -90,6 +90,10 @@ mod tests {
         Envelope {
             group: GroupId(1),
             truncation: WriteTime(0),
+            versions: Some(Versions {
+                topology: 7,
+                schema_time: 8,
+            }),
             content,
         }
         .encode(&mut quiesce);
@@ -114,7 +118,16 @@ mod tests {
         let outcomes = [
             Outcome::Done,
             Outcome::Time(WriteTime(5)),
-            Outcome::LogEnd(LogEnd { term: 2, index: 9 }),
+            Outcome::LogEnd(LogEnd {
+                term: 2,
+                index: 9,
+                ancestor: None,
+            }),
+            Outcome::LogEnd(LogEnd {
+                term: 2,
+                index: 9,
+                ancestor: Some(Token(4)),
+            }),
         ];
         let responses = outcomes.map(|outcome| request::encode_response(Ok(outcome)).to_vec());
         assert_eq!(

@@ -61,7 +61,9 @@ impl Groups {
     ) {
         for (id, stored) in stored {
             match stored {
-                Ok(Stored { identity, state }) if is_wanted(id, identity, cx) => {
+                Ok(Stored { identity, state })
+                    if is_wanted(id, identity, cx) || recovery::has_heirs(identity, &state, cx) =>
+                {
                     match Group::start(id, identity, state, cx) {
                         Ok(group) => self.insert(group, true, cx),
                         Err(error) => self.fail(id, &error),
@@ -155,6 +157,13 @@ impl Groups {
                 .map(|group| group.id),
         );
         for id in gone {
+            let heirs = self
+                .running
+                .get(&id)
+                .map(|group| recovery::bequeath(group, cx));
+            for heir in heirs.into_iter().flatten() {
+                self.split_off(heir, cx);
+            }
             if let Some(group) = self.remove(id, cx) {
                 cx.frames.push(group.rows.erase(cx.clock.write_time()));
             }

@@ -193,7 +193,10 @@ impl StrongHandle {
         }
     }
 
-    /// Where the log of a node's replica ends; `None` if it does not say in time.
+    /// Where the log of a node's replica ends.
+    ///
+    /// # Errors
+    /// Why it does not say.
     ///
     /// # Cancel safety
     /// Safe.
@@ -204,11 +207,12 @@ impl StrongHandle {
         token: Token,
         host: HostId,
         deadline: Deadline,
-    ) -> Option<LogEnd> {
+    ) -> Result<LogEnd, String> {
+        let silent = || "it does not respond".to_owned();
         let (operation, truncation) = (Arc::new(Operation::LogEnd), state.truncation(table.id));
         let response = if host == state.local.host_id {
             self.call(
-                state.owner(table.id, token)?,
+                state.owner(table.id, token).ok_or_else(silent)?,
                 (table, truncation),
                 token,
                 &operation,
@@ -224,16 +228,16 @@ impl StrongHandle {
                 operation,
                 responder: Responder(sender),
             };
-            self.shards
-                .first()?
-                .events
-                .try_send(Event::Forward(host, Box::new(request), deadline))
-                .ok()?;
-            deadline.run(response).await.ok()?.ok()?
+            let events = &self.shards.first().ok_or_else(silent)?.events;
+            let sent = events.try_send(Event::Forward(host, Box::new(request), deadline));
+            sent.map_err(|_| silent())?;
+            let response = deadline.run(response).await.map_err(|_| silent())?;
+            response.map_err(|_| silent())?
         };
         match response {
-            Ok(Outcome::LogEnd(end)) => Some(end),
-            Ok(_) | Err(_) => None,
+            Ok(Outcome::LogEnd(end)) => Ok(end),
+            Err(Refusal::Failed(error)) => Err(error.to_string()),
+            Ok(_) | Err(Refusal::Retry(_)) => Err(silent()),
         }
     }
 

@@ -31,10 +31,10 @@ use crate::groups::Groups;
 use crate::handle::{Event, Inbox, Request, StrongHandle};
 use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
-use crate::operation::{LogEnd, Operation, Outcome};
+use crate::operation::Operation;
 use crate::receive::Receiver;
 use crate::request::Header;
-use crate::{client, copy, log_store};
+use crate::{client, copy, fence, log_store, survivor};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
 const SETTINGS: Settings = Settings {
@@ -298,6 +298,15 @@ impl GroupHost {
         let (cx, groups) = (&mut self.cx, &mut self.groups);
         for write in output.writes {
             if let Some(group) = groups.running.get_mut(&write.group) {
+                debug_assert!(
+                    (write.entries.iter()).all(|entry| fence::is_covered(
+                        entry,
+                        group.identity,
+                        cx
+                    )),
+                    "group {} stores an entry that is ahead of group 0",
+                    group.id
+                );
                 group.persist(write, cx);
             }
         }
@@ -363,13 +372,12 @@ impl GroupHost {
                     .as_u128(),
             ))
         });
+        if matches!(*request.operation, Operation::LogEnd) {
+            let end = survivor::log_end(&self.groups, request.table.id, request.token, cx);
+            return request.responder.respond(end);
+        }
         let Some(group) = id.and_then(|id| self.groups.running.get_mut(&id)) else {
-            return match *request.operation {
-                Operation::LogEnd => request
-                    .responder
-                    .respond(Ok(Outcome::LogEnd(LogEnd::default()))),
-                _ => request.responder.retry(None),
-            };
+            return request.responder.retry(None);
         };
         match *request.operation {
             Operation::Write(_)
@@ -381,15 +389,7 @@ impl GroupHost {
             }
             Operation::Barrier => group.barrier(request, cx),
             Operation::Flush(index) => copy::flush(group, index, request, cx),
-            Operation::LogEnd => {
-                let end = cx.driver.position(group.id).map(|at| LogEnd {
-                    term: at.last_term,
-                    index: at.last_index,
-                });
-                request
-                    .responder
-                    .respond(Ok(Outcome::LogEnd(end.unwrap_or_default())));
-            }
+            Operation::LogEnd => unreachable!("it is answered without a group"),
         }
     }
 
@@ -455,6 +455,7 @@ impl GroupHost {
             self.cx.state = state;
             let before = self.groups.running.len() + self.groups.failed.len();
             self.groups.follow(&mut self.cx);
+            self.receiver.deliver_early(&mut self.groups, &mut self.cx);
             self.has_changed |= before != self.groups.running.len() + self.groups.failed.len();
         }
     }

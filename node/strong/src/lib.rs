@@ -19,6 +19,7 @@ mod context;
 mod copy;
 mod counters;
 mod envelope;
+mod fence;
 mod frames;
 #[doc(hidden)]
 pub mod fuzz;
@@ -36,10 +37,12 @@ mod receive;
 mod recovery;
 mod request;
 mod service;
+mod survivor;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
 pub use counters::StrongCounters;
+pub use envelope::RECOVERY_FEATURE;
 pub use handle::{Inbox, StrongHandle};
 pub use host::{GroupHost, HostParts};
 pub use operation::{LogEnd, Operation, Outcome};

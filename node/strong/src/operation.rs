@@ -1,6 +1,7 @@
 //! What a tablet's group can be asked, and its responses. Pure.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use cql_mutation::{
@@ -8,7 +9,7 @@ use cql_mutation::{
     PartitionUpdate, ReadCommand, ReadResult,
 };
 use cql_schema::Table;
-use cql_types::{HostId, PartitionKey, Seconds, WriteTime};
+use cql_types::{HostId, PartitionKey, Seconds, Token, WriteTime};
 use node_replica::{WriteCause, WriteError};
 
 /// The log orders all increments, so a counter needs one total.
@@ -38,13 +39,25 @@ pub enum Operation {
     LogEnd,
 }
 
-/// The last entry of a log; the later of two has all committed entries of the other.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// The last entry of the log that has a replica's writes to a tablet; the index is 0 if there is none.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LogEnd {
     /// Its term.
     pub term: u64,
     /// Its index.
     pub index: u64,
+    /// If the replica has not applied the split that begins the tablet: the last token of the tablet whose log this is.
+    pub ancestor: Option<Token>,
+}
+
+impl LogEnd {
+    /// Of two replicas, the one of higher rank has all committed writes of the other. A split ends what the parent's log has of
+    /// the tablet, and a nearer ancestor has a lower last token.
+    #[must_use]
+    pub fn rank(self) -> impl Ord {
+        let generation = (self.ancestor.is_none(), Reverse(self.ancestor));
+        (self.index > 0, generation, self.term, self.index)
+    }
 }
 
 /// The result of an [`Operation`].

@@ -9,19 +9,42 @@ use node_raft::MemberId;
 
 use crate::context::Context;
 use crate::envelope::{Content, Envelope};
+use crate::fence;
 use crate::group::Group;
 use crate::groups::Groups;
 
-/// Other nodes may start a new group a moment earlier, so its first messages wait this long.
+/// Other nodes may start a new group or apply a change of group 0 a moment earlier, so their messages wait this long.
 const EARLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// So many of them, of at most so many bytes each.
+/// So many of them, of so many bytes together.
 const EARLY_MAX: usize = 2_048;
-const EARLY_BYTES_MAX: usize = 256;
+const EARLY_BYTES_MAX: usize = 1 << 20;
+
+/// A message for a group that does not run waits only up to this size: longer ones follow an election.
+const FIRST_MESSAGE_BYTES_MAX: usize = 256;
+
+struct Early {
+    until: Deadline,
+    from: HostId,
+    envelope: Envelope,
+    bytes: usize,
+}
 
 #[derive(Default)]
 pub(crate) struct Receiver {
-    early: VecDeque<(Deadline, HostId, Envelope)>,
+    early: VecDeque<Early>,
+    early_bytes: usize,
+}
+
+/// Whether a message need not wait for a later state of the cluster.
+fn is_due(envelope: &Envelope, group: &Group, cx: &Context) -> bool {
+    match &envelope.content {
+        Content::Raft(message) => {
+            let sender = (envelope.truncation, envelope.versions);
+            fence::admits(message, sender, group.identity, cx)
+        }
+        Content::Quiesce { .. } => true,
+    }
 }
 
 impl Receiver {
@@ -41,11 +64,26 @@ impl Receiver {
                     return cx.handle.counters().messages_dropped.add(1);
                 }
             };
-            if let Some(group) = groups.running.get_mut(&envelope.group) {
-                deliver(from, envelope, group, cx);
-            } else if before - body.len() <= EARLY_BYTES_MAX && self.early.len() < EARLY_MAX {
-                self.early
-                    .push_back((Deadline::after(EARLY_TIMEOUT), from, envelope));
+            let bytes = before - body.len();
+            let may_wait = match groups.running.get_mut(&envelope.group) {
+                Some(group) if is_due(&envelope, group, cx) => {
+                    deliver(from, envelope, group, cx);
+                    continue;
+                }
+                Some(_) => true,
+                None => bytes <= FIRST_MESSAGE_BYTES_MAX,
+            };
+            if may_wait
+                && self.early.len() < EARLY_MAX
+                && self.early_bytes + bytes <= EARLY_BYTES_MAX
+            {
+                self.early_bytes += bytes;
+                self.early.push_back(Early {
+                    until: Deadline::after(EARLY_TIMEOUT),
+                    from,
+                    envelope,
+                    bytes,
+                });
             } else {
                 cx.handle.counters().messages_dropped.add(1);
             }
@@ -57,21 +95,21 @@ impl Receiver {
     }
 
     pub(crate) fn expire(&mut self, cx: &Context) {
-        while self
-            .early
-            .pop_front_if(|(until, ..)| until.has_passed())
-            .is_some()
-        {
+        while let Some(early) = self.early.pop_front_if(|early| early.until.has_passed()) {
+            self.early_bytes -= early.bytes;
             cx.handle.counters().messages_dropped.add(1);
         }
     }
 
-    /// Delivers the messages whose groups have started.
+    /// Delivers the messages whose groups have started, and whose state of the cluster has come.
     pub(crate) fn deliver_early(&mut self, groups: &mut Groups, cx: &mut Context) {
-        for (until, from, envelope) in std::mem::take(&mut self.early) {
-            match groups.running.get_mut(&envelope.group) {
-                Some(group) => deliver(from, envelope, group, cx),
-                None => self.early.push_back((until, from, envelope)),
+        for early in std::mem::take(&mut self.early) {
+            match groups.running.get_mut(&early.envelope.group) {
+                Some(group) if is_due(&early.envelope, group, cx) => {
+                    self.early_bytes -= early.bytes;
+                    deliver(early.from, early.envelope, group, cx);
+                }
+                Some(_) | None => self.early.push_back(early),
             }
         }
     }

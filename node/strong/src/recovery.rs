@@ -2,13 +2,17 @@
 //!
 //! No transition leaves a tablet with one replica before that has stored itself as the only voter, so the mismatch is the order.
 
+use cql_types::Token;
 use node_cluster::Tablet;
-use node_raft::{GroupState, HardState, InvalidState, LogEntry, Members, Payload};
+use node_env::injected_bug;
+use node_raft::{GroupId, GroupState, HardState, InvalidState, LogEntry, Members, Payload};
 use system_tables::types::TabletStage;
 
-use crate::command::Machine;
+use crate::apply::Child;
+use crate::command::{Command, Machine};
 use crate::context::Context;
 use crate::group::Group;
+use crate::log_store::Identity;
 
 pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
     let is_last = matches!(&tablet.replicas[..], [only] if only.host == cx.state.local.host_id);
@@ -28,7 +32,11 @@ pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
 pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), InvalidState> {
     tracing::warn!(group = %group.id, table = %group.identity.table, "recovering a tablet that has lost its majority; this replica goes on alone");
     cx.handle.counters().recoveries.add(1);
-    let machine = group.machine.unwrap_or(Machine::new(group.first));
+    // A member that waits for its first snapshot has rows that no log covers. They are older than the order to recover.
+    let machine = group.machine.unwrap_or(Machine {
+        last_time: cx.state.newest_change_time(),
+        ..Machine::new(group.first)
+    });
     let mut state = GroupState::initial(Members::of_voters([group.identity.member]));
     (state.snapshot.index, state.snapshot.term) = (group.applied.max(1), group.applied_term.max(1));
     (state.snapshot.data, state.applied) = (machine.encode(), state.snapshot.index);
@@ -77,4 +85,83 @@ pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), Invalid
     group.store_snapshot(&state.snapshot, machine, cx);
     *group = Group::start(group.id, group.identity, state, cx)?;
     Ok(())
+}
+
+/// The tablets that were split off a group and then recovered on this replica, each with its first token. The group has not
+/// applied that split, so their last writes are in its log.
+fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<(Token, GroupId, Identity)> {
+    let (local, mut first, mut heirs) = (cx.state.local.host_id, machine.first, Vec::new());
+    let map = cx.state.tablets.get(identity.table);
+    let map = map.filter(|_| !injected_bug!(cx.bugs, RecoverChildOnAnySurvivor));
+    let below = map
+        .into_iter()
+        .flat_map(|map| map.overlapping(machine.first, identity.last));
+    for tablet in below.filter(|tablet| tablet.last_token < identity.last) {
+        let last = tablet.last_token;
+        if let (Some(group), [only]) = (&tablet.raft_group, &tablet.replicas[..])
+            && only.host == local
+            && group.founding.is_none()
+            && group.member(local) == Some(identity.member.get())
+        {
+            heirs.push((
+                first,
+                GroupId(group.id.as_u128()),
+                Identity { last, ..identity },
+            ));
+        }
+        first = Token(last.0 + 1);
+    }
+    heirs
+}
+
+/// Whether a stored group whose tablet has left this node must start once more, for [`bequeath`].
+pub(crate) fn has_heirs(identity: Identity, state: &GroupState, cx: &Context) -> bool {
+    Machine::decode(&state.snapshot.data)
+        .is_ok_and(|machine| !heirs(identity, machine, cx).is_empty())
+}
+
+/// For a group whose tablet has left this node: applies its whole log to its [`heirs`], as their recovery would, and returns
+/// their groups. These must be created before its rows are deleted.
+pub(crate) fn bequeath(group: &Group, cx: &mut Context) -> Vec<Child> {
+    let Some(mut machine) = group.machine else {
+        return Vec::new();
+    };
+    let heirs = heirs(group.identity, machine, cx);
+    if heirs.is_empty() {
+        return Vec::new();
+    }
+    tracing::warn!(group = %group.id, table = %group.identity.table, tablets = heirs.len(), "recovering tablets from the log of the tablet that they were split off; this replica goes on alone");
+    cx.handle.counters().recoveries.add(heirs.len() as u64);
+    let is_inherited = |token: Token| {
+        let heir = heirs.get(heirs.partition_point(|(.., heir)| heir.last < token));
+        heir.is_some_and(|(first, ..)| *first <= token)
+    };
+    for entry in cx.driver.entries_after(group.id, group.applied) {
+        let Payload::Command(data) = &entry.payload else {
+            continue;
+        };
+        match Command::decode(data) {
+            Ok(Command::Write(mut writes)) => {
+                machine.last_time = machine.last_time.max(writes.time);
+                writes.mutations.retain(|one| is_inherited(one.token));
+                cx.frames
+                    .push_writes(writes.mutations, group.identity.member, writes.truncation);
+            }
+            Ok(Command::Split(_)) => {}
+            Err(error) => {
+                tracing::error!(group = %group.id, index = entry.index, %error, "an entry cannot be read; the recovered tablets lack its writes");
+            }
+        }
+    }
+    let children = heirs.into_iter().map(|(first, id, identity)| {
+        let mut state = GroupState::initial(Members::of_voters([identity.member]));
+        state.snapshot.data = Machine { first, ..machine }.encode();
+        Child {
+            id,
+            identity,
+            state,
+            campaigns: true,
+        }
+    });
+    children.collect()
 }

@@ -149,7 +149,14 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Err(Refusal::Retry(Some(leader))) => with(RETRY, &[leader.0.as_bytes()]),
         Ok(Outcome::Done) => Bytes::from_static(&[OK, DONE]),
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
-        Ok(Outcome::LogEnd(end)) => with(END, &[&end.term.to_le_bytes(), &end.index.to_le_bytes()]),
+        Ok(Outcome::LogEnd(end)) => {
+            let (term, index) = (end.term.to_le_bytes(), end.index.to_le_bytes());
+            match end.ancestor {
+                None => with(END, &[&term, &index]),
+                // Release 0.4 reads only the empty log in front.
+                Some(last) => with(END, &[&[0; 16], &last.0.to_le_bytes(), &term, &index]),
+            }
+        }
         Ok(Outcome::Conditional(result)) => match result {
             Ok(ConditionalResult::Applied { has_newer_cells }) => {
                 with(APPLIED, &[&[has_newer_cells.into()]])
@@ -197,10 +204,19 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             | Operation::Flush(_),
         ) => Outcome::Done,
         (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
-        (END, Operation::LogEnd) => Outcome::LogEnd(LogEnd {
-            term: body.try_get_u64_le()?,
-            index: body.try_get_u64_le()?,
-        }),
+        (END, Operation::LogEnd) => {
+            let own = (body.try_get_u64_le()?, body.try_get_u64_le()?);
+            let ancestor = body.try_get_i64_le().ok().map(Token);
+            let (term, index) = match ancestor {
+                None => own,
+                Some(_) => (body.try_get_u64_le()?, body.try_get_u64_le()?),
+            };
+            Outcome::LogEnd(LogEnd {
+                term,
+                index,
+                ancestor,
+            })
+        }
         (APPLIED, Operation::Conditional(_)) => {
             Outcome::Conditional(Ok(ConditionalResult::Applied {
                 has_newer_cells: body.try_get_u8()? != 0,

@@ -274,6 +274,10 @@ impl<'s> TabletRows<'s> {
                     one.transition.is_none()
                         || injected_bug!(self.state.local.bugs, SplitInTransition)
                 })
+                .filter(|one| {
+                    !one.has_lost_majority(&self.state.topology)
+                        || injected_bug!(self.state.local.bugs, RecoverChildOnAnySurvivor)
+                })
             else {
                 continue;
             };
@@ -327,6 +331,8 @@ impl<'s> TabletRows<'s> {
             };
             let replicas = |tablet: &Tablet| BTreeSet::from_iter(tablet.replicas.iter().copied());
             if this.last_token != token
+                // Two Raft logs cannot become one.
+                || this.raft_group.is_some()
                 || this.transition.is_some()
                 || next.transition.is_some()
                 || replicas(this) != replicas(next)

@@ -66,6 +66,7 @@ pub const VERSIONS: Versions = Versions {
         node_cluster::MIGRATION_FEATURE,
         "narrowed_comparisons",
         "rate_limits",
+        node_strong::RECOVERY_FEATURE,
         node_cluster::REPAIR_FEATURE,
         "roles",
         node_auth::VERSION_1_FEATURE,

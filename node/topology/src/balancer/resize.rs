@@ -2,6 +2,7 @@
 
 use cql_schema::TabletOptions;
 use cql_types::{Token, length_usize};
+use node_env::injected_bug;
 
 use super::counts::{CLUSTER_TABLETS_MAX, RING_CUTS_MAX, even_cuts};
 use super::homes::{cuts_within, has_replica};
@@ -13,6 +14,14 @@ use crate::plan::TabletChange;
 /// The most parts into which its size splits a tablet at once.
 const PARTS_MAX: u64 = 64;
 
+/// A Raft group without its majority cannot apply a split, so the new tablets would have no groups.
+fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
+    let is_absent = |host| planner.input.down.contains(&host) || planner.topology.is_excluded(host);
+    planner.is_free(view)
+        && (!view.tablet.lacks_majority(is_absent)
+            || injected_bug!(planner.input.state.local.bugs, RecoverChildOnAnySurvivor))
+}
+
 /// Splits the tablets within which the home changes. They move only afterwards.
 pub(super) fn cut_at_ring(planner: &mut Planner<'_>, table: &TableView<'_>) {
     let (cuts, uses_vnodes) = (table.keyspace.cuts(), table.keyspace.keyspace.uses_vnodes());
@@ -23,7 +32,7 @@ pub(super) fn cut_at_ring(planner: &mut Planner<'_>, table: &TableView<'_>) {
     for view in table.tablets() {
         let within = cuts_within(cuts, view.first, view.last());
         let fits = uses_vnodes || planner.tablet_count + within.len() <= CLUSTER_TABLETS_MAX;
-        if !within.is_empty() && fits && planner.is_free(view) {
+        if !within.is_empty() && fits && can_split(planner, view) {
             planner.claim(view);
             planner.tablet_count += within.len();
             planner.is_settling |= !table.is_small;
@@ -54,7 +63,7 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
         let mut tokens = Vec::new();
         for view in table.tablets() {
             let mut cuts = even_cuts(count, view.first, view.last()).peekable();
-            if cuts.peek().is_some() && planner.is_free(view) {
+            if cuts.peek().is_some() && can_split(planner, view) {
                 planner.claim(view);
                 tokens.extend(cuts.take(planner.tokens_left() - tokens.len()));
             }
@@ -75,7 +84,7 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
             .div_ceil(size_max)
             .min(PARTS_MAX)
             .next_power_of_two();
-        if tokens.len() + length_usize(parts - 1) <= room && planner.is_free(view) {
+        if tokens.len() + length_usize(parts - 1) <= room && can_split(planner, view) {
             planner.claim(view);
             let step = (view.last().unsigned() - view.first.unsigned()) / parts + 1;
             tokens.extend(
