@@ -53,6 +53,16 @@ impl SchemaAgreement {
         topology.format_addresses(late.filter(|host| topology.is_normal(*host)))
     }
 
+    /// The other members that this node has not heard since it started.
+    #[must_use]
+    pub fn unheard(&self) -> Vec<HostId> {
+        let state = self.local.state();
+        let others = state.topology.present().map(|(host, _)| host);
+        let others =
+            others.filter(|host| *host != state.local.host_id && state.topology.is_member(*host));
+        others.filter(|host| !self.schemas.knows(*host)).collect()
+    }
+
     /// Whether another node is known to have a newer schema.
     #[must_use]
     pub fn is_behind(&self) -> bool {

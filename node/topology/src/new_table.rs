@@ -76,7 +76,18 @@ pub fn tablets_for_new_table(
     );
     let (mut avoided, mut needed) = (Vec::new(), Vec::from_iter(limits.downtimes.keys().copied()));
     if !keyspace.uses_vnodes() {
-        (avoided, needed) = avoid_down_nodes(&mut nodes, &reachable_replication(&rules), limits);
+        // The balancer gives them their share when they return, so no tablet need begin on dead nodes alone.
+        let down = nodes
+            .iter()
+            .filter(|node| limits.downtimes.contains_key(&node.host));
+        let votes = down.count() << u8::from(table.is_strongly_consistent);
+        let patience = if votes >= rules.reachable() {
+            Duration::ZERO
+        } else {
+            LONG_DOWN
+        };
+        let replication = reachable_replication(&rules);
+        (avoided, needed) = avoid_down_nodes(&mut nodes, &replication, limits.downtimes, patience);
     }
     let ring = ring_without(topology, &avoided);
     let homes = Homes::new(&ring, &rules.replication);
@@ -188,17 +199,17 @@ fn reachable_replication(rules: &Rules<'_>) -> Replication {
     }
 }
 
-/// Removes the spare nodes that are long down, the longest first. Returns those, and the other nodes that are down.
+/// Removes the spare nodes that are down for `patience` or longer, the longest first. Returns those, and the other nodes that are down.
 fn avoid_down_nodes(
     nodes: &mut Vec<PlacementNode>,
     replication: &Replication,
-    limits: &PlacementLimits<'_>,
+    downtimes: &BTreeMap<HostId, Duration>,
+    patience: Duration,
 ) -> (Vec<HostId>, Vec<HostId>) {
-    let mut down = Vec::from_iter(limits.downtimes.keys().copied());
-    down.sort_by_key(|host| std::cmp::Reverse(limits.downtimes.get(host)));
+    let mut down = Vec::from_iter(downtimes.keys().copied());
+    down.sort_by_key(|host| std::cmp::Reverse(downtimes.get(host)));
     down.into_iter().partition(|host| {
-        limits.downtimes.get(host) >= Some(&LONG_DOWN)
-            && exclude_if_spare(nodes, replication, *host)
+        downtimes.get(host) >= Some(&patience) && exclude_if_spare(nodes, replication, *host)
     })
 }
 
@@ -266,7 +277,14 @@ fn fixed_tablets(
             )
         }));
     }
-    let (excluded, mut needed) = avoid_down_nodes(&mut nodes, replication, limits);
+    // An excluded node never returns, however shortly this node has seen it down.
+    let mut downtimes = limits.downtimes.clone();
+    let dead = state
+        .topology
+        .present()
+        .filter(|(_, node)| node.is_excluded);
+    downtimes.extend(dead.map(|(host, _)| (host, Duration::MAX)));
+    let (excluded, mut needed) = avoid_down_nodes(&mut nodes, replication, &downtimes, LONG_DOWN);
     let default = default_tablet_count(&nodes, TABLETS_MIN);
     let initial = keyspace.tablets.and_then(|tablets| tablets.initial);
     let fitting = fitting_tablets(limits.bytes_max, factor as usize);
@@ -519,6 +537,36 @@ mod tests {
                 is_used
             );
             assert!(warnings.contains(warning), "{warnings}");
+        }
+    }
+
+    #[test]
+    fn no_tablet_begins_on_dead_nodes_alone() {
+        for (is_excluded, can_move) in [(false, true), (true, true), (true, false)] {
+            let mut model = Model::new("a/1 a/1 a/1", 4);
+            model.keyspace("k", "1", None);
+            model.node(2).is_excluded = is_excluded;
+            if !can_move {
+                model.topology().features.clear();
+            }
+            let limits = PlacementLimits {
+                downtimes: &BTreeMap::from_iter(
+                    (!is_excluded).then_some((model::host(2), Duration::ZERO)),
+                ),
+                bytes_max: usize::MAX,
+            };
+            let (keyspace, table) = (
+                model.state.schema.keyspace("k").unwrap(),
+                model::table("k", "t", &[]),
+            );
+            let map =
+                tablets_for_new_table(&model.state, keyspace, &table, &limits, &mut Vec::new())
+                    .unwrap();
+            let is_on_dead = |tablet: &Tablet| has_replica(&tablet.replicas, model::host(2));
+            assert!(
+                !map.tablets().iter().any(is_on_dead),
+                "{is_excluded} {can_move}"
+            );
         }
     }
 

@@ -12,6 +12,7 @@ use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_env::Deadline;
+use node_group0::recovery::Markers;
 use node_group0::{Author, ChangeOutcome, Group0Handle};
 
 use crate::authorization::Requester;
@@ -190,6 +191,16 @@ impl DdlExecutor {
             downtimes
                 .values_mut()
                 .for_each(|downtime| *downtime = Duration::ZERO);
+        }
+        // The survivors of a recovery may have restarted a moment ago, and have not had the time to see the dead as down.
+        let unheard = self.coordinator.schema_agreement().unheard();
+        let tables = &self.coordinator.local_shards().state().system_cache;
+        if !unheard.is_empty()
+            && Markers::read(tables).is_ok_and(|markers| markers.regrouping.is_some())
+        {
+            for host in unheard {
+                downtimes.entry(host).or_default();
+            }
         }
         downtimes
     }
