@@ -12,6 +12,7 @@ mod disk;
 mod elastic;
 mod fragments;
 mod group0_upgrade;
+mod guided_recovery;
 mod journal;
 mod migration;
 mod monitoring;

@@ -17,7 +17,8 @@ pub(crate) const CREATE: &str = "CREATE TABLE k.after (p int PRIMARY KEY)";
 pub(crate) const ENTER: &str =
     "UPDATE system.scylla_local SET value = 'recovery' WHERE key = 'group0_upgrade_state'";
 pub(crate) const LEAVE: &str = "DELETE FROM system.scylla_local WHERE key = 'group0_upgrade_state'";
-const DETACH: &str = "DELETE value FROM system.scylla_local WHERE key = 'raft_group0_id'";
+pub(crate) const DETACH: &str =
+    "DELETE value FROM system.scylla_local WHERE key = 'raft_group0_id'";
 const FORMER: &str = "the cluster was recovered without this node";
 
 pub(crate) async fn execute(node: &Node, statements: &[&str]) {
@@ -78,7 +79,7 @@ pub(crate) async fn recover(node: &Node, dead: &[Node]) -> Result<String, String
     node.nodetool(&["recover", "--confirm-dead", &dead]).await
 }
 
-async fn host_id(node: &Node) -> String {
+pub(crate) async fn host_id(node: &Node) -> String {
     let (_, id) = node
         .api("GET", "/storage_service/hostid/local")
         .await

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::maintenance::{CompactionRecord, CompactionStatus, Maintenance};
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
-use crate::recovery::{LostTablet, RecoveryStatus};
+use crate::recovery::{DataAtRisk, LostTablet, RecoveryStatus};
 use crate::repair::{RepairId, RepairRequest};
 use crate::reports::{MonitorRequest, Selection};
 use crate::roles::{ImportedRoles, RoleImport};
@@ -286,6 +286,12 @@ pub trait AdminApi: Send + Sync + 'static {
 
     /// Asks all members where they stand in group 0.
     fn recovery_status(&self) -> BoxFuture<'static, Result<RecoveryStatus, AdminError>>;
+
+    /// What is lost with the nodes that have these host ids or addresses, or else with those that are down.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] for an unknown node.
+    fn data_at_risk(&self, dead: &[String]) -> Result<DataAtRisk, AdminError>;
 
     /// Forms a new group 0 without the members that have these host ids or addresses.
     fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>>;

@@ -48,7 +48,9 @@ pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text}
 pub use operations::{
     Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
 };
-pub use recovery::{LostTablet, RecoveryNode, RecoveryStatus};
+pub use recovery::{
+    DataAtRisk, DeadNode, EmptiedRange, LostTablet, RecoveryNode, RecoveryStatus, TableAtRisk,
+};
 pub use repair::{RepairId, RepairRequest, RepairTablets};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};
 pub use roles::{ImportedRoles, RoleImport};

@@ -5,6 +5,7 @@
 mod arguments;
 mod client;
 mod compaction;
+mod data_at_risk;
 mod histograms;
 mod logging;
 mod login;
@@ -14,6 +15,7 @@ mod output;
 mod placement;
 mod progress;
 mod recover;
+mod recover_all;
 mod recover_tablets;
 pub mod remote;
 mod repair;
@@ -145,7 +147,8 @@ async fn dispatch(
         "proxyhistograms" => histograms::of_coordinator(node).await,
         "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
-        "recover" => recover::run(node, given).await,
+        "recover" if given.get_flag("all") => recover_all::run(node, given, console).await,
+        "recover" => recover::run(node, given, console).await,
         "recovertablets" => recover_tablets::run(node, given).await,
         "viewcheck" => views::check(node, given, console).await,
         "viewbuildstatus" => views::build_status(node, given).await,

@@ -20,6 +20,8 @@ pub enum Operation {
         /// Also if tablets then have fewer replicas than their factor, or lose data.
         force: bool,
     },
+    /// The dead nodes with these host ids or addresses are given up, and must be removed or replaced afterwards.
+    ExcludeNodes(Vec<String>),
     /// Waits until every tablet has the replicas that its keyspace asks for.
     Rebuild,
     /// Waits until the disk space of tablets that have moved away is free.

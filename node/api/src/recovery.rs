@@ -42,3 +42,71 @@ pub struct LostTablet {
     /// The address of the replica with the longest log, from which it goes on.
     pub survivor: String,
 }
+
+/// What the cluster loses with its dead nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataAtRisk {
+    /// Those that are not yet removed or replaced.
+    pub nodes: Vec<DeadNode>,
+    /// The tables that may lose acknowledged writes.
+    pub tables: Vec<TableAtRisk>,
+    /// What strongly consistent tables have lost already.
+    pub emptied: Vec<EmptiedRange>,
+}
+
+/// A member that is dead, or is taken for that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeadNode {
+    /// Its host id.
+    pub host_id: String,
+    /// Its internode address.
+    pub address: String,
+    /// Its data center.
+    pub data_center: String,
+    /// Its rack.
+    pub rack: String,
+    /// Since when the node that is asked has not heard it, in seconds since the epoch.
+    pub silent_since: i64,
+    /// How long that is.
+    pub silent_seconds: u64,
+    /// If not, the time is the start of the node that is asked, and the silence may be much longer.
+    pub was_heard: bool,
+    /// Whether it can never return.
+    pub is_excluded: bool,
+    /// Whether `removenode` has begun.
+    pub is_being_removed: bool,
+    /// The address of the node that is replacing it.
+    pub successor: Option<String>,
+}
+
+/// A table that may lose acknowledged writes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableAtRisk {
+    /// Its keyspace.
+    pub keyspace: String,
+    /// Its name.
+    pub table: String,
+    /// All its tablets.
+    pub tablets: usize,
+    /// Those that lose most of their replicas, in the cluster or in a data center.
+    pub tablets_without_quorum: usize,
+    /// The consistency levels that the dead replicas of some tablet reach by themselves.
+    pub levels: Vec<String>,
+    /// The first and last tokens of the ranges that have no other replica, and begin again empty.
+    pub ranges_without_replica: Vec<(i64, i64)>,
+}
+
+/// Tokens of a strongly consistent table that began again empty, because all their replicas were lost.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EmptiedRange {
+    /// The keyspace.
+    pub keyspace: String,
+    /// The table.
+    pub table: String,
+    /// The first token.
+    pub first_token: i64,
+    /// The last token.
+    pub last_token: i64,
+    /// When, in seconds since the epoch.
+    pub emptied_at: i64,
+}

@@ -349,6 +349,7 @@ impl Group0Handle {
         let description = match &operation {
             NodeOperation::Decommission { .. } => "decommission".to_owned(),
             NodeOperation::Remove { host, .. } => format!("remove node {host}"),
+            NodeOperation::Exclude { dead, .. } => format!("exclude {} nodes", dead.len()),
             NodeOperation::Cancel(request) => format!("cancel request {request}"),
             NodeOperation::SetBalancing(is_enabled) => {
                 format!("set tablet balancing to {is_enabled}")

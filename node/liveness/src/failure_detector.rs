@@ -55,6 +55,12 @@ impl<M> FailureDetector<M> {
         (!has_expired(*at, now, timeout)).then_some(message)
     }
 
+    /// When a node was last heard, if it ever was.
+    #[must_use]
+    pub fn last_heard(&self, host: HostId) -> Option<Duration> {
+        Some(self.peers.get(&host)?.last.as_ref()?.0)
+    }
+
     /// See [`Topology::evict_unknown_peers`].
     pub fn evict_unknown_peers(&mut self, topology: &Topology) {
         topology.evict_unknown_peers(&mut self.peers);

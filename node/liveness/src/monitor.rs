@@ -30,6 +30,8 @@ pub struct LivenessView {
     pub down: BTreeSet<HostId>,
     /// The heartbeats that have not timed out.
     pub heartbeats: BTreeMap<HostId, Heartbeat>,
+    /// When each node was last heard, if it ever was.
+    pub last_heard: BTreeMap<HostId, Duration>,
     /// What clients are told.
     pub clients: ClientView,
 }
@@ -66,6 +68,8 @@ impl HeartbeatMonitor {
             {
                 view.down.insert(host);
             }
+            view.last_heard
+                .extend(self.detector.last_heard(host).map(|at| (host, at)));
             view.heartbeats
                 .extend(last.map(|last| (host, last.clone())));
             if let Some(addresses) = node.addresses.filter(|_| topology.is_normal(host)) {

@@ -360,6 +360,7 @@ impl AdminApi for NodeAdmin {
                     ignore,
                     force,
                 } => operations::remove_node(&node, host, &ignore, force).await,
+                Operation::ExcludeNodes(names) => crate::data_at_risk::exclude(&node, &names).await,
                 Operation::Rebuild => operations::rebuild(&node).await,
                 Operation::Cleanup { is_global } => operations::cleanup(&node, is_global).await,
                 Operation::SetBalancing(is_enabled) => {
@@ -526,6 +527,10 @@ impl AdminApi for NodeAdmin {
     fn recovery_status(&self) -> BoxedFuture<Result<node_api::RecoveryStatus, AdminError>> {
         let recovery = self.node.recovery.clone();
         Box::pin(async move { recovery.status().await })
+    }
+
+    fn data_at_risk(&self, dead: &[String]) -> Result<node_api::DataAtRisk, AdminError> {
+        crate::data_at_risk::report(&self.node, dead)
     }
 
     fn recover(&self, dead: Vec<String>) -> BoxedFuture<Result<(), AdminError>> {

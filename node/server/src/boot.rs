@@ -226,6 +226,7 @@ fn spawn_maintenance(
     superuser: Option<node_auth::AccessChange>,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
+    crate::data_at_risk::log(&shared.published.load(), []);
     spawn_until_stopped(
         tasks,
         "clock maintenance",

@@ -15,6 +15,7 @@ mod client_tunnels;
 mod compactions;
 mod completions;
 mod config_reload;
+mod data_at_risk;
 mod estimates;
 pub mod health;
 mod hosts;

@@ -53,6 +53,7 @@ pub(crate) async fn remove_node(
     let ignore: BTreeSet<_> = ignore.iter().map(find).collect::<Result<_, _>>()?;
     let down = BTreeSet::clone(&node.down.load());
     let dead = &ignore | &BTreeSet::from([host]);
+    crate::data_at_risk::log(&node.published.load(), dead.intersection(&down).copied());
     let removal = NodeOperation::Remove {
         host,
         ignore,

@@ -12,6 +12,7 @@ mod admission;
 mod balance;
 mod balancer;
 mod completion;
+mod data_at_risk;
 mod features;
 mod member;
 mod new_table;
@@ -33,6 +34,7 @@ pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::balance_shards;
 pub use balancer::{BalancerInput, plan};
 pub use completion::{node_request_step, request_steps};
+pub use data_at_risk::{EmptiedRange, TableRisk, WriteLevel, data_at_risk, emptied_ranges};
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{

@@ -33,6 +33,13 @@ pub enum NodeOperation {
         /// The nodes that are down for the node that is asked.
         down: BTreeSet<HostId>,
     },
+    /// Dead nodes are given up, whatever is lost with them, and must be removed or replaced afterwards.
+    Exclude {
+        /// Those nodes.
+        dead: BTreeSet<HostId>,
+        /// The nodes that are down for the node that is asked.
+        down: BTreeSet<HostId>,
+    },
     /// Takes back a decommission whose node still has tablets.
     Cancel(Uuid),
     /// Starts or stops the balancer.
@@ -108,6 +115,12 @@ pub fn check_operation(
     };
     let (leaving, force, are_dead) = match operation {
         NodeOperation::SetBalancing(_) => return Ok(Accepted::New),
+        NodeOperation::Exclude { dead, down } => {
+            let checked = dead
+                .iter()
+                .try_for_each(|host| check_dead(topology, *host, down));
+            return checked.map(|()| Accepted::New);
+        }
         NodeOperation::Cancel(id) => {
             let is_draining = |node: &ClusterNode| {
                 node.state == NodeState::Normal

@@ -125,6 +125,8 @@ pub(super) async fn run(
                 "remove_node?host_id={}&ignore_nodes={ignored}&force={force}",
                 escaped(host)
             );
+            let dead = Vec::from_iter(text(given, "nodes").split_terminator(',').chain([host]));
+            super::data_at_risk::warn(node, &dead, console).await;
             post(path, Watched::Request("remove node", host)).await?;
             if force {
                 "The node is removed. If tablets have lost their last replica, the log of the Raft leader names their token ranges."

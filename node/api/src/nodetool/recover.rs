@@ -2,11 +2,14 @@
 
 use axum::http::Method;
 use clap::{Arg, ArgMatches, Command};
+use serde::Serialize;
 
-use super::arguments::list_of;
+use super::arguments::{flag, list_of, text};
 use super::client::Client;
+use super::data_at_risk;
 use super::output::{Output, table};
-use crate::recovery::{RecoveryNode, RecoveryStatus};
+use super::progress::Console;
+use crate::recovery::{DataAtRisk, RecoveryNode, RecoveryStatus};
 
 const PATH: &str = "/raft/recovery";
 
@@ -19,77 +22,172 @@ pub(super) fn command() -> Command {
                 .num_args(0..=1)
                 .help("Comma-separated host IDs or addresses of all missing nodes, which must never run again"),
         )
+        .arg(flag("all", "Take all steps to a healthy cluster, as far as possible; exits with 1 and says what to do if it needs you, and can be repeated"))
+        .arg(flag("remove-dead", "Remove the dead nodes instead of waiting for their replacements, also if keyspaces then have fewer replicas").requires("all"))
+        .arg(flag("dry-run", "Only say what would be done and what is lost, also with --confirm-dead"))
 }
 
-pub(super) async fn run(node: &Client<'_>, given: &ArgMatches) -> Result<Output, String> {
-    let status: RecoveryStatus = node.get(PATH).await?;
-    let dead = Vec::from_iter(status.nodes.iter().filter(|one| one.state.is_none()));
-    if !given.contains_id("nodes") {
-        return Ok(Output::new(plan(&status, &dead), &status));
+/// The members as a node finds them, and what is lost with the missing ones.
+#[derive(Serialize)]
+pub(super) struct Situation {
+    #[serde(flatten)]
+    pub(super) status: RecoveryStatus,
+    /// `None` if the node is of release 0.4, or too far behind to know all members.
+    pub(super) data_at_risk: Option<DataAtRisk>,
+}
+
+impl Situation {
+    pub(super) async fn fetch(node: &Client<'_>) -> Result<Self, String> {
+        let mut situation = Self {
+            status: node.get(PATH).await?,
+            data_at_risk: None,
+        };
+        let missing = Vec::from_iter(situation.missing().map(|one| one.host_id.as_str()));
+        let risk = data_at_risk::fetch(node, &missing).await;
+        situation.data_at_risk = risk.ok();
+        Ok(situation)
     }
-    node.wait(
-        Method::POST,
-        &format!("{PATH}?dead_nodes={}", list_of(given, "nodes")),
-    )
-    .await?;
-    let mut lines = vec!["Group 0 is recovered. Check recent changes of schema, roles and permissions, and repeat any that are missing.".to_owned()];
-    if let Some(loss) = &status.data_loss {
-        lines.push(format!("Data was at risk: {loss}. If a tablet has lost its last replica, the log of the Raft leader names it."));
-        lines.push(
-            "If there are strongly consistent tables, run `messina nodetool recovertablets` next."
-                .to_owned(),
-        );
+
+    /// The members that do not respond, and are not excluded.
+    pub(super) fn missing(&self) -> impl Iterator<Item = &RecoveryNode> {
+        self.status.nodes.iter().filter(|one| one.state.is_none())
     }
+
+    /// What is lost with them.
+    pub(super) fn risk(&self) -> Vec<String> {
+        match &self.data_at_risk {
+            Some(risk) => data_at_risk::describe(risk),
+            None => Vec::from_iter(
+                self.status
+                    .data_loss
+                    .iter()
+                    .map(|loss| format!("Data at risk: {loss}.")),
+            ),
+        }
+    }
+
+    /// The members, and what is at stake.
+    pub(super) fn plan(&self) -> Vec<String> {
+        let status = &self.status;
+        let rows = status.nodes.iter().map(|one| {
+            let best = if one.host_id == status.founder {
+                " (best founder)"
+            } else {
+                ""
+            };
+            [
+                one.address.clone(),
+                one.host_id.clone(),
+                one.state.as_deref().unwrap_or("no response").to_owned(),
+                one.applied_index
+                    .map(|index| format!("{index}{best}"))
+                    .unwrap_or_default(),
+            ]
+        });
+        let mut lines = table("  ", ["Address", "Host ID", "State", "Applied index"], rows);
+        lines.push(String::new());
+        if status.has_quorum {
+            lines.push("Group 0 has a quorum and needs no recovery.".to_owned());
+        } else {
+            lines.push(
+                "Group 0 has no quorum, or a node takes no part in it. Nothing was changed yet."
+                    .to_owned(),
+            );
+            lines.push("A recovery loses the changes of schema, roles and permissions that no survivor has applied.".to_owned());
+        }
+        lines.extend(self.risk());
+        if self.missing().next().is_some() {
+            lines.push("Bring the missing nodes back if you can. Otherwise make sure that they never run again:".to_owned());
+            lines.push("behind a partition they would go on as a second cluster, and its writes would be lost.".to_owned());
+        }
+        lines
+    }
+
+    /// Why `--confirm-dead` does not name just the missing members. Other names may be those of excluded nodes.
+    pub(super) fn check_names(&self, given: &ArgMatches) -> Result<(), String> {
+        let is_named = |one: &RecoveryNode| {
+            let mut names = text(given, "nodes").split(',').map(str::trim);
+            names.any(|name| name == one.address || name.eq_ignore_ascii_case(&one.host_id))
+        };
+        let mut nodes = self.status.nodes.iter();
+        match nodes.find(|one| is_named(one) == one.state.is_some()) {
+            None => Ok(()),
+            Some(one) if is_named(one) => Err(format!(
+                "node {} is named as dead, and is still up",
+                one.address
+            )),
+            Some(one) => Err(format!(
+                "node {} does not respond, and is not named as dead",
+                one.address
+            )),
+        }
+    }
+
+    /// Has the survivors form a new group.
+    pub(super) async fn regroup(
+        &self,
+        node: &Client<'_>,
+        given: &ArgMatches,
+        console: Console<'_>,
+    ) -> Result<(), String> {
+        let survivors = self.status.nodes.iter().filter(|one| one.state.is_some());
+        let survivors = Vec::from_iter(survivors.map(|one| one.address.as_str())).join(", ");
+        if !self.status.has_quorum {
+            (console.write)(&format!(
+                "waiting: for {survivors} to stop hearing the dead nodes, and to install the tables of the new group\n"
+            ));
+        }
+        let path = format!("{PATH}?dead_nodes={}", list_of(given, "nodes"));
+        node.wait(Method::POST, &path).await.map(drop)
+    }
+}
+
+/// What to do after group 0 is recovered.
+pub(super) const RECOVERED: &str = "Group 0 is recovered. Check recent changes of schema, roles and permissions, and repeat any that are missing.";
+
+pub(super) async fn run(
+    node: &Client<'_>,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Output, String> {
+    let situation = Situation::fetch(node).await?;
+    if !given.contains_id("nodes") || given.get_flag("dry-run") {
+        let mut lines = situation.plan();
+        lines.extend(advice(&situation, given));
+        return Ok(Output::new(lines, &situation));
+    }
+    situation.regroup(node, given, console).await?;
+    let mut lines = vec![RECOVERED.to_owned()];
+    lines.extend(situation.risk());
+    let dead = Vec::from_iter(situation.missing());
     if !dead.is_empty() {
+        lines.push("`messina nodetool recover --all` leads through the remaining steps. By hand, run `recovertablets` for strongly consistent tables.".to_owned());
         lines.push("To rebuild the replicas of the dead nodes, start new nodes with these options, or use `removenode --force`:".to_owned());
         lines.extend(
             dead.iter()
                 .map(|one| format!("  --replace-node-first-boot {}", one.host_id)),
         );
     }
-    Ok(Output::new(lines, serde_json::json!({ "excluded": dead })))
+    let json = serde_json::json!({ "excluded": dead, "data_at_risk": situation.data_at_risk });
+    Ok(Output::new(lines, json))
 }
 
-fn plan(status: &RecoveryStatus, dead: &[&RecoveryNode]) -> Vec<String> {
-    let rows = status.nodes.iter().map(|one| {
-        let best = if one.host_id == status.founder {
-            " (best founder)"
-        } else {
-            ""
-        };
-        [
-            one.address.clone(),
-            one.host_id.clone(),
-            one.state.as_deref().unwrap_or("no response").to_owned(),
-            one.applied_index
-                .map(|index| format!("{index}{best}"))
-                .unwrap_or_default(),
-        ]
-    });
-    let mut lines = table("  ", ["Address", "Host ID", "State", "Applied index"], rows);
-    lines.push(String::new());
-    if status.has_quorum {
-        lines.push("Group 0 has a quorum and needs no recovery.".to_owned());
-        return lines;
+/// What follows the plan.
+fn advice(situation: &Situation, given: &ArgMatches) -> Vec<String> {
+    const ALL: &str =
+        "`messina nodetool recover --all` leads through all steps to a healthy cluster.";
+    let mut dead = situation.data_at_risk.iter().flat_map(|risk| &risk.nodes);
+    if situation.status.has_quorum {
+        return Vec::from_iter(
+            dead.next()
+                .map(|_| format!("If nodes are gone for good, {ALL}")),
+        );
     }
-    lines.push(
-        "Group 0 has no quorum, or a node takes no part in it. Nothing was changed yet.".to_owned(),
-    );
-    lines.extend(
-        status
-            .data_loss
-            .iter()
-            .map(|loss| format!("Data at risk: {loss}.")),
-    );
-    if !dead.is_empty() {
-        lines.push("Bring the missing nodes back if you can. Otherwise make sure that they never run again:".to_owned());
-        lines.push("behind a partition they would go on as a second cluster, and its writes would be lost.".to_owned());
-    }
-    let names = Vec::from_iter(dead.iter().map(|one| one.address.as_str())).join(",");
-    lines.push(
-        format!("To recover, repeat this command with: --confirm-dead {names}")
-            .trim_end()
-            .to_owned(),
-    );
-    lines
+    let names = Vec::from_iter(situation.missing().map(|one| one.address.as_str())).join(",");
+    let last = match given.contains_id("nodes").then(|| situation.check_names(given)) {
+        None => format!("To recover, repeat this command with: --confirm-dead {names}"),
+        Some(Ok(())) => "Without --dry-run, the survivors would form a new group, and the named nodes could never return.".to_owned(),
+        Some(Err(why)) => format!("Without --dry-run, the command would be refused: {why}."),
+    };
+    vec![ALL.to_owned(), last.trim_end().to_owned()]
 }

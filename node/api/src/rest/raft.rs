@@ -10,6 +10,7 @@ use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
 use super::services::Services;
 use super::storage_service::finished;
 use crate::admin::RaftAdminOp;
+use crate::operations::Operation;
 
 /// How long an operator waits who does not say it.
 const TIMEOUT_SECONDS: u64 = 60;
@@ -52,12 +53,23 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/raft/recovery",
         "forms a new group 0 from the members that respond; returns when all of them have its tables",
-        Handler::Waiting(|services, arguments| {
-            let dead = arguments.optional("dead_nodes").unwrap_or_default().split_terminator(',');
-            services.admin().recover(dead.map(|name| name.trim().to_owned()).collect()).map(finished).boxed()
-        }),
+        Handler::Waiting(|services, arguments| services.admin().recover(dead_nodes(arguments)).map(finished).boxed()),
     )
     .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses of all other members, which can never come back")]),
+    Endpoint::get(
+        "/raft/data_at_risk",
+        "the tables and consistency levels whose acknowledged writes may be lost with dead nodes, and since when each is out of touch",
+        Handler::Sync(|services, arguments| json(services.admin().data_at_risk(&dead_nodes(arguments))?)),
+    ).unprotected()
+    .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses; default: the nodes that are down. Excluded nodes always count")]),
+    Endpoint::post(
+        "/raft/exclude_nodes",
+        "gives up dead nodes while group 0 has a quorum; they must be removed or replaced afterwards",
+        Handler::Waiting(|services, arguments| {
+            services.admin().operate(Operation::ExcludeNodes(dead_nodes(arguments))).map(finished).boxed()
+        }),
+    )
+    .with(&[Parameter::required("dead_nodes", "comma-separated host IDs or addresses of nodes that are down, which can never come back")]),
     Endpoint::get(
         "/raft/tablet_recovery",
         "the strongly consistent tablets that have lost their Raft majority to removed nodes, each with its best replica",
@@ -69,6 +81,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::Waiting(|services, _| services.admin().recover_tablets(true).map(|lost| json(lost?)).boxed()),
     ),
 ];
+
+fn dead_nodes(arguments: &Arguments) -> Vec<String> {
+    let names = arguments.optional("dead_nodes").unwrap_or_default();
+    let names = names.split_terminator(',');
+    names.map(|name| name.trim().to_owned()).collect()
+}
 
 /// Has a task of the Raft log done.
 pub(super) fn run(

@@ -608,6 +608,10 @@ impl AdminApi for FakeNode {
         })
     }
 
+    fn data_at_risk(&self, _: &[String]) -> Result<node_api::DataAtRisk, AdminError> {
+        Ok(node_api::DataAtRisk::default())
+    }
+
     fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("recover without {dead:?}"))
     }

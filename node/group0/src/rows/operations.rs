@@ -108,6 +108,7 @@ pub(crate) fn operation_rows(
                     .and(next_version(old, at)),
             );
         }
+        NodeOperation::Exclude { dead, .. } => return Ok(exclusion_rows(old, dead, None, at)),
         NodeOperation::Cancel(request) => {
             let mut rows = next_version(old, at);
             for (host, _) in old

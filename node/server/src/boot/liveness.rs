@@ -62,6 +62,7 @@ pub(super) struct Liveness {
     pub(super) down: Published<BTreeSet<HostId>>,
     /// The heartbeats that have not timed out.
     pub(super) reports: Published<BTreeMap<HostId, Heartbeat>>,
+    pub(super) last_heard: Published<BTreeMap<HostId, Duration>>,
     pub(super) clock_skews: Published<ClockSkews>,
     pub(super) schemas: PeerSchemas,
     /// To the clients of all shards.
@@ -163,6 +164,7 @@ impl Liveness {
             self.down.publish(view.down);
         }
         self.reports.publish(view.heartbeats);
+        self.last_heard.publish(view.last_heard);
         view.clients
     }
 

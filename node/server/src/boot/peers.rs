@@ -299,6 +299,7 @@ impl ControlRpc {
             phase: Published::new(Phase::Starting),
             down: Published::new(BTreeSet::new()),
             reports: Published::new(BTreeMap::new()),
+            last_heard: Published::new(BTreeMap::new()),
             clock_skews: Published::new(None),
             schemas: Default::default(),
             events,

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::{RecoveryNode, RecoveryStatus};
+use node_cluster::ClusterState;
 use node_env::{Deadline, InjectionPoint};
 use node_group0::recovery::{Id, Procedure, RecoveryError, RecoveryStep, Survey};
-use node_topology::{RemovalError, check_data_loss, check_removal};
+use node_topology::{RemovalError, check_data_loss, check_removal, data_at_risk};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
@@ -50,7 +51,7 @@ async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
         .members
         .keys()
         .filter(|id| !survey.reports.contains_key(id));
-    let loss = check_data_loss(
+    let data_loss = example_of_loss(
         &member.book.published.load(),
         &missing.map(|id| id.host()).collect(),
     );
@@ -69,14 +70,35 @@ async fn status(member: &Member) -> Result<RecoveryStatus, RecoveryError> {
         has_quorum: survey.has_quorum(),
         founder: survey.best.to_string(),
         nodes: nodes.collect(),
-        data_loss: loss.err().map(|loss| match loss {
-            RemovalError::LastReplica { table, .. } => format!("some tablets, such as one of {table}, have no surviving replica, and would begin again empty"),
-            RemovalError::Quorum { table, lost, replicas, .. } => {
-                format!("some tablets, such as one of {table}, lose {lost} of {replicas} replicas, and the writes that only those have")
-            }
-            other @ RemovalError::TooFewNodes { .. } => other.to_string(),
-        }),
+        data_loss,
     })
+}
+
+/// The worst that is lost with some nodes, if that includes writes of a quorum.
+fn example_of_loss(state: &ClusterState, dead: &BTreeSet<HostId>) -> Option<String> {
+    match check_data_loss(state, dead) {
+        Err(RemovalError::LastReplica { table, .. }) => Some(format!(
+            "some tablets, such as one of {table}, have no surviving replica, and would begin again empty"
+        )),
+        Err(RemovalError::Quorum {
+            table,
+            lost,
+            replicas,
+            ..
+        }) => Some(format!(
+            "some tablets, such as one of {table}, lose {lost} of {replicas} replicas, and the writes that only those have"
+        )),
+        Err(other @ RemovalError::TooFewNodes { .. }) => Some(other.to_string()),
+        Ok(()) if dead.is_empty() => None,
+        Ok(()) => {
+            let mut risks = data_at_risk(state, dead).into_iter();
+            let table = risks.find(|risk| risk.without_quorum > 0)?.table;
+            Some(format!(
+                "some tablets, such as one of {}.{}, lose most of their replicas in a data center, and the LOCAL_QUORUM writes that only those have",
+                table.keyspace, table.name
+            ))
+        }
+    }
 }
 
 async fn mark_removed(
@@ -138,6 +160,10 @@ async fn recover(member: &Member, names: &[String]) -> Result<(), RecoveryError>
             Ok(_) if survey.can_elect() && !deadline.has_passed() => sleep(POLL_PERIOD).await,
             Ok(_) => {
                 tracing::warn!(dead = ?names, "recovering group 0 at the request of an operator");
+                crate::data_at_risk::log(
+                    &member.book.published.load(),
+                    dead.iter().map(|id| id.host()),
+                );
                 return regroup(member, &survey, &dead).await.map_err(|error| {
                     RecoveryError::Failed(format!("the recovery was interrupted: {error}. Nodes may be in recovery mode; run `nodetool recover` again"))
                 });

@@ -96,7 +96,11 @@ pub(super) fn prepare<'a>(
             tokio::join!(run(&member), recover::serve(&member, requests));
         })
     };
-    Ok((RecoveryHandle(handle), Box::new(start)))
+    let handle = RecoveryHandle {
+        requests: handle,
+        last_heard: liveness.last_heard.clone(),
+    };
+    Ok((handle, Box::new(start)))
 }
 
 fn find_leader(name: &str, local: HostId, tables: &SystemTableCache) -> Result<Id, Box<dyn Error>> {

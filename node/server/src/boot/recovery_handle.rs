@@ -1,9 +1,11 @@
 //! How an operator's requests about recovery reach the control thread.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::{AdminError, RecoveryStatus};
+use node_env::Published;
 use node_group0::recovery::RecoveryError;
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,7 +23,11 @@ pub(super) enum Request {
 
 /// Recovers group 0; requests are served one at a time.
 #[derive(Clone)]
-pub struct RecoveryHandle(pub(super) mpsc::Sender<Request>);
+pub struct RecoveryHandle {
+    pub(super) requests: mpsc::Sender<Request>,
+    /// When other nodes were last heard, on the clock that never jumps; only those heard since the start.
+    pub(crate) last_heard: Published<BTreeMap<HostId, Duration>>,
+}
 
 impl RecoveryHandle {
     pub(crate) async fn status(&self) -> Result<RecoveryStatus, AdminError> {
@@ -51,7 +57,7 @@ impl RecoveryHandle {
 
     async fn ask<T>(&self, request: impl FnOnce(Reply<T>) -> Request) -> Result<T, AdminError> {
         let (reply, response) = oneshot::channel();
-        self.0
+        self.requests
             .send(request(reply))
             .await
             .map_err(|_| AdminError::Stopping)?;

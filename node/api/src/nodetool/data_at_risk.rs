@@ -1,0 +1,123 @@
+//! What the commands that give up dead nodes say is lost with them.
+
+use std::collections::BTreeMap;
+
+use super::client::{Client, escaped};
+use super::output::table;
+use super::progress::Console;
+use crate::recovery::{DataAtRisk, DeadNode};
+
+/// So many token ranges of a table are named in a line; `--json` has all.
+const RANGES_MAX: usize = 8;
+
+/// What is lost with these nodes, or else with those that are down, and with the excluded ones.
+pub(super) async fn fetch(node: &Client<'_>, dead: &[&str]) -> Result<DataAtRisk, String> {
+    let names = escaped(&dead.join(","));
+    let query = if dead.is_empty() { "" } else { "?dead_nodes=" };
+    node.get(&format!("/raft/data_at_risk{query}{names}")).await
+}
+
+/// Says it before a command gives up these nodes. A node of release 0.4 cannot tell, and an unknown name fails the command itself.
+pub(super) async fn warn(node: &Client<'_>, dead: &[&str], console: Console<'_>) {
+    if let Ok(risk) = fetch(node, dead).await {
+        for line in describe(&risk) {
+            (console.write)(&format!("{line}\n"));
+        }
+    }
+}
+
+fn time(seconds: i64) -> String {
+    jiff::Timestamp::from_second(seconds)
+        .map_or_else(|_| seconds.to_string(), |time| time.to_string())
+}
+
+/// Since when a node is out of touch.
+pub(super) fn silence(node: &DeadNode) -> String {
+    let (address, place, since) = (&node.address, &node.data_center, time(node.silent_since));
+    let seconds = node.silent_seconds;
+    if node.was_heard {
+        format!("Node {address} in {place} is out of touch since {since}, for {seconds} s.")
+    } else {
+        format!(
+            "Node {address} in {place} is out of touch since before {since}, when the node that was asked started; another survivor may know more."
+        )
+    }
+}
+
+fn ranges(all: &[(i64, i64)]) -> String {
+    let named = all
+        .iter()
+        .take(RANGES_MAX)
+        .map(|(first, last)| format!("[{first}, {last}]"));
+    let more = all.len().saturating_sub(RANGES_MAX);
+    let more = (more > 0).then(|| format!("and {more} more ranges, which --json lists"));
+    Vec::from_iter(named.chain(more)).join(", ")
+}
+
+/// The dead nodes, and the writes that may be lost with them; nothing if there are none.
+pub(super) fn describe(risk: &DataAtRisk) -> Vec<String> {
+    let mut lines = Vec::from_iter(risk.nodes.iter().map(silence));
+    let (severe, mild): (Vec<_>, Vec<_>) = risk
+        .tables
+        .iter()
+        .partition(|one| one.tablets_without_quorum > 0);
+    if !severe.is_empty() {
+        lines.push("Data at risk: writes that were acknowledged at these levels, and that only the dead nodes have, are lost with them.".to_owned());
+        let rows = severe.iter().map(|one| {
+            [
+                format!("{}.{}", one.keyspace, one.table),
+                format!("{} of {}", one.tablets_without_quorum, one.tablets),
+                one.levels.join(", "),
+            ]
+        });
+        lines.extend(table(
+            "  ",
+            ["Table", "Tablets", "Consistency levels"],
+            rows,
+        ));
+    }
+    if let Some(worst) = mild.iter().max_by_key(|one| one.levels.len()) {
+        lines.push(format!(
+            "{} {}tables keep every write of a quorum. They lose only the writes at {} that no other replica has.",
+            mild.len(),
+            if severe.is_empty() { "" } else { "other " },
+            worst.levels.join(", ")
+        ));
+    }
+    lines.extend(without_replica(risk));
+    lines
+}
+
+/// A line for each table with tokens that have no surviving replica.
+pub(super) fn without_replica(risk: &DataAtRisk) -> impl Iterator<Item = String> {
+    let tables = risk
+        .tables
+        .iter()
+        .filter(|one| !one.ranges_without_replica.is_empty());
+    tables.map(|one| {
+        format!(
+            "{}.{} has no surviving replica of these tokens, which begin again empty: {}. Restore them from a backup.",
+            one.keyspace,
+            one.table,
+            ranges(&one.ranges_without_replica)
+        )
+    })
+}
+
+/// A line for each strongly consistent table with tokens that have begun again empty.
+pub(super) fn emptied(risk: &DataAtRisk) -> Vec<String> {
+    let mut tables = BTreeMap::<_, (i64, Vec<_>)>::new();
+    for range in &risk.emptied {
+        let (at, all) = tables.entry((&range.keyspace, &range.table)).or_default();
+        *at = range.emptied_at.max(*at);
+        all.push((range.first_token, range.last_token));
+    }
+    let lines = tables.into_iter().map(|((keyspace, table), (at, all))| {
+        format!(
+            "{keyspace}.{table} had lost all replicas of these tokens, which began again empty by {}: {}. Restore them from a backup, unless you have.",
+            time(at),
+            ranges(&all)
+        )
+    });
+    lines.collect()
+}

@@ -1,0 +1,217 @@
+//! `recover --all`: from a lost majority to a healthy cluster.
+//!
+//! ```text
+//! give up the dead ─► recover tablets ─► replace or remove the dead ─► rebuild ─► repair
+//! ```
+//!
+//! It remembers nothing. Each step asks the cluster whether it is due, so the command can be repeated at any point, on any node.
+
+use axum::http::Method;
+use clap::ArgMatches;
+use serde_json::json;
+
+use super::client::{Client, escaped};
+use super::operations::{Watched, with_progress};
+use super::output::Output;
+use super::progress::Console;
+use super::recover::{RECOVERED, Situation};
+use super::{data_at_risk, recover_tablets, repair};
+use crate::recovery::DeadNode;
+
+const AGAIN: &str = "messina nodetool recover --all";
+
+/// One run of the command.
+struct Steps<'a> {
+    node: &'a Client<'a>,
+    given: &'a ArgMatches,
+    console: Console<'a>,
+}
+
+pub(super) async fn run(
+    node: &Client<'_>,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Output, String> {
+    let steps = Steps {
+        node,
+        given,
+        console,
+    };
+    let situation = Situation::fetch(node).await?;
+    if given.get_flag("dry-run") {
+        return steps.dry_run(&situation).await;
+    }
+    steps.give_up_the_dead(&situation).await?;
+    steps.recover_tablets().await?;
+    steps.remove_the_dead().await?;
+    steps.rebuild().await?;
+    steps.repair().await?;
+    let risk = data_at_risk::fetch(node, &[]).await?;
+    let mut lines = data_at_risk::emptied(&risk);
+    lines.push(
+        "The cluster is recovered: every tablet has its replicas, and is repaired.".to_owned(),
+    );
+    Ok(Output::new(lines, json!({ "emptied": risk.emptied })))
+}
+
+/// What the operator must do to replace a dead node.
+fn replacement(dead: &DeadNode) -> String {
+    let DeadNode {
+        address,
+        host_id,
+        data_center,
+        rack,
+        ..
+    } = dead;
+    match &dead.successor {
+        Some(successor) => format!(
+            "  wait until {successor} has joined in the place of {address}; its log says what it waits for"
+        ),
+        None => format!(
+            "  for {address}, start a node with an empty directory and --dc {data_center} --rack {rack} --replace-node-first-boot {host_id}"
+        ),
+    }
+}
+
+impl Steps<'_> {
+    /// At once, so that it is seen also if a later step fails or takes hours.
+    fn say(&self, lines: impl IntoIterator<Item = String>) {
+        for line in lines {
+            (self.console.write)(&format!("{line}\n"));
+        }
+    }
+
+    fn begin(&self, step: u8, what: &str) {
+        self.say([format!("Step {step} of 5: {what}")]);
+    }
+
+    /// What the operator must confirm first, if anything. Host ids are named, because a replacement may have the same address.
+    fn confirmation(&self, situation: &Situation) -> Option<String> {
+        let why = match self
+            .given
+            .contains_id("nodes")
+            .then(|| situation.check_names(self.given))
+        {
+            Some(Ok(())) => return None,
+            Some(Err(why)) => format!("{why}. If the missing nodes are"),
+            None => "if the missing nodes are".to_owned(),
+        };
+        let ids = Vec::from_iter(situation.missing().map(|one| one.host_id.as_str())).join(",");
+        let next = format!("Next: {why} gone for good, run: {AGAIN} --confirm-dead {ids}");
+        Some(next.trim_end().to_owned())
+    }
+
+    async fn dry_run(&self, situation: &Situation) -> Result<Output, String> {
+        let (mut lines, has_quorum) = (situation.plan(), situation.status.has_quorum);
+        let lost = if has_quorum {
+            recover_tablets::request(self.node, false).await?
+        } else {
+            Vec::new()
+        };
+        if !lost.is_empty() {
+            lines.extend(recover_tablets::summary(&lost));
+        }
+        let dead = if self.given.get_flag("remove-dead") {
+            "remove them"
+        } else {
+            "wait for their replacements"
+        };
+        lines.push(format!(
+            "Without --dry-run, the command would give up the dead nodes, recover the strongly consistent tablets that have \
+             lost their majority, {dead}, wait for all replicas, and repair all tables. Nothing was changed."
+        ));
+        if !has_quorum || situation.missing().next().is_some() {
+            lines.extend(self.confirmation(situation));
+        }
+        Ok(Output::new(lines, situation))
+    }
+
+    async fn give_up_the_dead(&self, situation: &Situation) -> Result<(), String> {
+        self.begin(1, "giving up the dead nodes");
+        let missing = Vec::from_iter(situation.missing().map(|one| one.host_id.as_str()));
+        if situation.status.has_quorum && missing.is_empty() {
+            return Ok(());
+        }
+        if let Some(next) = self.confirmation(situation) {
+            return Err([situation.plan(), vec![next]].concat().join("\n"));
+        }
+        self.say(situation.risk());
+        if situation.status.has_quorum {
+            let path = format!(
+                "/raft/exclude_nodes?dead_nodes={}",
+                escaped(&missing.join(","))
+            );
+            self.node.wait(Method::POST, &path).await?;
+        } else {
+            situation
+                .regroup(self.node, self.given, self.console)
+                .await?;
+            self.say([RECOVERED.to_owned()]);
+        }
+        Ok(())
+    }
+
+    async fn recover_tablets(&self) -> Result<(), String> {
+        self.begin(
+            2,
+            "recovering the strongly consistent tablets that have lost their majority",
+        );
+        let recovered = recover_tablets::request(self.node, true).await;
+        let recovered =
+            recovered.map_err(|why| format!("{why}\nNext: when that is settled, run: {AGAIN}"))?;
+        if !recovered.is_empty() {
+            self.say(recover_tablets::summary(&recovered));
+        }
+        Ok(())
+    }
+
+    async fn remove_the_dead(&self) -> Result<(), String> {
+        self.begin(3, "replacing or removing the dead nodes");
+        let mut dead = data_at_risk::fetch(self.node, &[]).await?.nodes;
+        dead.retain(|one| one.is_excluded);
+        let removes = |one: &&DeadNode| {
+            one.is_being_removed || one.successor.is_none() && self.given.get_flag("remove-dead")
+        };
+        // Before any removal, which may wait for the replicas that a replacement is to take.
+        let open = Vec::from_iter(dead.iter().filter(|one| !removes(one)).map(replacement));
+        if !open.is_empty() {
+            return Err(format!(
+                "Next: replace the dead nodes:\n{}\nThen run: {AGAIN}\nTo go on with the other nodes, or with new ones that you add, run: {AGAIN} --remove-dead",
+                open.join("\n")
+            ));
+        }
+        for DeadNode {
+            host_id, address, ..
+        } in &dead
+        {
+            self.say([format!("Removing node {address}.")]);
+            let path = format!("/storage_service/remove_node?host_id={host_id}&force=true");
+            let (removal, watched) = (
+                self.node.wait(Method::POST, &path),
+                Watched::Request("remove node", host_id),
+            );
+            with_progress(self.node, removal, &watched, self.console).await?;
+        }
+        Ok(())
+    }
+
+    async fn rebuild(&self) -> Result<(), String> {
+        self.begin(4, "waiting until every tablet has its replicas");
+        let rebuild = self.node.wait(Method::POST, "/storage_service/rebuild");
+        let rebuilt =
+            with_progress(self.node, rebuild, &Watched::MissingReplicas, self.console).await;
+        rebuilt
+            .map(drop)
+            .map_err(|why| format!("Next: {why}\nThen run: {AGAIN}"))
+    }
+
+    async fn repair(&self) -> Result<(), String> {
+        self.begin(5, "repairing all tables");
+        let everything = repair::cluster_command().try_get_matches_from(["repair"]);
+        let everything = everything.map_err(|error| error.to_string())?;
+        let repaired = repair::run(self.node, &everything, true, self.console).await;
+        repaired
+            .map(drop)
+            .map_err(|why| format!("{why}\nNext: when that is settled, run: {AGAIN}"))
+    }
+}

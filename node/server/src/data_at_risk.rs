@@ -1,0 +1,136 @@
+//! Tells an operator what the cluster loses with its dead nodes, and gives them up.
+
+use std::collections::BTreeSet;
+
+use cql_types::HostId;
+use node_api::{AdminError, DataAtRisk, DeadNode, EmptiedRange, TableAtRisk};
+use node_cluster::{ClusterNode, ClusterState};
+use node_group0::NodeOperation;
+use node_topology::{OperationError, TableRisk, data_at_risk, emptied_ranges};
+use system_tables::types::NodeRequest;
+
+use crate::boot::NodeShared;
+use crate::operations::request;
+
+fn find_all(state: &ClusterState, names: &[String]) -> Result<BTreeSet<HostId>, AdminError> {
+    let find = |name: &String| {
+        state
+            .topology
+            .find_node(name)
+            .ok_or_else(|| AdminError::Rejected {
+                why: OperationError::UnknownNode(name.clone()).to_string(),
+            })
+    };
+    names.iter().map(find).collect()
+}
+
+fn levels(risk: &TableRisk<'_>) -> Vec<String> {
+    risk.levels.iter().map(ToString::to_string).collect()
+}
+
+/// What is lost with the nodes that have these names, or else with those that are down, and with the excluded ones.
+pub(crate) fn report(node: &NodeShared, names: &[String]) -> Result<DataAtRisk, AdminError> {
+    let state = node.published.load();
+    let dead = match names {
+        [] => BTreeSet::clone(&node.down.load()),
+        _ => find_all(&state, names)?,
+    };
+    let topology = &state.topology;
+    let nodes = topology.present().filter(|(host, one)| {
+        topology.is_member(*host) && (one.is_excluded || dead.contains(host))
+    });
+    let tables = data_at_risk(&state, &dead)
+        .into_iter()
+        .map(|risk| TableAtRisk {
+            keyspace: risk.table.keyspace.to_string(),
+            table: risk.table.name.to_string(),
+            tablets: risk.tablets,
+            tablets_without_quorum: risk.without_quorum,
+            levels: levels(&risk),
+            ranges_without_replica: Vec::from_iter(
+                risk.without_replica
+                    .iter()
+                    .map(|(first, last)| (first.0, last.0)),
+            ),
+        });
+    let emptied = emptied_ranges(&state)
+        .into_iter()
+        .map(|range| EmptiedRange {
+            keyspace: range.table.keyspace.to_string(),
+            table: range.table.name.to_string(),
+            first_token: range.first.0,
+            last_token: range.last.0,
+            emptied_at: range.at.seconds().0,
+        });
+    Ok(DataAtRisk {
+        nodes: nodes.map(|one| dead_node(node, &state, one)).collect(),
+        tables: tables.collect(),
+        emptied: emptied.collect(),
+    })
+}
+
+fn dead_node(
+    node: &NodeShared,
+    state: &ClusterState,
+    (host, dead): (HostId, &ClusterNode),
+) -> DeadNode {
+    let (topology, clock) = (&state.topology, &node.env.clock);
+    let heard = node.recovery.last_heard.load().get(&host).copied();
+    let silence = clock
+        .monotonic()
+        .saturating_sub(heard.unwrap_or(node.started));
+    let successors = topology
+        .present()
+        .filter(|(_, other)| other.replaces == Some(host));
+    DeadNode {
+        host_id: host.to_string(),
+        address: topology.format_addresses([host]).unwrap_or_default(),
+        data_center: dead.data_center.clone(),
+        rack: dead.rack.clone(),
+        silent_since: clock
+            .expiry_seconds()
+            .0
+            .saturating_sub_unsigned(silence.as_secs()),
+        silent_seconds: silence.as_secs(),
+        was_heard: heard.is_some(),
+        is_excluded: dead.is_excluded,
+        is_being_removed: dead.request == Some(NodeRequest::Remove),
+        successor: topology.format_addresses(successors.map(|(host, _)| host)),
+    }
+}
+
+/// Warns of each table that may lose writes of a quorum with these nodes and the excluded ones. A replacement has no client to
+/// tell, so a node does that as it starts, too.
+pub(crate) fn log(state: &ClusterState, dead: impl IntoIterator<Item = HostId>) {
+    let dead = BTreeSet::from_iter(dead);
+    if dead.is_empty() && !state.topology.nodes.values().any(|node| node.is_excluded) {
+        return;
+    }
+    for risk in data_at_risk(state, &dead)
+        .iter()
+        .filter(|risk| risk.without_quorum > 0)
+    {
+        tracing::warn!(
+            table = format!("{}.{}", risk.table.keyspace, risk.table.name),
+            tablets = risk.without_quorum,
+            levels = levels(risk).join(", "),
+            "data at risk: writes at these levels that only the dead nodes had are lost with them"
+        );
+    }
+}
+
+/// Excludes dead nodes while group 0 has its quorum, as a recovery does without one.
+pub(crate) async fn exclude(node: &NodeShared, names: &[String]) -> Result<(), AdminError> {
+    if names.is_empty() {
+        return Err(AdminError::Rejected {
+            why: "name the dead nodes in `dead_nodes`; `nodetool status` lists the nodes"
+                .to_owned(),
+        });
+    }
+    let (dead, down) = (
+        find_all(&node.published.load(), names)?,
+        BTreeSet::clone(&node.down.load()),
+    );
+    log(&node.published.load(), dead.intersection(&down).copied());
+    request(node, NodeOperation::Exclude { dead, down }).await
+}
