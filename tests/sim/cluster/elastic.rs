@@ -3,6 +3,7 @@
 mod injected_bugs;
 mod moves;
 mod nodes;
+mod recovery;
 mod repair;
 mod streams;
 mod strong;
