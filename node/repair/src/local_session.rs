@@ -506,6 +506,8 @@ impl LocalSession {
                     "a mutation lies outside of the tablet".to_owned(),
                 ));
             }
+            let known = shards.replica().await_columns(&mutations).await;
+            known.map_err(WriteError::from)?;
             self.cover(tokens, &mutations).await?;
             let state = self.check(tokens)?;
             if self.open.restores

@@ -230,6 +230,7 @@ fn spawn_maintenance(
     raft_loss: raft_loss_file::RaftLossFile,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
+    crate::data_at_risk::log(&shared.published.load(), []);
     spawn_until_stopped(
         tasks,
         "clock maintenance",

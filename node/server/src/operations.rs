@@ -72,6 +72,10 @@ pub(crate) fn rejected(error: impl ToString) -> AdminError {
 
 pub(crate) async fn remove_node(node: &NodeShared, removal: &Removal) -> Result<(), AdminError> {
     let (operation, dead) = removal_request(node, removal)?;
+    crate::data_at_risk::log(
+        &node.published.load(),
+        dead.intersection(&node.down.load()).copied(),
+    );
     if UpgradeState::of(&node.published.load().system_cache) != UpgradeState::Recovery {
         return request(node, operation).await;
     }

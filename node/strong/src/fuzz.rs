@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
     use crate::command::{Split, Writes};
-    use crate::envelope::Content;
+    use crate::envelope::{Content, Versions};
     use crate::operation::{LogEnd, Outcome};
     use crate::request::Header;
 
@@ -92,6 +92,10 @@ mod tests {
         Envelope {
             group: GroupId(1),
             truncation: WriteTime(0),
+            versions: Some(Versions {
+                topology: 7,
+                schema_time: 8,
+            }),
             content,
         }
         .encode(&mut quiesce);
@@ -121,7 +125,16 @@ mod tests {
             Outcome::Covered(WriteTime(5), Token(7)),
             Outcome::Standing(crate::Standing::default()),
             Outcome::Time(WriteTime(5)),
-            Outcome::LogEnd(LogEnd { term: 2, index: 9 }),
+            Outcome::LogEnd(LogEnd {
+                term: 2,
+                index: 9,
+                ancestor: None,
+            }),
+            Outcome::LogEnd(LogEnd {
+                term: 2,
+                index: 9,
+                ancestor: Some(Token(4)),
+            }),
         ];
         let responses = outcomes.map(|outcome| request::encode_response(Ok(outcome)).to_vec());
         assert_eq!(

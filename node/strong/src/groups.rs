@@ -85,13 +85,17 @@ impl Groups {
                     identity,
                     state,
                     last_time,
-                }) if is_wanted(id, identity, cx) => match Group::start(id, identity, state, cx) {
-                    Ok(mut group) => {
-                        group.covered = last_time;
-                        self.insert(group, true, cx);
+                }) if is_wanted(id, identity, cx)
+                    || !is_suspect(identity, cx) && recovery::has_heirs(identity, &state, cx) =>
+                {
+                    match Group::start(id, identity, state, cx) {
+                        Ok(mut group) => {
+                            group.covered = last_time;
+                            self.insert(group, true, cx);
+                        }
+                        Err(error) => self.fail(id, &error),
                     }
-                    Err(error) => self.fail(id, &error),
-                },
+                }
                 // After a loss all members of this node are suspect, and part of a state may be missing.
                 Err(error) if !is_after_loss => self.fail(id, &error),
                 Ok(_) | Err(_) => cx
@@ -173,7 +177,15 @@ impl Groups {
             (Some(group), _) => {
                 let at = cx.driver.position(*id)?;
                 let (term, index) = (at.last_term, at.last_index);
-                Some((group.identity, group.machine?, LogEnd { term, index }))
+                Some((
+                    group.identity,
+                    group.machine?,
+                    LogEnd {
+                        term,
+                        index,
+                        ancestor: None,
+                    },
+                ))
             }
             (None, left) => {
                 left.and_then(|left| Some((left.0.identity, left.machine()?, left.end())))
@@ -237,6 +249,13 @@ impl Groups {
                 .map(|group| group.id),
         );
         for id in gone {
+            let heirs = self
+                .running
+                .get(&id)
+                .map(|group| recovery::bequeath(group, cx));
+            for heir in heirs.into_iter().flatten() {
+                self.split_off(heir, cx);
+            }
             if let Some(group) = self.remove(id, cx) {
                 cx.frames.push(group.rows.erase(cx.clock.write_time()));
             }

@@ -218,7 +218,10 @@ impl StrongHandle {
         }
     }
 
-    /// Where the log of a node's replica ends; `None` if it does not say in time.
+    /// Where the log of a node's replica ends.
+    ///
+    /// # Errors
+    /// Why it does not say.
     ///
     /// # Cancel safety
     /// Safe.
@@ -229,14 +232,15 @@ impl StrongHandle {
         token: Token,
         host: HostId,
         deadline: Deadline,
-    ) -> Option<LogEnd> {
+    ) -> Result<LogEnd, String> {
         let operation = Arc::new(Operation::LogEnd);
         let response = self
             .ask(state, (table, token), host, &operation, deadline)
             .await;
         match response {
-            Ok(Outcome::LogEnd(end)) => Some(end),
-            Ok(_) | Err(_) => None,
+            Ok(Outcome::LogEnd(end)) => Ok(end),
+            Err(Refusal::Failed(error)) => Err(error.to_string()),
+            Ok(_) | Err(Refusal::Retry(_)) => Err("it does not respond".to_owned()),
         }
     }
 

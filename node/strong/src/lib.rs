@@ -25,6 +25,7 @@ mod copy;
 mod counters;
 mod cover;
 mod envelope;
+mod fence;
 mod frames;
 #[doc(hidden)]
 pub mod fuzz;
@@ -43,12 +44,14 @@ mod receive;
 mod recovery;
 mod request;
 mod service;
+mod survivor;
 mod suspension;
 
 pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
 pub use counters::StrongCounters;
 pub use cover::{LOGGED_TIMES_FEATURE, Origin};
+pub use envelope::RECOVERY_FEATURE;
 pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};

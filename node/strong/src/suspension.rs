@@ -54,7 +54,11 @@ impl Suspended {
         let (term, index) = last
             .unwrap_or_default()
             .max((snapshot.term, snapshot.index));
-        LogEnd { term, index }
+        LogEnd {
+            term,
+            index,
+            ancestor: None,
+        }
     }
 
     /// Starts it as the only voter of a tablet that begins at `first`, and commits every command that it still has.

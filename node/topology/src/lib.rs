@@ -13,6 +13,7 @@ mod balance;
 mod balancer;
 mod cancellation;
 mod completion;
+mod data_at_risk;
 mod features;
 mod member;
 mod new_table;
@@ -37,6 +38,7 @@ pub use balance::balance_shards;
 pub use balancer::{BalancerInput, plan};
 pub use cancellation::{Cancellation, cancellation};
 pub use completion::{node_request_step, request_steps};
+pub use data_at_risk::{EmptiedRange, TableRisk, WriteLevel, data_at_risk, emptied_ranges};
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{

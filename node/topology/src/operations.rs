@@ -80,6 +80,13 @@ pub enum NodeOperation {
         /// The nodes that are down for the node that is asked.
         down: BTreeSet<HostId>,
     },
+    /// Dead nodes are given up, whatever is lost with them, and must be removed or replaced afterwards.
+    Exclude {
+        /// Those nodes.
+        dead: BTreeSet<HostId>,
+        /// The nodes that are down for the node that is asked.
+        down: BTreeSet<HostId>,
+    },
     /// Takes back the request or transition with this id, as far as [`Cancellation`](crate::Cancellation) says.
     Cancel(Uuid),
     /// Starts or stops the balancer.
@@ -172,6 +179,11 @@ pub fn check_operation(
     };
     match operation {
         NodeOperation::SetBalancing(_) => {}
+        NodeOperation::Exclude { dead, down } => {
+            for host in dead {
+                check_dead(topology, *host, down)?;
+            }
+        }
         NodeOperation::Cancel(id) => {
             cancellation(state, *id).ok_or(OperationError::NotCancellable(*id))?;
         }

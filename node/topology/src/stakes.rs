@@ -107,9 +107,7 @@ pub fn removal_stakes(state: &ClusterState, dead: &BTreeSet<HostId>) -> Vec<Stri
     let loss = check_data_loss(state, dead).err();
     lines.push(match &loss {
         Some(loss) => format!("Acknowledged writes may be lost: {loss}."),
-        None => {
-            "Writes that only these nodes have are lost, such as recent ones at ONE.".to_owned()
-        }
+        None => "Writes that only these nodes have are lost.".to_owned(),
     });
     if let Some(tables) = tables_with(state, dead, |tablet| !has_survivor(tablet)) {
         lines.push(format!(

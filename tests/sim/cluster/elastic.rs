@@ -5,6 +5,7 @@ mod injected_bugs;
 mod last_copy;
 mod moves;
 mod nodes;
+mod recovery;
 mod repair;
 mod replication_changes;
 mod streams;

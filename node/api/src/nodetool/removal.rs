@@ -5,6 +5,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use super::arguments::{flag, text};
 use super::client::{Client, escaped};
+use super::data_at_risk;
 use super::operations::{Watched, removal_status, with_progress};
 use super::output::Output;
 use super::progress::Console;
@@ -77,9 +78,14 @@ async fn remove(
             query.push_str(parameter);
         }
     }
-    let stakes: Result<Stakes, _> = node
+    let mut stakes: Result<Stakes, _> = node
         .get(&format!("/messina/dry_run/remove_node?{query}"))
         .await;
+    let dead = Vec::from_iter(text(given, "nodes").split_terminator(',').chain([host]));
+    // A node of release 0.4 cannot tell, and an unknown name fails the command itself.
+    if let (Ok(stakes), Ok(risk)) = (&mut stakes, data_at_risk::fetch(node, &dead).await) {
+        stakes.effects.extend(data_at_risk::describe(&risk));
+    }
     if given.get_flag("dry-run") {
         return stakes.map(dry_run);
     }

@@ -110,6 +110,7 @@ pub(crate) fn operation_rows(
                     .and(next_version(old, at)),
             );
         }
+        NodeOperation::Exclude { dead, .. } => return Ok(exclusion_rows(old, dead, None, at)),
         NodeOperation::Cancel(request) => return cancellation_rows(state, *request, id),
         NodeOperation::Decommission { force } => (
             state.local.host_id,
