@@ -368,10 +368,25 @@ impl<'a> Operator<'a> {
 
     pub(crate) async fn remove(&self, host: &Host, force: bool, rng: &mut SeededRng) {
         self.lose(host, rng).await;
+        self.remove_dead(host, &[], force, rng).await;
+    }
+
+    /// Removes a node that has died, without waiting for those among `dead` that are still members.
+    pub(crate) async fn remove_dead(
+        &self,
+        host: &Host,
+        dead: &[Rc<Host>],
+        force: bool,
+        rng: &mut SeededRng,
+    ) {
         let id = host.id.get().unwrap();
         let attempt = || {
             let node = self.any_node(rng)?;
-            let (down, ignore) = (BTreeSet::clone(&node.down.load()), BTreeSet::new());
+            let (down, state) = (BTreeSet::clone(&node.down.load()), self.world.state());
+            let ignore = dead.iter().filter_map(|other| other.id.get());
+            let ignore = BTreeSet::from_iter(
+                ignore.filter(|other| *other != id && state.topology.is_member(*other)),
+            );
             down.contains(&id).then_some((
                 node,
                 NodeOperation::Remove {
@@ -415,6 +430,16 @@ impl<'a> Operator<'a> {
         let (old, most) = (self.factor.get(), self.staying().len().min(4));
         let mut factors = Vec::from_iter((1..=most).filter(|factor| *factor != old));
         let factor = factors.swap_remove(rng.index(factors.len()));
+        self.set_factor(factor, rng).await;
+    }
+
+    /// The factor of the keyspace; while it changes, the larger one.
+    pub(crate) fn factor(&self) -> usize {
+        self.factor.get()
+    }
+
+    pub(crate) async fn set_factor(&self, factor: usize, rng: &mut SeededRng) {
+        let old = self.factor.get();
         self.world
             .least_factor
             .update(|least| least.min(factor.try_into().unwrap()));
@@ -428,7 +453,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Splits the tablets, or lets them merge again.
-    async fn resize(&self, rng: &mut SeededRng) {
+    pub(crate) async fn resize(&self, rng: &mut SeededRng) {
         let count = if self.has_many_tablets.replace(!self.has_many_tablets.get()) {
             1
         } else {
@@ -442,7 +467,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Moves the tablets of the partitions that most workloads use. The balancer may move them back.
-    async fn move_tablets(&self, rng: &mut SeededRng) {
+    pub(crate) async fn move_tablets(&self, rng: &mut SeededRng) {
         for key in 0..3 {
             let Some(node) = self.any_node(rng) else {
                 continue;

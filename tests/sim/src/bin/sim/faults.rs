@@ -75,7 +75,7 @@ pub(crate) async fn inject_at(
     match (kind, form) {
         ("crash", 0) => host.kill(),
         ("crash", 1) => {
-            host.files.go_down_after(rng.below(12));
+            host.files.borrow().go_down_after(rng.below(12));
             die_soon(host).await;
         }
         ("crash", 2) if rng.one_in(2) => die_before_applying(host, rng).await,
@@ -114,7 +114,7 @@ pub(crate) async fn inject_at(
         // What a drift of a tenth adds up to in a scenario.
         ("clock", _) => move_clock(host, rng.below(4_000_000).cast_signed() - 2_000_000),
         ("disk", 0) => {
-            host.files.inject(
+            host.files.borrow().inject(
                 Fault::Write(
                     "/log/".to_owned(),
                     WriteFault::Torn {

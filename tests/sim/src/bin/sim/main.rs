@@ -25,6 +25,7 @@ mod faults;
 mod hints;
 mod index;
 mod list;
+mod operations;
 mod purge;
 mod recovery;
 mod register;
@@ -45,6 +46,7 @@ use node_env::{InjectedBug, InjectedBugs};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
+use operations::Plan;
 use recovery::Loss;
 use scenario::{ScenarioConfig, run_scenario};
 use world::Counts;
@@ -113,6 +115,9 @@ const STRONG_WORKLOADS: [&str; 10] = [
 
 const STRONG: &str = "strong";
 
+/// Random features under random faults and procedures of an operator.
+const OPERATIONS: &str = "operations";
+
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
 const RULES: [(InjectedBug, &str); 23] = [
     (InjectedBug::ForgetMembers, "ddl"),
@@ -161,6 +166,10 @@ const STRONG_RULES: [(InjectedBug, &str); 5] = [
     (InjectedBug::SkipTabletReadBarrier, "strong-cas"),
 ];
 
+/// Rules of procedures, each with the seed of [`OPERATIONS`] at which its search begins, and the words that the plan of a
+/// seed must have for it to be run. When a search gets long, record the seed that `sim --rules --workload operations` prints.
+const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 0] = [];
+
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
 const RULE_SEEDS: u64 = 1_000;
 
@@ -183,6 +192,24 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
 
 /// Gives what has happened, or what went wrong and how to see it again.
 fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
+    let ScenarioConfig {
+        seed,
+        nodes,
+        faults,
+        ..
+    } = config;
+    let bug = rules().find(|rule| InjectedBugs::only(rule.bug) == config.bugs);
+    let bug = bug.map_or_else(String::new, |rule| format!(" --bug {:?}", rule.bug));
+    let report = |why: String, flags: String| {
+        let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
+        format!(
+            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed}{bug} {flags}"
+        )
+    };
+    if workload == OPERATIONS {
+        let plan = Plan::of(*seed);
+        return operations::run(&plan, config.bugs).map_err(|why| report(why, format!("# {plan}")));
+    }
     let scenario_result = match workload
         .trim_start_matches("churn-")
         .trim_start_matches("recovery-")
@@ -207,13 +234,12 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         "join" => run_scenario::<scenario::Idle<4>>(config),
         _ => run_scenario::<scenario::Idle<0>>(config),
     };
-    let ScenarioConfig {
-        seed,
-        nodes,
-        faults,
-        ..
-    } = config;
-    scenario_result.map_err(|why| format!("{why}\n  cargo run -p messina-sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
+    scenario_result.map_err(|why| {
+        report(
+            why,
+            format!("--nodes {nodes} --faults {}", faults.join(",")),
+        )
+    })
 }
 
 fn add(counts: &mut Counts, more: Counts) {
@@ -222,21 +248,66 @@ fn add(counts: &mut Counts, more: Counts) {
     }
 }
 
-/// The first seed that misses a rule.
-fn first_failing_seed(rule: InjectedBug, workload: &str, seeds: u64) -> Option<u64> {
-    let seed = (0..seeds).find(|seed| {
-        run(
+/// So many seeds from `first` on; of [`OPERATIONS`], those whose plans have the words.
+fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iterator<Item = u64> {
+    /// Some words never meet in a plan, so the search must end.
+    const SKIPPED_MAX: u64 = 10_000;
+    (first..first.saturating_add(count.saturating_mul(SKIPPED_MAX)))
+        .filter(move |seed| workload != OPERATIONS || Plan::of(*seed).has_all(words))
+        .take(count.try_into().unwrap())
+}
+
+/// A bug, and the seeds that must detect it.
+struct Rule {
+    bug: InjectedBug,
+    workload: &'static str,
+    first_seed: u64,
+    words: &'static [&'static str],
+}
+
+impl Rule {
+    fn anywhere((bug, workload): (InjectedBug, &'static str)) -> Self {
+        Self {
+            bug,
             workload,
-            &ScenarioConfig {
-                bugs: InjectedBugs::only(rule),
-                ..config_of(workload, *seed)
-            },
-        )
-        .is_err()
-    })?;
-    run(workload, &config_of(workload, seed))
-        .is_ok()
-        .then_some(seed)
+            first_seed: 0,
+            words: &[],
+        }
+    }
+
+    /// How many seeds it takes until one fails with the bug and passes without it, and that seed.
+    fn first_failing_seed(&self, count: u64) -> Option<(u64, u64)> {
+        let fails = |seed, bugs| {
+            let config = ScenarioConfig {
+                bugs,
+                ..config_of(self.workload, seed)
+            };
+            run(self.workload, &config).is_err()
+        };
+        (1..)
+            .zip(seeds_of(self.workload, self.first_seed, count, self.words))
+            .find(|(_, seed)| fails(*seed, InjectedBugs::only(self.bug)))
+            .filter(|(_, seed)| !fails(*seed, InjectedBugs::NONE))
+    }
+}
+
+fn rules() -> impl Iterator<Item = Rule> {
+    let of_operations = OPERATIONS_RULES.map(|(bug, first_seed, words)| Rule {
+        bug,
+        workload: OPERATIONS,
+        first_seed,
+        words,
+    });
+    let others = RULES.into_iter().chain(CHURN_RULES).chain(STRONG_RULES);
+    others.map(Rule::anywhere).chain(of_operations)
+}
+
+fn bug_named(name: &str) -> Result<InjectedBug, String> {
+    let bugs = Vec::from_iter(rules().map(|rule| rule.bug));
+    let found = bugs.iter().find(|bug| format!("{bug:?}") == name);
+    found
+        .copied()
+        .ok_or_else(|| format!("choose one of {bugs:?}"))
 }
 
 fn main() -> ExitCode {
@@ -244,8 +315,10 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, OPERATIONS, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG, OPERATIONS]].concat()),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
+        arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
+        arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
@@ -270,18 +343,28 @@ fn main() -> ExitCode {
     };
     let workloads = Vec::from_iter(names.map(String::as_str).flat_map(expand));
     let seeds = arguments.get_one::<u64>("seeds").copied();
-    if arguments.get_flag("rules") {
-        for (rule, workload) in RULES
+    let bug = arguments.get_one::<InjectedBug>("bug").copied();
+    let words = Vec::from_iter(
+        arguments
+            .get_many::<String>("with")
             .into_iter()
-            .chain(CHURN_RULES)
-            .chain(STRONG_RULES)
-            .filter(|(_, name)| workloads.contains(name))
-        {
-            let found = first_failing_seed(rule, workload, seeds.unwrap_or(RULE_SEEDS));
+            .flatten()
+            .map(String::as_str),
+    );
+    if arguments.get_flag("rules") {
+        let is_wanted = |rule: &Rule| {
+            workloads.contains(&rule.workload) && bug.is_none_or(|bug| bug == rule.bug)
+        };
+        for rule in rules().filter(is_wanted) {
+            let found = rule.first_failing_seed(seeds.unwrap_or(RULE_SEEDS));
             violations += u64::from(found.is_none());
             println!(
-                "| `{rule:?}` | {workload} | {} |",
-                found.map_or("not detected".to_owned(), |seed| (seed + 1).to_string())
+                "| `{:?}` | {} | {} |",
+                rule.bug,
+                rule.workload,
+                found.map_or("not detected".to_owned(), |(tried, seed)| format!(
+                    "{tried} | seed {seed}"
+                ))
             );
         }
     } else {
@@ -291,8 +374,11 @@ fn main() -> ExitCode {
         );
         for workload in workloads {
             let mut counts = Counts::new();
-            for seed in first..first + count {
+            let mut ran = 0;
+            for seed in seeds_of(workload, first, count, &words) {
+                ran += 1;
                 let mut config = config_of(workload, seed);
+                config.bugs = bug.map_or(InjectedBugs::NONE, InjectedBugs::only);
                 config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
                 config.faults = arguments.get_many("faults").unwrap().cloned().collect();
                 match run(workload, &config) {
@@ -303,7 +389,7 @@ fn main() -> ExitCode {
                     }
                 }
             }
-            println!("{workload}: {count} seeds, {counts:?}");
+            println!("{workload}: {ran} seeds, {counts:?}");
         }
     }
     println!("{violations} violations");
@@ -457,11 +543,34 @@ mod tests {
 
     #[test]
     fn every_injected_bug_is_detected() {
-        for (rule, workload) in RULES.into_iter().chain(STRONG_RULES) {
+        for rule in RULES.into_iter().chain(STRONG_RULES).map(Rule::anywhere) {
             assert!(
-                first_failing_seed(rule, workload, RULE_SEEDS).is_some(),
-                "{rule:?}"
+                rule.first_failing_seed(RULE_SEEDS).is_some(),
+                "{:?}",
+                rule.bug
             );
+        }
+    }
+
+    #[test]
+    fn every_injected_bug_of_a_procedure_is_detected() {
+        for rule in rules().filter(|rule| rule.workload == OPERATIONS) {
+            assert!(rule.first_failing_seed(100).is_some(), "{:?}", rule.bug);
+        }
+    }
+
+    /// With the seeds that detect the bugs, which must pass without them, this runs every procedure.
+    #[test]
+    fn procedures_lose_only_what_they_may() {
+        for word in ["restore", "undo", "full-disk"] {
+            for seed in seeds_of(OPERATIONS, 0, 1, &[word]) {
+                let config = config_of(OPERATIONS, seed);
+                let counts = run(OPERATIONS, &config).unwrap_or_else(|why| panic!("{why}"));
+                assert!(counts[STATEMENTS] > 50, "{counts:?}");
+                if word == "restore" {
+                    assert_eq!(run(OPERATIONS, &config), Ok(counts), "a seed must replay");
+                }
+            }
         }
     }
 

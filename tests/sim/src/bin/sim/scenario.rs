@@ -111,7 +111,7 @@ thread_local! {
 }
 
 /// Gives what has happened, or the first thing that went wrong.
-pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Counts, String> {
+pub(crate) fn catch_violation(scenario: impl FnOnce() -> Counts) -> Result<Counts, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = std::panic::take_hook();
@@ -122,7 +122,14 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
             }
         }));
     });
-    let scenario_result = catch_unwind(AssertUnwindSafe(|| {
+    let scenario_result = catch_unwind(AssertUnwindSafe(scenario));
+    PANIC
+        .take()
+        .map_or_else(|| Ok(scenario_result.unwrap()), Err)
+}
+
+pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Counts, String> {
+    catch_violation(|| {
         node_env::simulation::runtime(config.seed).block_on(async {
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
@@ -173,10 +180,7 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
             }
             world.counts.take()
         })
-    }));
-    PANIC
-        .take()
-        .map_or_else(|| Ok(scenario_result.unwrap()), Err)
+    })
 }
 
 async fn create_schema<W: Workload>(world: &World, has_moves: bool, seed: u64) {

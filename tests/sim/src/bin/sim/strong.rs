@@ -145,7 +145,7 @@ pub(crate) async fn check(world: &World) {
     .await;
     let mut newest = BTreeMap::new();
     for (node, host) in world.hosts().iter().enumerate() {
-        host.assert_no_failed_groups();
+        world.assert_no_failed_groups(host);
         let groups = "SELECT DISTINCT shard, group_id, vote_term, vote FROM system.raft_groups";
         let mut cells = world
             .request(node, One, groups)

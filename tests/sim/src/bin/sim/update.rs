@@ -112,6 +112,13 @@ impl Outcome {
         {
             return Self::Applied;
         }
+        if let ErrorKind::WriteFailure {
+            write_type: WriteType::View,
+            ..
+        } = error.kind
+        {
+            return Self::Unknown;
+        }
         assert_ne!(error.kind.code(), ErrorCode::ServerError, "{error:?}");
         if error.kind.code() == ErrorCode::WriteTimeout
             && !error.message.contains("timed out and was not applied")

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend_memory::MemoryDisk;
 use cql_protocol::{OutgoingParameters, Version};
 use cql_types::{Consistency, HostId, Uuid, timeuuid_micros};
 use messina::boot::NodeShared;
@@ -34,7 +35,8 @@ const HAS_LEFT: &str = "it has left the cluster";
 /// A machine, as faults and clients reach it.
 pub(crate) struct Host {
     pub(crate) address: IpAddr,
-    pub(crate) files: SimFiles,
+    pub(crate) files: RefCell<SimFiles>,
+    pub(crate) disk: RefCell<MemoryDisk>,
     pub(crate) clock: Arc<SimClock>,
     pub(crate) stall: Pause,
     pub(crate) pause: Pause,
@@ -49,6 +51,18 @@ pub(crate) struct Host {
     /// Whether it is to start once more, after the cluster was recovered without it, and has not stopped yet.
     pub(crate) will_return: Cell<bool>,
     pub(crate) revived: Notify,
+    /// Whether it runs on an older copy of its disks, and has not been refused yet. The operator then forces its start.
+    pub(crate) is_stale: Cell<bool>,
+    /// Whether its disks are full, so that it may stop, or fail to start.
+    pub(crate) is_full: Cell<bool>,
+    /// Whether its clock was ever hours wrong.
+    pub(crate) had_wrong_clock: Cell<bool>,
+    /// Whether it stays down until [`Host::start`].
+    is_stopped: Cell<bool>,
+    /// Its machine, on the way to or from the caller of [`Host::stop`].
+    machine: RefCell<Option<Machine>>,
+    started: Notify,
+    run_ended: Notify,
     /// Until its next run, the node may end by itself.
     expects_crash: Cell<bool>,
     killed: Notify,
@@ -89,6 +103,8 @@ pub(crate) struct World {
     pub(crate) counts: RefCell<Counts>,
     /// The lowest replication factor that the keyspace has had or was to get.
     pub(crate) least_factor: Cell<u8>,
+    /// Whether an operator has done something that recovers tablets.
+    pub(crate) may_recover_tablets: Cell<bool>,
     /// The machines that have not left or died for good.
     hosts: RefCell<Vec<Rc<Host>>>,
     /// The newest state that any node has published.
@@ -123,6 +139,10 @@ pub(crate) fn ints<T: FromIterator<i32>>(cells: Cells) -> T {
         .into_iter()
         .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
         .collect()
+}
+
+fn force_start_code(refusal: &str) -> Option<&str> {
+    refusal.split_once("--force-start ")?.1.split(' ').next()
 }
 
 impl Host {
@@ -163,18 +183,39 @@ impl Host {
         }
     }
 
-    /// No fault may stop the Raft group of a tablet, or start a recovery, which no workload requests.
-    pub(crate) fn assert_no_failed_groups(&self) {
-        let failed = self.shared().map_or(0, |node| node.strong.failed_groups());
-        assert_eq!(failed, 0, "Raft groups have failed on {}", self.address);
-        let recoveries = self
-            .shared()
-            .map_or(0, |node| node.strong.counters().recoveries.get());
-        assert_eq!(
-            recoveries, 0,
-            "{} has recovered tablets unasked",
-            self.address
-        );
+    /// Kills the node, and lends its machine until [`Host::start`].
+    pub(crate) async fn stop(&self) -> Machine {
+        self.is_stopped.set(true);
+        self.kill();
+        let has_stopped = async || self.machine.borrow().is_some();
+        until("a node has stopped", Duration::from_millis(5), has_stopped).await;
+        self.machine.take().unwrap()
+    }
+
+    /// Starts the node again, on the disks that the machine has now.
+    pub(crate) fn start(&self, machine: Machine) {
+        self.files.replace(machine.sim.files.clone());
+        self.disk.replace(machine.disk.clone());
+        if self.is_stale.get() {
+            self.versions.take();
+        }
+        self.machine.replace(Some(machine));
+        self.is_stopped.set(false);
+        self.started.notify_one();
+    }
+
+    /// Runs an operator's call in the node. `None` unless that serves from its beginning to its end, which comes in time.
+    pub(crate) async fn call<T>(
+        &self,
+        limit: Duration,
+        call: impl AsyncFnOnce(NodeShared) -> T,
+    ) -> Option<T> {
+        let node = self.shared().filter(|_| !self.expects_crash.get())?;
+        tokio::select! {
+            biased;
+            () = self.run_ended.notified() => None,
+            result = timeout(limit, call(node)) => result.ok(),
+        }
     }
 
     /// Also while it starts.
@@ -200,6 +241,7 @@ impl World {
             network,
             counts: RefCell::default(),
             least_factor: Cell::new(variant.replication_factor),
+            may_recover_tablets: Cell::new(false),
             hosts: RefCell::default(),
             newest: RefCell::default(),
             has_advanced: Notify::new(),
@@ -225,7 +267,8 @@ impl World {
     ) -> Rc<Host> {
         let host = Rc::new(Host {
             address: machine.options.identity.listen_address,
-            files: machine.sim.files.clone(),
+            files: RefCell::new(machine.sim.files.clone()),
+            disk: RefCell::new(machine.disk.clone()),
             clock: Arc::clone(&machine.sim.clock),
             stall: machine.stall.clone(),
             pause: Pause::default(),
@@ -235,6 +278,13 @@ impl World {
             is_lost: Cell::new(false),
             will_return: Cell::new(false),
             revived: Notify::new(),
+            is_stale: Cell::new(false),
+            is_full: Cell::new(false),
+            had_wrong_clock: Cell::new(false),
+            is_stopped: Cell::new(false),
+            machine: RefCell::default(),
+            started: Notify::new(),
+            run_ended: Notify::new(),
             expects_crash: Cell::new(false),
             killed: Notify::new(),
             node: RefCell::default(),
@@ -311,6 +361,18 @@ impl World {
         self.newest.borrow().clone().unwrap()
     }
 
+    /// No fault may stop the Raft group of a tablet, or start a recovery that no operator has requested.
+    pub(crate) fn assert_no_failed_groups(&self, host: &Host) {
+        let Some(node) = host.shared() else { return };
+        let failed = node.strong.failed_groups();
+        assert_eq!(failed, 0, "Raft groups have failed on {}", host.address);
+        assert!(
+            self.may_recover_tablets.get() || node.strong.counters().recoveries.get() == 0,
+            "{} has recovered tablets unasked",
+            host.address
+        );
+    }
+
     pub(crate) fn count(&self, what: &'static str) {
         *self.counts.borrow_mut().entry(what).or_default() += 1;
     }
@@ -336,9 +398,9 @@ impl World {
         let (mut is_cut_short, mut shards_min) = (false, 1);
         while self.has(host) {
             // Faults of the disk were meant for the run before.
-            host.files.crash(Crash::Process);
+            host.files.borrow().crash(Crash::Process);
             if is_cut_short {
-                host.files.go_down_after(rng.below(50));
+                host.files.borrow().go_down_after(rng.below(50));
             }
             host.expects_crash.set(is_cut_short);
             let shards = shards_min.max(1 + u32::from(rng.one_in(3)));
@@ -354,14 +416,18 @@ impl World {
                     if why == HAS_LEFT {
                         assert!(host.is_leaving.get(), "node {address} has left unasked");
                         self.forget(host);
+                    } else if let Some(code) = force_start_code(&why) && (host.is_stale.take() || machine.options.config.options.force_start.is_some()) {
+                        machine.options.config.options.force_start = Some(code.to_owned());
+                        host.expect_crash();
                     } else {
                         let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
-                        assert!(host.expects_crash.get() || gave_up, "node {address} exited unexpectedly: {why}");
+                        assert!(host.expects_crash.get() || host.is_full.get() || gave_up, "node {address} exited unexpectedly: {why}");
                         host.expect_crash();
                     }
                 }
             }
-            host.assert_no_failed_groups();
+            host.run_ended.notify_waiters();
+            self.assert_no_failed_groups(host);
             tracing::info!(%address, "node crashed");
             let seed = rng.next_u64();
             machine
@@ -376,8 +442,16 @@ impl World {
                 )
                 .await;
             let longest = if rng.one_in(2) { 20 } else { 6_000 };
-            sleep(random_duration(&mut rng, longest)).await;
+            let downtime = random_duration(&mut rng, longest);
+            if !host.is_stopped.get() {
+                sleep(downtime).await;
+            }
             is_cut_short = rng.one_in(4);
+            if host.is_stopped.get() {
+                host.machine.replace(Some(machine));
+                host.started.notified().await;
+                (machine, is_cut_short) = (host.machine.take().unwrap(), false);
+            }
         }
         if host.will_return.get() {
             host.revived.notified().await;
@@ -413,7 +487,8 @@ impl World {
         tracing::info!(address = %host.address, id = ?host.id.get(), shards, "node is serving");
         host.node.replace(Some(node));
         assert!(
-            env.clock.newest_time().0 < host.clock.wall_micros() + 60_000_000,
+            host.had_wrong_clock.get()
+                || env.clock.newest_time().0 < host.clock.wall_micros() + 60_000_000,
             "{} has a write timestamp in the future",
             host.address
         );

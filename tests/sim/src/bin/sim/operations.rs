@@ -1,0 +1,216 @@
+//! Swarm testing: each seed switches on a random subset of features and faults, and plays some procedures of an operator.
+//!
+//! ```text
+//!  plan ─► for each round: a procedure, beside clients and faults ─► heal ─► every operation ends ─► every row is read
+//!                              │                        │
+//!                              └── what it may lose ─► model ◄─ what was acknowledged and seen
+//! ```
+//!
+//! No check knows a particular bug. Reads must agree with the model, no write time may lie in the future, no Raft group may
+//! stop, and once the faults are healed, reads, writes and procedures must end.
+
+mod backup;
+mod clients;
+mod cluster;
+mod forced_start;
+mod model;
+mod node_loss;
+mod outage;
+mod plan;
+mod steps;
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use messina_sim::machine::Machine;
+use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use tokio::time::sleep;
+
+use crate::churn::Operator;
+use crate::scenario::catch_violation;
+use crate::strong;
+use crate::world::{Counts, Host, Variant, World, random_duration, until};
+use clients::Clients;
+use cluster::{Cluster, SECOND};
+pub(crate) use plan::Plan;
+use plan::{Feature, Procedure, Round};
+
+const HOUR_MICROS: i64 = 3_600_000_000;
+
+/// With the two seconds by which a new node may be behind, clocks stay within the ten that the cluster tolerates.
+const SKEW_MICROS: i64 = 6_000_000;
+
+/// Gives what has happened, or the first thing that went wrong.
+pub(crate) fn run(plan: &Plan, bugs: InjectedBugs) -> Result<Counts, String> {
+    let set_up = |mut machine: Machine| {
+        machine.bugs = bugs;
+        machine.set_num_tokens(1);
+        machine.options.balancing.load_interval = 2 * SECOND;
+        let options = &mut machine.options.config.options;
+        options.auto_snapshot = plan.plays(Procedure::Undo);
+        options.auto_repair_enabled = plan.has(Feature::AutoRepair);
+        if plan.has(Feature::Strong) {
+            strong::set_up(&mut machine, plan.seed);
+        }
+        machine
+    };
+    let variant = Variant {
+        replication_factor: plan.factor,
+        loses_nodes: true,
+        is_strong: plan.has(Feature::Strong),
+        ..Variant::DEFAULT
+    };
+    catch_violation(|| {
+        node_env::simulation::runtime(plan.seed).block_on(async {
+            let machines = TaskGroup::new("machines");
+            let world = World::start(plan.seed, plan.nodes, variant, set_up, &machines);
+            let operator = Operator::new(&world, &machines, &set_up);
+            let cluster = Cluster::new(&world, plan, operator, Clients::new(&world, plan));
+            tokio::select! {
+                biased;
+                _ = machines.panicked() => {}
+                () = drive(&cluster) => {}
+            }
+            world.counts.take()
+        })
+    })
+}
+
+async fn drive(cluster: &Cluster<'_>) {
+    let (world, plan, clients) = (cluster.world, cluster.plan, &cluster.clients);
+    let rng = SeededRng::new(plan.seed);
+    tracing::info!("plan: {plan}");
+    until(
+        "all nodes have joined",
+        Duration::from_millis(5),
+        async || world.all_serve(),
+    )
+    .await;
+    if plan.has(Feature::Skew) {
+        let ahead = world.host(rng.fork("skew").index(plan.nodes.into()));
+        ahead.clock.jump_wall_micros(SKEW_MICROS);
+        ahead.shared().inspect(|node| node.env.clock.follow_wall());
+    }
+    cluster.create_schema().await;
+    clients.write_all().await;
+    let rounds = async {
+        for (number, round) in plan.rounds.iter().enumerate() {
+            tracing::info!(number, ?round, "round");
+            // A node that was not lost must be left to outvote a clock, or to recover the others.
+            while world.hosts().len() < 3 {
+                cluster
+                    .operator
+                    .join(
+                        None,
+                        &mut rng.fork(&format!("join {number} {}", world.hosts().len())),
+                    )
+                    .await;
+                cluster.come_to_rest().await;
+            }
+            play(cluster, *round, rng.fork(&format!("round {number}"))).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = rounds => {}
+        () = clients.run(&rng) => {}
+    }
+    clients.write_all().await;
+    clients.read_all().await;
+    clients.check_dependents().await;
+    if plan.has(Feature::Strong) {
+        strong::check(world).await;
+    }
+}
+
+/// Begins and ends with a cluster at rest, and with the clients paused.
+async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
+    let (world, clients) = (cluster.world, &cluster.clients);
+    clients.fill_large_partition().await;
+    let wrong = match round.has_wrong_clock {
+        true => Some(set_clock_wrong(cluster, &mut rng).await),
+        false => None,
+    };
+    clients.resume();
+    match round.procedure {
+        Procedure::Writes => write_under_faults(cluster, &mut rng).await,
+        Procedure::Topology => {
+            let mut own = rng.fork("change");
+            let changes = async {
+                cluster.change_topology(&mut own).await;
+                cluster.change_topology(&mut own).await;
+            };
+            cluster.under_faults(&mut rng, changes).await;
+        }
+        Procedure::Restore => backup::restore(cluster, &mut rng).await,
+        Procedure::Undo => backup::undo(cluster, &mut rng).await,
+        Procedure::Recovery => node_loss::lose_most_nodes(cluster, &mut rng).await,
+        Procedure::TabletRecovery => node_loss::lose_half_of_a_tablet(cluster, &mut rng).await,
+        Procedure::Removal => node_loss::lose_during_a_move(cluster, &mut rng).await,
+        Procedure::ForcedStart => forced_start::run(cluster, &mut rng).await,
+        Procedure::Outage => outage::run(cluster, &mut rng).await,
+    }
+    world.count(round.procedure.name());
+    clients.burst(None).await;
+    clients.pause().await;
+    if let Some(host) = wrong {
+        correct_clock(cluster, &host).await;
+    }
+    cluster.come_to_rest().await;
+    if round.procedure == Procedure::Writes {
+        // Hints and logged batches arrive while nothing newer hides what they do.
+        world.settle().await;
+    }
+    clients.model.borrow_mut().come_to_rest();
+    clients.read_all().await;
+}
+
+/// Changes of the schema and writes, while nodes fail at injection points.
+async fn write_under_faults(cluster: &Cluster<'_>, rng: &mut SeededRng) {
+    let (clients, mut own) = (&cluster.clients, rng.fork("writes"));
+    let work = async {
+        sleep(random_duration(&mut own, 2_000)).await;
+        clients.change_schema(None, &mut own).await;
+        clients.burst(None).await;
+    };
+    cluster.under_faults(rng, work).await;
+    cluster.catch_up().await;
+    let hosts = cluster.world.hosts();
+    let point =
+        ["batch_logged", "rpc_receive_write"][usize::from(!cluster.plan.has(Feature::Batches))];
+    let _failing = Vec::from_iter(hosts.iter().map(|host| cluster::fail_at(host, point)));
+    clients.burst(None).await;
+    clients.burst(None).await;
+}
+
+/// One clock is hours wrong. The others are there to outvote it, since the manual promises nothing otherwise.
+async fn set_clock_wrong(cluster: &Cluster<'_>, rng: &mut SeededRng) -> Rc<Host> {
+    let host = cluster.world.host(rng.index(cluster.world.hosts().len()));
+    let hours = [8, 8, 1, -8][rng.index(4)];
+    tracing::info!(node = %host.address, hours, "a clock is wrong");
+    let machine = host.stop().await;
+    host.had_wrong_clock.set(true);
+    host.clock.jump_wall_micros(hours * HOUR_MICROS);
+    host.start(machine);
+    cluster.has_wrong_clock.set(true);
+    cluster.catch_up().await;
+    // Leaderships of tablets return to it.
+    cluster.clients.read_once(None).await;
+    sleep(4 * SECOND).await;
+    cluster.world.count("wrong clocks");
+    host
+}
+
+async fn correct_clock(cluster: &Cluster<'_>, host: &Host) {
+    let error = host.clock.wall_micros() - cluster.clients.clock.wall_micros();
+    let hours = (error + error.signum() * HOUR_MICROS / 2) / HOUR_MICROS;
+    host.clock.jump_wall_micros(-hours * HOUR_MICROS);
+    let is_right = async || {
+        host.shared().inspect(|node| node.env.clock.follow_wall());
+        host.shared()
+            .is_some_and(|node| node.env.clock.jump() == 0 && !node.env.clock.is_outvoted())
+    };
+    sleep(SECOND).await;
+    until("a corrected clock is followed", SECOND, is_right).await;
+    cluster.has_wrong_clock.set(false);
+}

@@ -1,0 +1,265 @@
+//! What all procedures need: the schema, faults beside them, changes of the topology, repairs, and the way back to rest.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_types::Consistency::One;
+use node_api::{RepairRequest, RepairTablets};
+use node_env::injection::{Action, Parameters, Scope, Times};
+use node_env::{Rng as _, SeededRng};
+use node_rpc::verb;
+use tokio::time::{sleep, timeout};
+
+use super::clients::Clients;
+use super::plan::{Feature, Plan};
+use crate::churn::Operator;
+use crate::world::{Host, World, random_duration, until};
+use crate::{faults, strong, update};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_millis(100);
+
+/// Both are longer than clocks differ and messages are delayed, and far shorter than an outage.
+const GRACE_S: u32 = 300;
+const PROPAGATION_DELAY_S: u32 = 120;
+
+pub(crate) struct Cluster<'a> {
+    pub(crate) world: &'a World,
+    pub(crate) plan: &'a Plan,
+    pub(crate) operator: Operator<'a>,
+    pub(crate) clients: Clients<'a>,
+    pub(crate) has_wrong_clock: Cell<bool>,
+    /// For choices whose number depends on the product, so that those of the procedures do not.
+    retries: RefCell<SeededRng>,
+}
+
+/// A node fails at an injection point until the guard is dropped or the node dies.
+pub(crate) fn fail_at(host: &Host, point: &str) -> Option<Scope> {
+    tracing::info!(node = %host.address, point, "failing");
+    let injections = host.shared()?.env.injections;
+    Some(
+        injections
+            .enable_within(point, Action::Fail, Times::Always, Parameters::new())
+            .unwrap(),
+    )
+}
+
+impl<'a> Cluster<'a> {
+    pub(crate) fn new(
+        world: &'a World,
+        plan: &'a Plan,
+        operator: Operator<'a>,
+        clients: Clients<'a>,
+    ) -> Self {
+        let retries = RefCell::new(SeededRng::new(plan.seed).fork("retries"));
+        Self {
+            world,
+            plan,
+            operator,
+            clients,
+            has_wrong_clock: Cell::new(false),
+            retries,
+        }
+    }
+
+    pub(crate) fn new_rng(&self) -> SeededRng {
+        SeededRng::new(self.retries.borrow_mut().next_u64())
+    }
+
+    pub(crate) fn any_host(&self) -> Rc<Host> {
+        self.world
+            .host(self.new_rng().index(self.world.hosts().len()))
+    }
+
+    /// The base tables of the keyspace `k`.
+    pub(crate) fn tables(&self) -> &'static [&'static str] {
+        if self.plan.has(Feature::Counters) {
+            &["t", "n"]
+        } else {
+            &["t"]
+        }
+    }
+
+    pub(crate) async fn create_schema(&self) {
+        let keyspace = format!(
+            "CREATE KEYSPACE IF NOT EXISTS k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
+            self.plan.factor,
+            if self.plan.has(Feature::Strong) {
+                strong::KEYSPACE_OPTIONS
+            } else {
+                " AND tablets = {'initial': 1}"
+            }
+        );
+        self.clients.insist(One, &keyspace).await;
+        let mode = self
+            .plan
+            .gc_mode()
+            .map_or_else(String::new, |mode| format!("'mode': '{mode}', "));
+        for table in self.tables() {
+            let columns = match *table {
+                "t" => "p int, c int, v int, filler text, PRIMARY KEY (p, c)",
+                _ => "p int PRIMARY KEY, n counter",
+            };
+            let create = format!(
+                "CREATE TABLE IF NOT EXISTS k.{table} ({columns}) WITH gc_grace_seconds = {GRACE_S} \
+                 AND tombstone_gc = {{{mode}'propagation_delay_in_seconds': {PROPAGATION_DELAY_S}}}"
+            );
+            self.clients.insist(One, &create).await;
+        }
+        self.create_dependents().await;
+    }
+
+    pub(crate) async fn create_dependents(&self) {
+        if self.plan.has(Feature::Index) {
+            self.clients
+                .insist(One, "CREATE INDEX IF NOT EXISTS ON k.t (v)")
+                .await;
+        }
+        if self.plan.has(Feature::View) {
+            let view = "CREATE MATERIALIZED VIEW IF NOT EXISTS k.v AS SELECT p, c, v FROM k.t \
+                        WHERE p IS NOT NULL AND c IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p, c)";
+            self.clients.insist(One, view).await;
+        }
+    }
+
+    /// Runs `work` beside a few faults of the plan's kinds, which are then healed.
+    pub(crate) async fn under_faults<T>(
+        &self,
+        rng: &mut SeededRng,
+        work: impl Future<Output = T>,
+    ) -> T {
+        let (world, mut rng) = (self.world, SeededRng::new(rng.next_u64()));
+        let mut kinds = self.plan.faults.clone();
+        // A node that starts and hears no other goes by its own clock.
+        kinds.retain(|kind| !self.has_wrong_clock.get() || *kind == "full-disk");
+        let faults = async {
+            for _ in 0..kinds.len().min(2) {
+                match kinds[rng.index(kinds.len())] {
+                    "verb" => {
+                        update::disturb_verb(
+                            world,
+                            verb::VERBS[rng.index(verb::VERBS.len())],
+                            &mut rng,
+                        )
+                        .await
+                    }
+                    "raft" => strong::inject_fault(world, &mut rng).await,
+                    "full-disk" => self.fill_disk(&mut rng).await,
+                    kind => faults::inject(kind, world, false, &mut rng).await,
+                }
+                sleep(random_duration(&mut rng, 1_500)).await;
+            }
+            world.network.heal();
+        };
+        tokio::join!(faults, work).1
+    }
+
+    /// For some seconds, a node has no room beyond its files, while clients write more than its commit log holds.
+    async fn fill_disk(&self, rng: &mut SeededRng) {
+        let host = self.world.host(rng.index(self.world.hosts().len()));
+        tracing::info!(node = %host.address, "a disk is full");
+        let (files, disk) = (host.files.borrow().clone(), host.disk.borrow().clone());
+        host.is_full.set(true);
+        files.set_quota(Some(files.used()));
+        disk.set_capacity(Some(disk.used_bytes()));
+        let (time, filler) = (
+            2 * SECOND + random_duration(rng, 3_000),
+            "x".repeat(8 << 10),
+        );
+        let writing = async {
+            for number in 0..24 {
+                let update = format!(
+                    "UPDATE k.t SET filler = '{filler}' WHERE p = {} AND c = 0",
+                    -1 - number % 3
+                );
+                let _maybe_refused = self.world.request(0, One, &update).await;
+            }
+            host.purge().await;
+        };
+        let _in_time = tokio::join!(timeout(time, writing), sleep(time));
+        files.set_quota(None);
+        disk.set_capacity(None);
+        host.is_full.set(false);
+        self.world.count("full disks");
+    }
+
+    /// Begins to move tablets, and returns when the operator's command does.
+    pub(crate) async fn change_topology(&self, rng: &mut SeededRng) {
+        let (operator, nodes, mut own) = (&self.operator, self.world.hosts().len(), self.new_rng());
+        match (rng.below(7), operator.factor()) {
+            (0 | 1, factor) if factor < nodes.min(4) => {
+                operator.set_factor(factor + 1, &mut own).await
+            }
+            (0..=2, factor @ 2..) => operator.set_factor(factor - 1, &mut own).await,
+            (3, _) => operator.resize(&mut own).await,
+            (_, factor) if factor < nodes => operator.move_tablets(&mut own).await,
+            _ => operator.set_factor(nodes - 1, &mut own).await,
+        }
+    }
+
+    /// Runs `nodetool cluster repair`; gives why it has not succeeded in time.
+    pub(crate) async fn repair(&self, limit: Duration) -> Result<(), String> {
+        let request = RepairRequest {
+            keyspace: "k".to_owned(),
+            tables: Vec::new(),
+            tablets: RepairTablets::All,
+            ranges: Vec::new(),
+            hosts: Vec::new(),
+            data_centers: Vec::new(),
+            ignored_hosts: Vec::new(),
+        };
+        let host = self.any_host();
+        let repairing = host.call(limit, async |node| {
+            let id = messina::request_repair(&node, &request).map_err(|error| error.to_string())?;
+            let task = node
+                .repairs
+                .list()
+                .into_iter()
+                .find(|task| task.id == id.task)
+                .unwrap();
+            while !task.has_ended() {
+                sleep(POLL).await;
+            }
+            task.progress().outcome.unwrap().1
+        });
+        let outcome = repairing
+            .await
+            .unwrap_or_else(|| Err("it has not ended".to_owned()));
+        tracing::info!(?outcome, "operator: repair");
+        outcome
+    }
+
+    /// Whether all nodes serve, and have applied all changes of group 0.
+    pub(crate) async fn has_caught_up(&self) -> bool {
+        for host in self.world.hosts() {
+            self.world.assert_no_failed_groups(&host);
+            let passing = host.call(2 * SECOND, async |node| {
+                node.group0.read_barrier(2 * SECOND).await
+            });
+            if !matches!(passing.await, Some(Ok(()))) {
+                return false;
+            }
+        }
+        true
+    }
+
+    pub(crate) async fn catch_up(&self) {
+        let has_caught_up = async || self.world.all_serve() && self.has_caught_up().await;
+        until(
+            "all nodes are up, and have applied group 0",
+            POLL,
+            has_caught_up,
+        )
+        .await;
+    }
+
+    /// Waits until every tablet has its replicas, and none moves.
+    pub(crate) async fn come_to_rest(&self) {
+        self.catch_up().await;
+        self.operator.finish(&mut self.new_rng()).await;
+        let has_rested = async || !self.world.state().tablets.has_transitions();
+        until("no tablet moves", POLL, has_rested).await;
+        self.catch_up().await;
+    }
+}

@@ -1,0 +1,156 @@
+//! Sends the steps of a backup or restore to the nodes, as `messina backup` and `messina restore` do.
+
+use std::collections::BTreeSet;
+
+use cql_types::ShardId;
+use node_env::Deadline;
+use node_rpc::Peers;
+use node_snapshot::{
+    Chunk, ColumnMap, Description, Exported, Id, Member, Message, Names, Request, RestoreMarker,
+    SavedTable, Step, StepError, route,
+};
+use serde::de::DeserializeOwned;
+use tokio::time::sleep;
+
+use super::cluster::{Cluster, SECOND};
+use crate::world::TIMEOUT;
+
+/// A table, and the rows of all its replicas.
+pub(crate) struct Saved {
+    pub(crate) table: SavedTable,
+    pub(crate) chunks: Vec<Chunk>,
+}
+
+pub(crate) fn names() -> Names {
+    Names(vec!["k".to_owned()])
+}
+
+/// An operator repeats a command after any error, and it must succeed once the faults are healed.
+pub(crate) async fn repeat<T>(what: &str, attempt: impl AsyncFn() -> Result<T, String>) -> T {
+    let deadline = Deadline::after(TIMEOUT);
+    loop {
+        match attempt().await {
+            Ok(result) => return result,
+            Err(why) => {
+                tracing::info!(why, "operator: repeating {what}");
+                assert!(!deadline.has_passed(), "{what} keeps failing: {why}");
+            }
+        }
+        sleep(SECOND / 2).await;
+    }
+}
+
+async fn post<T: DeserializeOwned>(
+    cluster: &Cluster<'_>,
+    hosts: Vec<Id>,
+    step: Step,
+    chunks: &[Chunk],
+) -> Result<(T, Vec<Chunk>), String> {
+    let (request, host) = (
+        Message::encode(&Request { hosts, step }, chunks),
+        cluster.any_host(),
+    );
+    let routing = host.call(30 * SECOND, async |node| {
+        let peers = Peers::new(node.endpoint.clone(), ShardId(0));
+        route(node.backups(), &peers, request).await
+    });
+    let response = routing.await.ok_or("the node does not respond")?;
+    let response = Message::<Result<T, StepError>>::decode(response).unwrap();
+    Ok((response.value?, response.chunks))
+}
+
+/// The responses of these nodes, in their order.
+pub(crate) async fn on_all<T: DeserializeOwned>(
+    cluster: &Cluster<'_>,
+    members: &[Member],
+    step: Step,
+) -> Result<Vec<T>, String> {
+    let hosts = members.iter().map(|member| member.host).collect();
+    let (responses, _) = post::<Vec<Result<T, StepError>>>(cluster, hosts, step, &[]).await?;
+    Ok(responses.into_iter().collect::<Result<_, _>>()?)
+}
+
+pub(crate) async fn describe(cluster: &Cluster<'_>) -> Result<Description, String> {
+    Ok(post(cluster, Vec::new(), Step::Describe(names()), &[])
+        .await?
+        .0)
+}
+
+async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]) {
+    let attempt = async || {
+        let step = Step::Execute {
+            statement: statement.to_owned(),
+            column_order: column_order.to_vec(),
+        };
+        post::<Vec<String>>(cluster, Vec::new(), step, &[]).await
+    };
+    repeat("a statement of a restore", attempt).await;
+}
+
+/// Reads all ranges of a table in one node's snapshot.
+pub(crate) async fn export(cluster: &Cluster<'_>, tag: &str, table: &SavedTable) -> Vec<Chunk> {
+    let mut chunks = Vec::new();
+    for range in &table.ranges {
+        let mut next = Some(None);
+        while let Some(cursor) = next {
+            let step = Step::Export {
+                host: range.host,
+                tag: tag.to_owned(),
+                table: table.id,
+                first: range.first,
+                cursor,
+                known: Some(Vec::new()),
+            };
+            let attempt = async || post::<Exported>(cluster, Vec::new(), step.clone(), &[]).await;
+            let (exported, sent) = repeat("an export", attempt).await;
+            chunks.extend(sent);
+            next = exported.next.map(Some);
+        }
+    }
+    chunks
+}
+
+/// Creates a table unless it exists, with the saved column numbers.
+pub(crate) async fn create(cluster: &Cluster<'_>, table: &SavedTable) {
+    let mut columns = Vec::from_iter(&table.columns);
+    columns.sort_by_key(|column| column.number);
+    let order = Vec::from_iter(columns.iter().map(|column| column.name.clone()));
+    execute(cluster, &table.create, &order).await;
+}
+
+/// Loads the rows under a marker. All nodes must have the table.
+pub(crate) async fn import(cluster: &Cluster<'_>, Saved { table, chunks }: &Saved) {
+    let live = repeat("a description", async || describe(cluster).await).await;
+    let target = live.catalog.table("k", &table.name).unwrap();
+    let id = Id::checksum(format!("{} {}", target.id, target.truncation).as_bytes());
+    let mark = async |marker: String| {
+        execute(
+            cluster,
+            &format!("ALTER TABLE k.{} WITH comment = '{marker}'", table.name),
+            &[],
+        )
+        .await;
+    };
+    mark(RestoreMarker { id, done: 0 }.to_string()).await;
+    let step = Step::Import {
+        table: target.id,
+        truncation: target.truncation,
+        restore: id,
+        columns: ColumnMap::new(table, target).unwrap(),
+        placement: None,
+    };
+    let mut seen = BTreeSet::new();
+    let distinct = Vec::from_iter(
+        chunks
+            .iter()
+            .filter(|chunk| seen.insert(chunk.info.id))
+            .cloned(),
+    );
+    for some in distinct.chunks(3) {
+        repeat("an import", async || {
+            post::<()>(cluster, Vec::new(), step.clone(), some).await
+        })
+        .await;
+    }
+    mark(String::new()).await;
+}
