@@ -24,7 +24,8 @@ use std::time::Duration;
 
 use messina_sim::machine::Machine;
 use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, TaskGroup};
-use tokio::time::sleep;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 
 use crate::churn::Operator;
 use crate::scenario::catch_violation;
@@ -39,6 +40,9 @@ const HOUR_MICROS: i64 = 3_600_000_000;
 
 /// With the two seconds by which a new node may be behind, clocks stay within the ten that the cluster tolerates.
 const SKEW_MICROS: i64 = 6_000_000;
+
+/// A wrong clock is a fault, so a procedure may wait for its correction.
+const WRONG_CLOCK_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// Gives what has happened, or the first thing that went wrong.
 pub(crate) fn run(plan: &Plan, bugs: InjectedBugs) -> Result<Counts, String> {
@@ -96,7 +100,7 @@ async fn drive(cluster: &Cluster<'_>) {
     let rounds = async {
         for (number, round) in plan.rounds.iter().enumerate() {
             tracing::info!(number, ?round, "round");
-            // A node that was not lost must be left to outvote a clock, or to recover the others.
+            // It takes three nodes to outvote a clock, or to survive the loss of two.
             while world.hosts().len() < 3 {
                 cluster
                     .operator
@@ -132,30 +136,21 @@ async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
         false => None,
     };
     clients.resume();
-    match round.procedure {
-        Procedure::Writes => write_under_faults(cluster, &mut rng).await,
-        Procedure::Topology => {
-            let mut own = rng.fork("change");
-            let changes = async {
-                cluster.change_topology(&mut own).await;
-                cluster.change_topology(&mut own).await;
-            };
-            cluster.under_faults(&mut rng, changes).await;
+    let has_ended = Notify::new();
+    let procedure = async {
+        run_procedure(cluster, round.procedure, &mut rng).await;
+        world.count(round.procedure.name());
+        clients.burst(None).await;
+        clients.pause().await;
+        has_ended.notify_one();
+    };
+    let correction = async {
+        if let Some(host) = wrong {
+            let _in_time = timeout(WRONG_CLOCK_TIME_MAX, has_ended.notified()).await;
+            correct_clock(cluster, &host).await;
         }
-        Procedure::Restore => backup::restore(cluster, &mut rng).await,
-        Procedure::Undo => backup::undo(cluster, &mut rng).await,
-        Procedure::Recovery => node_loss::lose_most_nodes(cluster, &mut rng).await,
-        Procedure::TabletRecovery => node_loss::lose_half_of_a_tablet(cluster, &mut rng).await,
-        Procedure::Removal => node_loss::lose_during_a_move(cluster, &mut rng).await,
-        Procedure::ForcedStart => forced_start::run(cluster, &mut rng).await,
-        Procedure::Outage => outage::run(cluster, &mut rng).await,
-    }
-    world.count(round.procedure.name());
-    clients.burst(None).await;
-    clients.pause().await;
-    if let Some(host) = wrong {
-        correct_clock(cluster, &host).await;
-    }
+    };
+    tokio::join!(procedure, correction);
     cluster.come_to_rest().await;
     if round.procedure == Procedure::Writes {
         // Hints and logged batches arrive while nothing newer hides what they do.
@@ -163,6 +158,27 @@ async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
     }
     clients.model.borrow_mut().come_to_rest();
     clients.read_all().await;
+}
+
+async fn run_procedure(cluster: &Cluster<'_>, procedure: Procedure, rng: &mut SeededRng) {
+    match procedure {
+        Procedure::Writes => write_under_faults(cluster, rng).await,
+        Procedure::Topology => {
+            let mut own = rng.fork("change");
+            let changes = async {
+                cluster.change_topology(&mut own).await;
+                cluster.change_topology(&mut own).await;
+            };
+            cluster.under_faults(rng, changes).await;
+        }
+        Procedure::Restore => backup::restore(cluster, rng).await,
+        Procedure::Undo => backup::undo(cluster, rng).await,
+        Procedure::Recovery => node_loss::lose_most_nodes(cluster, rng).await,
+        Procedure::TabletRecovery => node_loss::lose_half_of_a_tablet(cluster, rng).await,
+        Procedure::Removal => node_loss::lose_during_a_move(cluster, rng).await,
+        Procedure::ForcedStart => forced_start::run(cluster, rng).await,
+        Procedure::Outage => outage::run(cluster, rng).await,
+    }
 }
 
 /// Changes of the schema and writes, while nodes fail at injection points.

@@ -18,7 +18,7 @@ use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
 use node_rpc::simulation::{SimLink, SimNetwork};
-use node_storage::SyncMode;
+use node_storage::{LogId, SyncMode};
 use system_tables::system::group0_history;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
@@ -53,6 +53,8 @@ pub(crate) struct Host {
     pub(crate) revived: Notify,
     /// Whether it runs on an older copy of its disks, and has not been refused yet. The operator then forces its start.
     pub(crate) is_stale: Cell<bool>,
+    /// Whether its commit logs were damaged. The operator then starts it without those that it names.
+    pub(crate) has_damaged_logs: Cell<bool>,
     /// Whether its disks are full, so that it may stop, or fail to start.
     pub(crate) is_full: Cell<bool>,
     /// Whether its clock was ever hours wrong.
@@ -141,10 +143,6 @@ pub(crate) fn ints<T: FromIterator<i32>>(cells: Cells) -> T {
         .collect()
 }
 
-fn force_start_code(refusal: &str) -> Option<&str> {
-    refusal.split_once("--force-start ")?.1.split(' ').next()
-}
-
 impl Host {
     /// `None` unless it serves.
     pub(crate) fn shared(&self) -> Option<NodeShared> {
@@ -202,6 +200,28 @@ impl Host {
         self.machine.replace(Some(machine));
         self.is_stopped.set(false);
         self.started.notify_one();
+    }
+
+    /// Sets the option that a refusal to start names, if the operator expects that refusal.
+    fn override_refusal(&self, why: &str, machine: &mut Machine) -> bool {
+        let value_of = |flag| why.split_once(flag)?.1.split(' ').next();
+        let force_start = &mut machine.options.config.options.force_start;
+        if let Some(code) = value_of("--force-start ")
+            && (self.is_stale.take() || force_start.is_some())
+        {
+            *force_start = Some(code.to_owned());
+        } else if let Some(log) = value_of("--start-without-commitlog ")
+            && self.has_damaged_logs.get()
+        {
+            machine
+                .options
+                .storage
+                .start_without
+                .push(LogId::parse(log).unwrap());
+        } else {
+            return false;
+        }
+        true
     }
 
     /// Runs an operator's call in the node. `None` unless that serves from its beginning to its end, which comes in time.
@@ -279,6 +299,7 @@ impl World {
             will_return: Cell::new(false),
             revived: Notify::new(),
             is_stale: Cell::new(false),
+            has_damaged_logs: Cell::new(false),
             is_full: Cell::new(false),
             had_wrong_clock: Cell::new(false),
             is_stopped: Cell::new(false),
@@ -416,8 +437,7 @@ impl World {
                     if why == HAS_LEFT {
                         assert!(host.is_leaving.get(), "node {address} has left unasked");
                         self.forget(host);
-                    } else if let Some(code) = force_start_code(&why) && (host.is_stale.take() || machine.options.config.options.force_start.is_some()) {
-                        machine.options.config.options.force_start = Some(code.to_owned());
+                    } else if host.override_refusal(&why, &mut machine) {
                         host.expect_crash();
                     } else {
                         let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));

@@ -1,6 +1,6 @@
 //! Backup and restore, and the undoing of DROP and TRUNCATE.
 //!
-//! A restore loses what was written after the backup began, and nothing else. An undo loses nothing.
+//! A restore loses what was written after the backup began, and nothing else. A merge and an undo lose nothing.
 
 use std::cell::Cell;
 
@@ -13,7 +13,7 @@ use super::cluster::{Cluster, SECOND};
 use super::plan::Feature;
 use super::steps::{self, Saved, describe, names, on_all, repeat};
 
-/// Saves the keyspace while clients write and tablets move, destroys it, and restores it.
+/// Saves the keyspace while clients write and tablets move. Then destroys and restores it, or merges the backup into it.
 pub(crate) async fn restore(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (clients, drops) = (&cluster.clients, !rng.one_in(3));
     clients.burst(None).await;
@@ -21,6 +21,13 @@ pub(crate) async fn restore(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let saved = beside_moves(cluster, rng, back_up(cluster)).await;
     model.allow_writes_until(&clients.model.borrow());
     clients.burst(None).await;
+    if rng.one_in(4) {
+        // Newer writes and deletions win, so clients must notice nothing. Counters cannot be merged.
+        let rows = saved.iter().find(|one| one.table.name == "t").unwrap();
+        cluster.catch_up().await;
+        clients.are_views_exact.set(false);
+        return beside_moves(cluster, rng, steps::import(cluster, rows)).await;
+    }
     clients.pause().await;
     cluster.catch_up().await;
     destroy(cluster, drops).await;
@@ -38,17 +45,16 @@ pub(crate) async fn undo(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     clients.read_all().await;
     let before = repeat("a description", async || describe(cluster).await).await;
     destroy(cluster, drops).await;
-    let mut saved = Vec::new();
+    let (prefix, mut saved) = (if drops { "dropped-" } else { "truncated-" }, Vec::new());
     for table in before.catalog.tables {
         let find = async || {
             let kept: Vec<Vec<KeptTable>> =
                 on_all(cluster, &before.members, Step::FindAutomatic(names())).await?;
             let mut manifests = Vec::new();
             for (member, kept) in before.members.chunks(1).zip(kept) {
-                for one in kept
-                    .into_iter()
-                    .filter(|one| one.incarnation == (table.id, table.truncation))
-                {
+                for one in kept.into_iter().filter(|one| {
+                    one.incarnation == (table.id, table.truncation) && one.tag.starts_with(prefix)
+                }) {
                     let found: Vec<Option<Manifest>> =
                         on_all(cluster, member, Step::Find(one.tag)).await?;
                     manifests.extend(found.into_iter().flatten());

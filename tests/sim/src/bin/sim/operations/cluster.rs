@@ -180,6 +180,8 @@ impl<'a> Cluster<'a> {
         let _in_time = tokio::join!(timeout(time, writing), sleep(time));
         files.set_quota(None);
         disk.set_capacity(None);
+        // The node looks for space only now and then.
+        sleep(2 * SECOND).await;
         host.is_full.set(false);
         self.world.count("full disks");
     }

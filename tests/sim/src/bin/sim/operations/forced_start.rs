@@ -1,10 +1,12 @@
-//! A member gets an older copy of its disks, is refused, and is started with `--force-start` and repaired.
+//! A member gets an older copy of its disks, or loses its commit logs. It is refused, started by force, and repaired.
 //!
 //! It may lose the writes for which it alone was a quorum. Clients pause until the repair ends, as the manual advises.
 
+use std::path::Path;
 use std::rc::Rc;
 
-use node_env::{Rng as _, SeededRng};
+use node_env::files::{Access, SyncPoint};
+use node_env::{Files as _, Rng as _, SeededRng, SimFiles};
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
@@ -14,24 +16,31 @@ use crate::world::{random_duration, until};
 
 pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let (world, clients) = (cluster.world, &cluster.clients);
-    let host = world.host(rng.index(world.hosts().len()));
-    let machine = host.stop().await;
-    let copy = (machine.sim.files.copy(), machine.disk.copy());
-    host.start(machine);
-    cluster.catch_up().await;
-    // Its peers store its new generation, by which they will know the copy.
-    sleep(2 * SECOND).await;
+    let (host, mut copy) = (world.host(rng.index(world.hosts().len())), None);
+    if !rng.one_in(3) {
+        let machine = host.stop().await;
+        copy = Some((machine.sim.files.copy(), machine.disk.copy()));
+        host.start(machine);
+        cluster.catch_up().await;
+        // Its peers store its new generation, by which they will know the copy.
+        sleep(2 * SECOND).await;
+    }
     clients.burst(None).await;
     sleep(random_duration(rng, 1_000)).await;
     clients.burst(None).await;
     clients.pause().await;
 
     let (mut machine, before) = (host.stop().await, world.state());
-    tracing::info!(node = %host.address, "operator: forced start");
-    (machine.sim.files, machine.disk) = copy;
+    tracing::info!(node = %host.address, is_copy = copy.is_some(), "operator: forced start");
+    if let Some(copy) = copy {
+        (machine.sim.files, machine.disk) = copy;
+        host.is_stale.set(true);
+    } else {
+        damage_logs(&machine.sim.files, &machine.options.storage.log_directory);
+        host.has_damaged_logs.set(true);
+    }
     allow_losses(cluster, &before, &[Rc::clone(&host)]).await;
     world.may_recover_tablets.set(true);
-    host.is_stale.set(true);
     host.start(machine);
     until("an older copy is refused", SECOND / 10, async || {
         !host.is_stale.get()
@@ -44,4 +53,17 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     };
     repeat("the repair after a forced start", repair).await;
     clients.resume();
+}
+
+/// Cuts off the commit logs of all shards, but not that of the system tables.
+fn damage_logs(files: &SimFiles, directory: &Path) {
+    for entry in files.list(directory).unwrap() {
+        if entry.name.ends_with(".log") && !entry.name.contains("-local-") {
+            let file = files
+                .open(&directory.join(entry.name), Access::ReadWrite)
+                .unwrap();
+            file.set_len(1_000).unwrap();
+            file.sync_data(SyncPoint("damage")).unwrap();
+        }
+    }
 }

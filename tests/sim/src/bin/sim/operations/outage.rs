@@ -9,6 +9,7 @@ use node_env::{Rng as _, SeededRng};
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND, fail_at};
+use super::plan::Feature;
 use crate::world::{Host, random_duration, until};
 
 /// Longer than the hint window, and than the time for which Paxos keeps sending a value.
@@ -66,7 +67,13 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     let mut away = vec![(&first, take_away(cluster, &first).await)];
     clients.burst(None).await;
     clients.delete_large_partition().await;
-    let first_returns = rng.one_in(2);
+    // A node that returns in between has something to be repaired.
+    let share = if cluster.plan.has(Feature::LargePartition) {
+        3
+    } else {
+        1
+    };
+    let first_returns = rng.below(4) < share;
     if first_returns {
         let_hours_pass(cluster).await;
         away.drain(..)
@@ -82,12 +89,15 @@ pub(crate) async fn run(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     if first_returns && !rng.one_in(6) {
         let _may_fail = cluster.repair(5 * SECOND).await;
     }
-    let time_left = random_duration(rng, 500);
+    let (time_left, coordinator) = (
+        random_duration(rng, 500),
+        (!rng.one_in(4)).then_some(nodes[2]),
+    );
     let dying = async {
         sleep(time_left).await;
         take_away(cluster, victim).await
     };
-    away.push((victim, tokio::join!(clients.burst(None), dying).1));
+    away.push((victim, tokio::join!(clients.burst(coordinator), dying).1));
     drop(failing);
     let_hours_pass(cluster).await;
 
