@@ -190,12 +190,20 @@ async fn write_under_faults(cluster: &Cluster<'_>, rng: &mut SeededRng) {
         clients.burst(None).await;
     };
     cluster.under_faults(rng, work).await;
-    cluster.catch_up().await;
+    // While a truncation may still arrive, the model demands nothing of writes.
+    clients.pause().await;
+    cluster.come_to_rest().await;
+    clients.model.borrow_mut().come_to_rest();
+    clients.resume();
     let hosts = cluster.world.hosts();
     let point =
         ["batch_logged", "rpc_receive_write"][usize::from(!cluster.plan.has(Feature::Batches))];
-    let _failing = Vec::from_iter(hosts.iter().map(|host| cluster::fail_at(host, point)));
-    clients.burst(None).await;
+    let failing = Vec::from_iter(hosts.iter().map(|host| cluster::fail_at(host, point)));
+    // Each coordinator leaves writes half done, with the time of its own clock, and later writes meet them.
+    for node in 0..hosts.len() {
+        clients.burst(Some(node)).await;
+    }
+    drop(failing);
     clients.burst(None).await;
 }
 
