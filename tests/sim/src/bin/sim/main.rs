@@ -168,7 +168,59 @@ const STRONG_RULES: [(InjectedBug, &str); 5] = [
 
 /// Rules of procedures, each with the seed of [`OPERATIONS`] at which its search begins, and the words that the plan of a
 /// seed must have for it to be run. When a search gets long, record the seed that `sim --rules --workload operations` prints.
-const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 0] = [];
+const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
+    (
+        InjectedBug::ImportOutsideTabletLog,
+        288,
+        &["undo", "wrong-clock", "strong"],
+    ),
+    (
+        InjectedBug::CommitWithoutUpdate,
+        69,
+        &["outage", "eventual", "conditional", "factor-3"],
+    ),
+    (
+        InjectedBug::StoreAheadOfGroup0,
+        65,
+        &["recovery", "columns"],
+    ),
+    (
+        InjectedBug::AcknowledgeDeferredDeletion,
+        61,
+        &["outage", "large-partition", "factor-3", "gc-repair"],
+    ),
+    (
+        InjectedBug::RecoverChildOnAnySurvivor,
+        25,
+        &["tablet-recovery", "factor-4"],
+    ),
+    (
+        InjectedBug::IgnoreExcludedReplicas,
+        4,
+        &["removal", "strong", "factor-1"],
+    ),
+    (
+        InjectedBug::KeepMemberIdsAfterLoss,
+        12,
+        &["forced-start", "strong", "factor-3"],
+    ),
+    (
+        InjectedBug::BallotFloorFromClock,
+        160,
+        &[
+            "topology",
+            "wrong-clock",
+            "eventual",
+            "conditional",
+            "factor-1",
+        ],
+    ),
+    (
+        InjectedBug::BatchTimeOutsideTabletLog,
+        197,
+        &["writes", "strong", "batches", "skew"],
+    ),
+];
 
 /// Seeds that are tried to find a bug, unless more or fewer are asked for.
 const RULE_SEEDS: u64 = 1_000;
