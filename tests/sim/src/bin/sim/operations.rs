@@ -131,9 +131,10 @@ async fn drive(cluster: &Cluster<'_>) {
 async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
     let (world, clients) = (cluster.world, &cluster.clients);
     clients.fill_large_partition().await;
-    let wrong = match round.has_wrong_clock {
-        true => Some(set_clock_wrong(cluster, &mut rng).await),
-        false => None,
+    let wrong = if round.has_wrong_clock {
+        Some(set_clock_wrong(cluster, &mut rng).await)
+    } else {
+        None
     };
     clients.resume();
     let has_ended = Notify::new();

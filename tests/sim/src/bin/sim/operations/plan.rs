@@ -245,9 +245,12 @@ impl Plan {
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rounds = self.rounds.iter().map(|round| match round.has_wrong_clock {
-            true => format!("{},{WRONG_CLOCK}", round.procedure.name()),
-            false => round.procedure.name().to_owned(),
+        let rounds = self.rounds.iter().map(|round| {
+            if round.has_wrong_clock {
+                format!("{},{WRONG_CLOCK}", round.procedure.name())
+            } else {
+                round.procedure.name().to_owned()
+            }
         });
         write!(
             f,
