@@ -61,6 +61,11 @@ impl PeerSchemas {
             .any(|(host, version)| is_newer(version, &own) && !state.topology.is_excluded(*host))
     }
 
+    /// Whether a member has reported a version since this node started.
+    pub(crate) fn knows(&self, host: HostId) -> bool {
+        self.0.load().contains_key(&host)
+    }
+
     /// Notes a heartbeat at the moment that it arrives, by the monotonic clock.
     pub fn note_heartbeat(&self, host: HostId, version: Uuid, now: Duration) {
         self.1.write().renew(host, version, now);

@@ -135,7 +135,10 @@ async fn examine(
         let standing = standing.await?;
         Some((
             host,
-            (standing.is_suspended, (standing.has_log, standing.end)),
+            (
+                standing.is_suspended,
+                (standing.has_log, standing.end.term, standing.end.index),
+            ),
         ))
     };
     match ask(local).await {
