@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
+use crate::budget::DiskBudget;
 use crate::capability::Capability;
 use crate::error::Error;
 
@@ -97,6 +98,25 @@ pub trait Engine: Send + Sync {
     /// [`Error::IngestInProgress`]: after a failed install the engine must recover first, and cannot while an
     /// ingest lives; try again later.
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error>;
+
+    /// As [`compact`](Self::compact) with [`CompactionGoal::Due`], on a disk that may be short of space: the step is chosen to
+    /// fit the budget, and [`Progress::Idle`] also means that none does. The default ignores the budget.
+    ///
+    /// # Errors
+    /// As [`compact`](Self::compact).
+    fn compact_within(&self, _budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.compact(CompactionGoal::Due)
+    }
+
+    /// Asks [`compact_within`](Self::compact_within) to rewrite each present file once, a step each. That frees the space that
+    /// [`CompactionGoal::Everything`] would, and needs only that of one file. Does not wait, and ends with a reopen.
+    fn schedule_rewrite(&self) {}
+
+    /// The bytes of the files that a [scheduled rewrite](Self::schedule_rewrite) has not reached. `None`, the default, if the
+    /// engine cannot rewrite file by file.
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        None
+    }
 
     /// Makes `directory`, which must not exist or be empty, a database of its own with the content of this moment (C24).
     ///

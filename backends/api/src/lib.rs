@@ -14,6 +14,7 @@
 //! What an engine must do is written in [`contract`], as numbered clauses; [`conformance`] holds a check for each:
 //! one line, [`backend_conformance!`], makes them tests of an engine.
 
+mod budget;
 mod capability;
 pub mod conformance;
 pub mod contract;
@@ -26,6 +27,7 @@ mod gc;
 mod limits;
 mod open;
 
+pub use budget::DiskBudget;
 pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{

@@ -5,6 +5,7 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
@@ -20,6 +21,9 @@ const DATABASE: &str = "database";
 
 /// Its name until all of it is durable.
 const UNFINISHED: &str = "unfinished";
+
+/// fjall's default.
+pub(crate) const BLOCK_BYTES: u32 = 4 << 10;
 
 /// The name of the one map.
 const MAP: &str = "map";
@@ -41,6 +45,8 @@ pub(crate) struct Opener {
     pub(crate) cache_bytes: u64,
     pub(crate) hooks: Arc<dyn GcHooks>,
     pub(crate) losses: Losses,
+    /// Whether the database compacts by itself.
+    pub(crate) has_worker: AtomicBool,
 }
 
 impl Opener {
@@ -76,7 +82,7 @@ impl Opener {
             .max_cached_files(Some(backend::directory::cached_files()))
             // Of several workers the first hands every compaction back to the queue that it takes it from, and keeps a
             // processor busy while another compacts. What needs a second one are inserts, and there are none.
-            .worker_threads(1)
+            .worker_threads_unchecked(self.has_worker.load(Ordering::Acquire).into())
             .with_compaction_filter_factories(Arc::new(move |_| Some(Arc::clone(&filters) as _)))
             .open()?;
         let keyspace = database.keyspace(MAP, || {

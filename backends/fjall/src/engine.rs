@@ -1,16 +1,18 @@
 //! The engine.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CompactionGoal, Damage, Engine, Error, Health, Ingest, Progress, Snapshot, Stats,
-    VerifyReport,
+    Bytes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress, Reclaimed,
+    Snapshot, Stats, VerifyReport,
 };
 use backend_lsm::salvage::{Loss, verify_tables};
 use fjall::{AbstractTree as _, Keyspace};
 
+use crate::checkpoint::checkpoint;
 use crate::error::translate;
 use crate::ingest::FjallIngest;
 use crate::snapshot::{FjallSnapshot, View};
@@ -56,6 +58,7 @@ impl FjallEngine {
 
     /// Rewrites everything on the caller's thread.
     fn rewrite(&self) -> Result<Progress, Error> {
+        let _maintenance = self.state.maintenance.lock();
         // Held to the end, so that no other thread reopens the database meanwhile.
         let map = self.state.map()?;
         let keyspace = &map.keyspace;
@@ -141,6 +144,35 @@ impl Engine for FjallEngine {
                 done
             }
         }
+    }
+
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.salvage_and_recover()?;
+        let progress = self.state.compact_within(budget);
+        if !matches!(progress, Ok(Progress::Idle)) {
+            self.state.record_outcome(&progress);
+        }
+        progress
+    }
+
+    fn schedule_rewrite(&self) {
+        if let Ok(map) = self.state.map() {
+            self.state.in_place.schedule(&map.keyspace.tree);
+        }
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        Some(self.state.in_place.backlog_bytes())
+    }
+
+    /// Only a note for when space is short: otherwise the hooks drop these keys.
+    fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
+        self.state.in_place.discard(start, end);
+        Ok(Reclaimed::default())
+    }
+
+    fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        checkpoint(&*self.state.map()?, directory)
     }
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {

@@ -3,6 +3,7 @@
 use std::io;
 
 use backend::Error;
+use backend_lsm::describe_damage;
 
 /// Says what failed while the engine was doing something.
 pub(crate) fn translate(doing: &'static str, error: fjall::Error) -> Error {
@@ -18,6 +19,9 @@ pub(crate) fn translate(doing: &'static str, error: fjall::Error) -> Error {
             doing,
             io::Error::other("a compaction has failed; the database will be reopened"),
         ),
+        fjall::Error::Storage(damage) => Error::Corrupt {
+            what: format!("could not {doing}: {}", describe_damage(&damage)),
+        },
         other => Error::Corrupt {
             what: format!("could not {doing}: {other}"),
         },

@@ -6,6 +6,7 @@ use backend::directory::DatabaseDirectory;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 use backend_lsm::salvage::Losses;
 
+use crate::checkpoint::is_checkpoint;
 use crate::database::Opener;
 use crate::engine::FjallEngine;
 use crate::state::FjallState;
@@ -24,6 +25,7 @@ impl Factory for FjallFactory {
             Capability::Persistent,
             Capability::Checksums,
             Capability::Salvage,
+            Capability::Checkpoints,
         ]
     }
 
@@ -36,6 +38,7 @@ impl Factory for FjallFactory {
         let opener = Opener {
             cache_bytes: options.cache_bytes,
             hooks,
+            has_worker: (!is_checkpoint(folder.path())).into(),
             losses: Losses::read(folder.path())?,
         };
         Ok(Arc::new(FjallEngine::new(FjallState::open(

@@ -16,16 +16,20 @@
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
 //!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
 //! - **Salvage.** A table with a damaged block is replaced by its readable part, while the database is closed.
+//! - **Checkpoints.** An empty database gets links to the table files.
+//! - **A way out of a full disk.** While there is no room for its merges, the worker is off and files are rewritten in place.
 //! - **Bounds.** Values are never inserted one by one: that may sleep in the caller, and its queue between the worker and
 //!   itself has deadlocked.
 //!
 //! What is left out is said by [`Capability`](backend::Capability).
 
+mod checkpoint;
 mod compaction_filter;
 mod database;
 mod engine;
 mod error;
 mod factory;
+mod in_place;
 mod ingest;
 mod salvage;
 mod snapshot;

@@ -6,10 +6,8 @@ use backend::Error;
 use backend_lsm::salvage::{SalvagedTable, is_damaged};
 use fjall::AbstractTree as _;
 
+use crate::database::BLOCK_BYTES;
 use crate::state::FjallState;
-
-/// fjall's default.
-const BLOCK_BYTES: u32 = 4 << 10;
 
 impl FjallState {
     /// Does nothing unless a read or a compaction has failed.

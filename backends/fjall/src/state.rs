@@ -10,11 +10,12 @@ use std::time::Duration;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Error, Health};
+use backend_lsm::in_place::InPlace;
 use backend_lsm::salvage::Losses;
 use fjall::PersistMode;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
-use crate::database::{Map, Opened, Opener};
+use crate::database::{BLOCK_BYTES, Map, Opened, Opener};
 
 /// A salvage blocks new readers for at most so many milliseconds, while the others finish.
 const READERS_WAIT_MS: u32 = 50;
@@ -57,6 +58,9 @@ pub(crate) struct FjallState {
     has_orphan_files: AtomicBool,
     /// Why the last write failed, if it did.
     last_error: Mutex<Option<String>>,
+    /// Held during a compaction on a caller's thread.
+    pub(crate) maintenance: Mutex<()>,
+    pub(crate) in_place: InPlace,
     /// Held during a salvage.
     pub(crate) last_damaged_table: Mutex<Option<u64>>,
     /// Of fjall's worker, since the last salvage.
@@ -72,6 +76,8 @@ impl FjallState {
         let opened = opener.open(folder)?;
         Ok(Self {
             status: RwLock::new(Status::Open(opened)),
+            maintenance: Mutex::default(),
+            in_place: InPlace::new(Arc::clone(&opener.hooks), BLOCK_BYTES),
             opener,
             ingesting: AtomicBool::default(),
             needs_recovery: AtomicBool::default(),
@@ -185,6 +191,38 @@ impl FjallState {
         *status = Status::Closed;
         let changed = change();
         self.reopen(&mut status, folder).and(changed)
+    }
+
+    /// Changes the tree while nobody but the caller holds `map`.
+    ///
+    /// # Errors
+    /// [`Error::IngestInProgress`] while somebody else does; those of `change`.
+    pub(crate) fn while_unread<T>(
+        &self,
+        map: &Arc<Map>,
+        change: impl FnOnce() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let status = self.status.write();
+        if !matches!(*status, Status::Open(_)) {
+            return Err(Error::Closed);
+        }
+        wait_until(READERS_WAIT_MS, || Ok(Arc::strong_count(map) == 2))?;
+        change()
+    }
+
+    pub(crate) fn has_worker(&self) -> bool {
+        self.opener.has_worker.load(Ordering::Acquire)
+    }
+
+    /// Reopens the database if it is to gain or lose its worker.
+    pub(crate) fn set_worker(&self, is_wanted: bool) -> Result<(), Error> {
+        if self.has_worker() == is_wanted {
+            return Ok(());
+        }
+        self.while_closed(self.map()?, || {
+            self.opener.has_worker.store(is_wanted, Ordering::Release);
+            Ok(())
+        })
     }
 
     fn reopen(&self, status: &mut Status, folder: Arc<DatabaseDirectory>) -> Result<(), Error> {

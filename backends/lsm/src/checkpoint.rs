@@ -6,7 +6,7 @@ use std::path::Path;
 
 use backend::Error;
 use backend::directory::{create_durably, sync_directory};
-use lsm_tree::AbstractTree;
+use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::directory::{CURRENT_FILE, TABLES_DIRECTORY};
 use crate::losses::LOST_FILE;
@@ -54,6 +54,45 @@ impl LsmState {
             sync_directory(&target).map_err(copying)?;
         }
         Ok(())
+    }
+}
+
+/// Makes `target`, the directory of an empty tree that is closed, a checkpoint of a tree that may be compacting meanwhile.
+///
+/// # Errors
+/// The operating system's.
+pub fn link_tree(tree: &AnyTree, target: &Path) -> io::Result<()> {
+    // The version keeps its tables on disk, but not its manifest.
+    let (version, mut manifest) = loop {
+        let version = tree.current_version();
+        match File::open(manifest::version_file(
+            &tree.tree_config().path,
+            version.id(),
+        )) {
+            Err(_) if tree.current_version().id() != version.id() => {}
+            opened => break (version, opened?),
+        }
+    };
+    let tables = target.join(TABLES_DIRECTORY);
+    for table in version.iter_tables() {
+        link_or_copy(&table.path, &tables.join(table.id().to_string()))?;
+    }
+    sync_directory(&tables)?;
+    let mut copy = File::create(manifest::version_file(target, version.id()))?;
+    io::copy(&mut manifest, &mut copy)?;
+    copy.sync_all()?;
+    sync_directory(target)?;
+    manifest::replace(target, version.id())
+}
+
+/// Gives a checkpoint the list of lost keys, if the database has one.
+///
+/// # Errors
+/// The operating system's.
+pub fn copy_losses(source: &Path, target: &Path) -> io::Result<()> {
+    match copy(&source.join(LOST_FILE), &target.join(LOST_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        copied => copied,
     }
 }
 

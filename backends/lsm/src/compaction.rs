@@ -1,17 +1,19 @@
 //! Compaction steps, and how the space of discarded ranges comes back.
 //!
 //! A step is one merge of the levelled strategy. When it has nothing to do and discarded keys are left in tables that
-//! also hold others, everything is rewritten once that pays: the strategy cannot be told which tables to take.
+//! also hold others, everything is rewritten once that pays: the strategy cannot be told which tables to take. What does not fit
+//! the caller's budget is done [in place](crate::in_place) instead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use backend::{CompactionGoal, Error, Progress, Reclaimed};
+use backend::{CompactionGoal, DiskBudget, Error, Progress, Reclaimed};
 use lsm_tree::compaction::CompactionStrategy;
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
 use crate::error::translate;
+use crate::in_place::{Step, is_dead};
 use crate::opener::OpenTree;
 use crate::space_amplification::Levels;
 use crate::state::{EVERY_OLD_VERSION, LsmState};
@@ -26,7 +28,11 @@ const REWRITE_SHARE: u64 = 8;
 
 impl LsmState {
     /// One step, on the caller's thread.
-    pub(crate) fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+    pub(crate) fn compact(
+        &self,
+        goal: CompactionGoal,
+        budget: Option<&dyn DiskBudget>,
+    ) -> Result<Progress, Error> {
         let _maintenance = self.maintenance.lock();
         let open = self.open()?;
         if open.tree().is_none() {
@@ -37,10 +43,20 @@ impl LsmState {
         let open = self.open()?;
         self.drop_retired();
         let before = self.view()?;
+        let ranges = self.discards.list();
+        if let Some(budget) = budget
+            && before.tables().any(|table| is_dead(table, &ranges))
+        {
+            // Dropping them takes a new manifest.
+            budget.borrow(0);
+        }
         let dropped = self.drop_discarded()?;
-        let worked = match goal {
-            CompactionGoal::Due => self.run_due(&open)? || self.rewrite_for_discards(&open)?,
-            CompactionGoal::Everything => self.rewrite_everything(&open)?,
+        let worked = match (goal, budget) {
+            (CompactionGoal::Due, Some(budget)) => self.run_within(&open, budget)?,
+            (CompactionGoal::Due, None) => {
+                self.run_due(&open)? || self.rewrite_for_discards(&open)?
+            }
+            (CompactionGoal::Everything, _) => self.rewrite_everything(&open)?,
         };
         if !worked && dropped.bytes == 0 {
             return Ok(Progress::Idle);
@@ -82,6 +98,35 @@ impl LsmState {
             self.publish(open);
         }
         Ok(worked)
+    }
+
+    /// The usual step if there is room for it, or else one in place.
+    fn run_within(&self, open: &OpenTree, budget: &dyn DiskBudget) -> Result<bool, Error> {
+        let Some(tree) = open.tree() else {
+            return Ok(false);
+        };
+        let spare_bytes = budget.spare_bytes();
+        if self.in_place.merge_bytes_max(tree) <= spare_bytes && self.run_due(open)? {
+            return Ok(true);
+        }
+        // Beyond that size only a few files have discarded keys beside others, so rewriting just those is far cheaper.
+        let bytes = self.view()?.bytes();
+        if bytes <= ALWAYS_REWRITE_BYTES.min(spare_bytes) && self.rewrite_for_discards(open)? {
+            return Ok(true);
+        }
+        let step = self.in_place.prepare(tree, budget).inspect_err(|error| {
+            let is_damage = matches!(error, Error::Corrupt { .. });
+            let damaged = &self.opener.losses.damaged;
+            damaged.fetch_or(is_damage, Ordering::Release);
+        })?;
+        let Some(Step::Replace(replacement)) = step else {
+            return Ok(step.is_some());
+        };
+        let _installs = self.hold_installs();
+        let installed = replacement.install(tree).inspect_err(|_| self.failed());
+        // Also after a failure: an ingest may have published the version that was taken back.
+        self.publish(open);
+        installed.map(|_| true)
     }
 
     fn run_due(&self, open: &OpenTree) -> Result<bool, Error> {

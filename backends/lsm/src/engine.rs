@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
-    Ingest, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
+    FilterMemory, Health, Ingest, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats,
+    VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
@@ -72,6 +73,19 @@ impl LsmEngine {
             Err(_) if runs()? < RUNS_HARD_LIMIT => Ok(()),
             compacted => compacted.map(drop),
         }
+    }
+
+    fn compact_step(
+        &self,
+        goal: CompactionGoal,
+        budget: Option<&dyn DiskBudget>,
+    ) -> Result<Progress, Error> {
+        let progress = self.state.compact(goal, budget);
+        // A step without work says nothing about a disk that has refused a flush.
+        if !matches!(progress, Ok(Progress::Idle)) {
+            self.state.record_outcome(&progress);
+        }
+        progress
     }
 
     fn cache_usage(&self) -> u64 {
@@ -154,12 +168,23 @@ impl Engine for LsmEngine {
     }
 
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
-        let progress = self.state.compact(goal);
-        // A step without work says nothing about a disk that has refused a flush.
-        if !matches!(progress, Ok(Progress::Idle)) {
-            self.state.record_outcome(&progress);
+        self.compact_step(goal, None)
+    }
+
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.compact_step(CompactionGoal::Due, Some(budget))
+    }
+
+    fn schedule_rewrite(&self) {
+        if let Ok(open) = self.state.open()
+            && let Some(tree) = open.tree()
+        {
+            self.state.in_place.schedule(tree);
         }
-        progress
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        Some(self.state.in_place.backlog_bytes())
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {

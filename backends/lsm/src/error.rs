@@ -10,7 +10,22 @@ pub(crate) fn translate(doing: &'static str, error: lsm_tree::Error) -> Error {
             what: format!("version {version} of lsm-tree's format where version 3 was expected"),
         },
         damage => Error::Corrupt {
-            what: format!("could not {doing}: {damage}"),
+            what: format!("could not {doing}: {}", describe_damage(&damage)),
         },
+    }
+}
+
+/// Says what is wrong with stored bytes. The tree's own message is a dump of its error.
+#[must_use]
+pub fn describe_damage(error: &lsm_tree::Error) -> String {
+    match error {
+        lsm_tree::Error::ChecksumMismatch { .. } => {
+            "a block of a data file has a checksum mismatch".to_owned()
+        }
+        lsm_tree::Error::Decompress(_) => {
+            "a block of a data file cannot be decompressed".to_owned()
+        }
+        lsm_tree::Error::Unrecoverable => "a data file is missing or unreadable".to_owned(),
+        other => format!("a data file is malformed ({other:?})"),
     }
 }

@@ -10,6 +10,7 @@ use crate::directory::Directory;
 use crate::discards::Discards;
 use crate::engine::LsmEngine;
 use crate::fault::FaultSwitch;
+use crate::in_place::InPlace;
 use crate::losses::Losses;
 use crate::manifest;
 use crate::opener::{OpenTree, Opener};
@@ -72,6 +73,12 @@ impl LsmFactory {
     ) -> Result<Arc<LsmEngine>, Error> {
         let directory = Arc::new(Directory::open(&options.directory)?);
         let discards = Discards::default();
+        let in_place = InPlace::with(
+            Arc::clone(&hooks),
+            discards.clone(),
+            self.block_bytes,
+            self.strategy_options,
+        );
         let pin_budget = Arc::new(PinBudget::of_cache(options.cache_bytes));
         let opener = Opener {
             cache: Arc::new(Cache::with_capacity_bytes(
@@ -93,6 +100,7 @@ impl LsmFactory {
             open,
             opener,
             discards,
+            in_place,
             self.strategy_options,
             self.faults.clone(),
         );

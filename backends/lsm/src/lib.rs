@@ -19,6 +19,7 @@
 //!   written is removed, and the next call tries again.
 //! - **Damage costs what it damages**: a table with a damaged block is rewritten without it, so that compactions and
 //!   ingests go on; the keys that were in it are noted, and reads of them fail.
+//! - **A full disk can be emptied**: when no merge fits, files are rewritten [in place](in_place), one at a time.
 //! - **Nothing runs by itself**: no journal, no memtable, no worker. An empty database has no files but its lock.
 //! - **Memory**: filters and indexes are partitioned. A sixteenth of the cache's capacity pins the partitions that are read
 //!   first; the others share the rest with data blocks.
@@ -27,7 +28,7 @@
 //! A value is a slice of the engine's block: no copy per read, and a value that is kept keeps its block of 4 KiB or more.
 //! Key-value separation stays off: its files miss a sync that a loss of power would find.
 
-mod checkpoint;
+pub mod checkpoint;
 mod compaction;
 mod compaction_filter;
 mod directory;
@@ -37,6 +38,7 @@ mod error;
 mod factory;
 mod fault;
 mod filter_limit;
+pub mod in_place;
 mod ingest;
 mod losses;
 mod manifest;
@@ -52,5 +54,6 @@ mod verify;
 mod view;
 
 pub use engine::LsmEngine;
+pub use error::describe_damage;
 pub use factory::LsmFactory;
 pub use fault::{FaultSwitch, Refusal};

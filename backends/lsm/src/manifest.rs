@@ -95,7 +95,7 @@ pub(crate) fn roll_back(directory: &Path, version: u64) -> Result<(), Error> {
     clippy::disallowed_methods,
     reason = "an engine owns the files of its directory"
 )]
-fn replace(directory: &Path, version: u64) -> io::Result<()> {
+pub(crate) fn replace(directory: &Path, version: u64) -> io::Result<()> {
     let temporary = directory.join(".tmp-current");
     let mut file = File::create(&temporary)?;
     file.write_all(&Current::of(directory, version)?.to_bytes())?;

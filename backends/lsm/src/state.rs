@@ -16,6 +16,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::discards::Discards;
 use crate::fault::FaultSwitch;
+use crate::in_place::InPlace;
 use crate::manifest;
 use crate::opener::{OpenTree, Opener};
 use crate::strategy::StrategyOptions;
@@ -38,6 +39,7 @@ pub(crate) struct LsmState {
     publishing: Mutex<()>,
     pub(crate) opener: Opener,
     pub(crate) discards: Discards,
+    pub(crate) in_place: InPlace,
     pub(crate) strategy_options: StrategyOptions,
     pub(crate) faults: Arc<FaultSwitch>,
     /// An install failed; the manifest on disk may be ahead of the tree.
@@ -63,6 +65,7 @@ impl LsmState {
         open: OpenTree,
         opener: Opener,
         discards: Discards,
+        in_place: InPlace,
         strategy_options: StrategyOptions,
         faults: Arc<FaultSwitch>,
     ) -> Self {
@@ -81,6 +84,7 @@ impl LsmState {
             publishing: Mutex::default(),
             opener,
             discards,
+            in_place,
             strategy_options,
             faults,
             needs_recovery: AtomicBool::new(false),

@@ -9,6 +9,9 @@ const LEVEL_RATIO: u64 = 10;
 /// So many table files in the first level are merged, however few runs they make.
 const FIRST_LEVEL_TABLES_MAX: usize = 256;
 
+/// A merge between two lower levels seldom has more files: one of the upper, and those that it spans in the lower.
+const MERGE_TABLES_MAX: u64 = 16;
+
 /// Smaller files would cost more in syncs and indexes than they hold.
 pub(crate) const TABLE_BYTES_MIN: u64 = 64 * 1024;
 
@@ -71,6 +74,16 @@ impl StrategyOptions {
     pub(crate) fn backlog_bytes(self, tree: &AnyTree) -> u64 {
         let first_bytes = tree.current_version().l0().size();
         self.excess_bytes(tree) + u64::from(self.is_first_level_due(tree)) * first_bytes
+    }
+
+    /// About the most bytes that the next merge writes: the whole first level with the one below, or some files of lower ones.
+    pub(crate) fn merge_bytes_max(self, tree: &AnyTree) -> u64 {
+        let version = tree.current_version();
+        let lower = version.iter_levels().skip(1).map(|level| level.size());
+        let lower = Vec::from_iter(lower.filter(|bytes| *bytes > 0));
+        let some_files_of = |bytes: u64| bytes.min(MERGE_TABLES_MAX * self.table_bytes);
+        let of_first = version.l0().size() + lower.first().copied().map_or(0, some_files_of);
+        of_first.max(some_files_of(lower.iter().sum()))
     }
 
     /// The strategy that gives it, step by step.

@@ -3,6 +3,7 @@
 mod conformance;
 mod damage;
 mod directory;
+mod in_place;
 mod levels;
 mod read_options;
 mod space_amplification;

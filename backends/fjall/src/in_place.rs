@@ -1,0 +1,60 @@
+//! Compaction within a budget.
+//!
+//! fjall's worker merges whatever is due, and fills a disk that is short of space. So the database is reopened without it while
+//! such a merge would not fit, or while files are rewritten [as the `lsm` engine does](backend_lsm::in_place).
+
+use std::sync::atomic::Ordering;
+
+use backend::{DiskBudget, Error, Progress};
+use backend_lsm::in_place::{SKIPPED, Step};
+
+use crate::state::FjallState;
+
+impl FjallState {
+    /// One step, on the caller's thread.
+    ///
+    /// # Errors
+    /// [`Error::IngestInProgress`] while somebody uses the files: try again later.
+    pub(crate) fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        let _maintenance = self.maintenance.lock();
+        let merge_bytes = self.in_place.merge_bytes_max(&self.map()?.keyspace.tree);
+        // Each change costs a reopen, so the worker comes back only when there is clearly room.
+        let needed_bytes = if self.has_worker() {
+            merge_bytes
+        } else {
+            merge_bytes + merge_bytes / 4
+        };
+        let counts_discards = budget.is_short() || !self.has_worker();
+        let has_room = needed_bytes <= budget.spare_bytes();
+        let has_worker = has_room && !self.in_place.has_work(counts_discards);
+        self.set_worker(has_worker)?;
+        if has_worker {
+            return Ok(Progress::Idle);
+        }
+        let map = self.map()?;
+        let step = self.in_place.prepare(&map.keyspace.tree, budget);
+        let step = step.inspect_err(|error| {
+            let is_damage = matches!(error, Error::Corrupt { .. });
+            self.losses().damaged.fetch_or(is_damage, Ordering::Release);
+        })?;
+        let replacement = match step {
+            Some(Step::Replace(replacement)) => replacement,
+            Some(Step::Skip) => return Ok(SKIPPED),
+            None => {
+                drop(map);
+                self.set_worker(has_room)?;
+                return Ok(Progress::Idle);
+            }
+        };
+        let progress = self.while_unread(&map, || {
+            let installed = replacement.install(&map.keyspace.tree);
+            installed.inspect_err(|_| self.mark_for_recovery())
+        })?;
+        if let Progress::Worked { written_bytes, .. } = progress {
+            self.compactions.fetch_add(1, Ordering::Relaxed);
+            self.compaction_written_bytes
+                .fetch_add(written_bytes, Ordering::Relaxed);
+        }
+        Ok(progress)
+    }
+}
