@@ -115,6 +115,14 @@ pub trait File: Send + Sync + fmt::Debug {
     /// # Errors
     /// [`FileErrorKind::Full`] when there is no space.
     fn set_len(&self, len: u64) -> Result<(), FileError>;
+
+    /// Extends the file to `len` and takes the disk space for all of it, without writing. It must not be longer already.
+    ///
+    /// # Errors
+    /// [`FileErrorKind::Full`] when there is no space; others if the file system cannot do that.
+    fn allocate(&self, len: u64) -> Result<(), FileError> {
+        self.set_len(len)
+    }
 }
 
 /// A held lock on a lock file; dropping it lets go. The operating system lets go for a process that died.

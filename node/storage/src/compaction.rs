@@ -1,15 +1,19 @@
 //! The compaction thread: runs bounded steps after ingests and discards, and a major compaction when an operator requests one.
+//!
+//! No step writes more than the disk can spare. A major compaction for which there is no room becomes a *pass*, which rewrites one
+//! file at a time. A full node begins passes by itself, since that is how deleted and expired rows give their space back.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::{CompactionGoal, Engine, Progress};
+use backend::{CompactionGoal, DiskBudget, Engine, Progress};
 use node_env::{Env, Loop, LoopHandle, LoopPoll, NodeClock, Phase, Priority};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::backpressure::CompactionBacklog;
 use crate::compaction_log::CompactionLog;
+use crate::disk::{DiskSpace, DiskState};
 use crate::error::StorageError;
 use crate::last_error::LastError;
 use crate::statistics::shared::Statistics;
@@ -19,9 +23,20 @@ use crate::stats::NodeCounters;
 const RETRY: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(80);
 
+/// How often a node that is short of space looks for a step that fits: nothing tells when readers or snapshots let go of files.
+const SHORT_TICK: Duration = Duration::from_secs(1);
+
+/// A pass is given up when no step has fitted for so long.
+const PASS_PATIENCE: Duration = Duration::from_secs(5);
+
+/// A pass is given up after so many failed steps in a row.
+const PASS_FAILURES_MAX: u32 = 3;
+
+type Waiter = oneshot::Sender<Result<(), StorageError>>;
+
 /// Operators that wait for a whole compaction. One run answers all of them, so there are at most as many as operators' requests.
 /// `None` once the compactor has ended.
-type Requests = Arc<Mutex<Option<Vec<oneshot::Sender<Result<(), StorageError>>>>>>;
+type Requests = Arc<Mutex<Option<Vec<Waiter>>>>;
 
 /// The thread of compactions, as those who ask for one see it.
 pub(crate) struct Compactor {
@@ -35,6 +50,7 @@ impl Compactor {
         env: &Env,
         log: Arc<CompactionLog>,
         engine: Arc<dyn Engine>,
+        disk: Arc<DiskSpace>,
         statistics: Arc<Statistics>,
         backlog: Arc<CompactionBacklog>,
         counters: Arc<NodeCounters>,
@@ -43,6 +59,7 @@ impl Compactor {
         let body = CompactorLoop {
             log: Arc::clone(&log),
             engine,
+            disk,
             statistics,
             backlog,
             counters,
@@ -51,6 +68,8 @@ impl Compactor {
             clock: Arc::clone(&env.clock),
             pause: Duration::ZERO,
             paused_until: Duration::ZERO,
+            pass: None,
+            next_pass: (Duration::ZERO, None),
         };
         Self {
             log,
@@ -77,9 +96,20 @@ impl Compactor {
     }
 }
 
+/// A major compaction that goes file by file. Times are on the monotonic clock.
+struct Pass {
+    waiters: Vec<Waiter>,
+    began: Duration,
+    /// The engine's count of ingests at that time.
+    ingests: u64,
+    last_step: Duration,
+    failures: u32,
+}
+
 struct CompactorLoop {
     log: Arc<CompactionLog>,
     engine: Arc<dyn Engine>,
+    disk: Arc<DiskSpace>,
     statistics: Arc<Statistics>,
     backlog: Arc<CompactionBacklog>,
     counters: Arc<NodeCounters>,
@@ -90,13 +120,21 @@ struct CompactorLoop {
     pause: Duration,
     /// On the monotonic clock. Flushes and tombstone GC wake this thread, but a step costs as much as before.
     paused_until: Duration,
+    pass: Option<Pass>,
+    /// When a full node may begin its next pass, and the count of ingests that the last complete one has covered.
+    next_pass: (Duration, Option<u64>),
 }
 
 impl CompactorLoop {
     fn compact(&mut self, goal: CompactionGoal) -> Result<Progress, backend::Error> {
         self.statistics.before_compaction(goal);
-        let progress = self.log.run_step(&*self.engine, goal, &self.clock);
-        self.statistics.after_compaction(&progress);
+        let budget = self.disk.budget();
+        let within = budget.as_ref().map(|budget| budget as &dyn DiskBudget);
+        let progress = self.log.run_step(&*self.engine, goal, within, &self.clock);
+        drop(budget);
+        if self.pass.is_none() {
+            self.statistics.after_compaction(&progress);
+        }
         if progress.is_ok() {
             (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO);
         }
@@ -106,13 +144,110 @@ impl CompactorLoop {
                 self.counters.compactions.add(1);
                 self.backlog.update(&*self.engine);
             }
-            Err(_) => {
+            Err(error) => {
                 self.counters.compaction_failures.add(1);
                 self.pause = (self.pause * 2).clamp(RETRY, RETRY_MAX);
+                let is_busy = matches!(error, backend::Error::IngestInProgress);
+                if is_busy && self.disk.state() != DiskState::Ok {
+                    // Writes wait for this, and the engine only for a moment without readers.
+                    self.pause = SHORT_TICK;
+                }
                 self.paused_until = self.clock.monotonic() + self.pause;
+                if error.is_no_space() {
+                    self.disk.engine_ran_out();
+                }
             }
         }
         progress
+    }
+
+    /// Whether a major compaction must go file by file.
+    fn needs_pass(&self) -> bool {
+        let lacks_room =
+            |budget: &dyn DiskBudget| budget.spare_bytes() < self.engine.stats().disk_bytes;
+        self.disk.budget().is_some_and(|budget| lacks_room(&budget))
+            && self.engine.rewrite_backlog_bytes().is_some()
+    }
+
+    /// Whether space is tight, and something may have been deleted or set free since its last pass.
+    fn wants_pass(&self) -> bool {
+        let (earliest, covered) = self.next_pass;
+        self.disk.is_tight()
+            && self.clock.monotonic() >= earliest
+            && covered != Some(self.engine.stats().ingests)
+    }
+
+    /// A pass that is running begins again, and keeps its waiters.
+    fn begin_pass(&mut self, mut waiters: Vec<Waiter>) {
+        match self.pass.take() {
+            Some(running) => waiters.extend(running.waiters),
+            None => self
+                .statistics
+                .before_compaction(CompactionGoal::Everything),
+        }
+        let (now, ingests) = (self.clock.monotonic(), self.engine.stats().ingests);
+        self.engine.schedule_rewrite();
+        self.paused_until = Duration::ZERO;
+        self.pass = Some(Pass {
+            waiters,
+            began: now,
+            ingests,
+            last_step: now,
+            failures: 0,
+        });
+    }
+
+    /// Ends the pass if a step has shown it to be complete or hopeless.
+    fn follow_pass(&mut self, step: &Result<Progress, backend::Error>) {
+        let Some(mut pass) = self.pass.take() else {
+            return;
+        };
+        let now = self.clock.monotonic();
+        let left_bytes = self.engine.rewrite_backlog_bytes().unwrap_or(0);
+        match step {
+            Ok(Progress::Worked { .. }) => (pass.last_step, pass.failures) = (now, 0),
+            Ok(Progress::Idle) => {}
+            Err(_) => pass.failures += 1,
+        }
+        let done = match step {
+            Ok(Progress::Idle) if left_bytes == 0 => Ok(()),
+            Ok(Progress::Idle) if now >= pass.last_step + PASS_PATIENCE => Err(format!(
+                "there is too little free space to rewrite {} MiB of data files, or snapshots hold them; free some space, or clear \
+                 snapshots",
+                left_bytes.div_ceil(1 << 20)
+            )),
+            Err(error) if pass.failures >= PASS_FAILURES_MAX => Err(error.to_string()),
+            Ok(_) | Err(_) => {
+                self.pass = Some(pass);
+                return;
+            }
+        };
+        self.statistics.after_major_compaction(done.is_ok());
+        // Passes take at most half of the time.
+        let pause = now.saturating_sub(pass.began).max(RETRY);
+        self.next_pass = (now + pause, done.is_ok().then_some(pass.ingests));
+        answer(pass.waiters, &done);
+    }
+
+    /// Nothing wakes this thread when other programs, readers or snapshots give space back.
+    fn idle(&self) -> LoopPoll {
+        let is_waiting = || {
+            self.engine.stats().pending_discards > 0 || self.engine.compaction_backlog_bytes() > 0
+        };
+        if self.pass.is_some() || self.disk.state() != DiskState::Ok {
+            LoopPoll::IdleFor(SHORT_TICK)
+        } else if self.disk.has_reserve() && is_waiting() {
+            LoopPoll::IdleFor(RETRY)
+        } else {
+            LoopPoll::Idle
+        }
+    }
+}
+
+fn answer(waiters: Vec<Waiter>, done: &Result<(), String>) {
+    for one in waiters {
+        // The caller may have gone; the work is done all the same.
+        let _ = one.send(done.clone().map_err(|why| StorageError::Compaction { why }));
     }
 }
 
@@ -123,19 +258,20 @@ impl Loop for CompactorLoop {
         }
         let requests = self.requests.lock().as_mut().map(std::mem::take);
         if let Some(requests) = requests.filter(|requests| !requests.is_empty()) {
-            let done = self
-                .compact(CompactionGoal::Everything)
-                .map_err(|error| error.to_string());
-            for one in requests {
-                // The caller may have gone; the work is done all the same.
-                let _ = one.send(match &done {
-                    Ok(_) => Ok(()),
-                    Err(why) => Err(StorageError::Compaction { why: why.clone() }),
-                });
+            if self.pass.is_some() || self.needs_pass() {
+                self.begin_pass(requests);
+            } else {
+                let done = self.compact(CompactionGoal::Everything);
+                answer(requests, &done.map(drop).map_err(|error| error.to_string()));
             }
             return LoopPoll::Again;
         }
-        if self.log.is_paused() && !self.backlog.delays_writes() {
+        let is_awaited = self
+            .pass
+            .as_ref()
+            .is_some_and(|pass| !pass.waiters.is_empty());
+        let is_needed = is_awaited || self.backlog.delays_writes() || self.disk.is_full();
+        if self.log.is_paused() && !is_needed {
             return LoopPoll::Idle;
         }
         let pause = self.paused_until.saturating_sub(self.clock.monotonic());
@@ -143,18 +279,25 @@ impl Loop for CompactorLoop {
             return LoopPoll::IdleFor(pause);
         }
         // Delayed writes must not wait for a major compaction.
-        let goal = if self.backlog.delays_writes() {
+        let mut goal = if self.backlog.delays_writes() || self.pass.is_some() {
             CompactionGoal::Due
         } else {
             self.statistics.compaction_goal()
         };
-        match self.compact(goal) {
+        let is_major = goal == CompactionGoal::Everything;
+        if self.pass.is_none() && (is_major || self.wants_pass()) && self.needs_pass() {
+            self.begin_pass(Vec::new());
+            goal = CompactionGoal::Due;
+        }
+        let step = self.compact(goal);
+        self.follow_pass(&step);
+        match step {
             Ok(progress) => {
                 if self.last_error.clear() {
                     tracing::info!("compaction recovered");
                 }
                 match progress {
-                    Progress::Idle => LoopPoll::Idle,
+                    Progress::Idle => self.idle(),
                     Progress::Worked { .. } => LoopPoll::Again,
                 }
             }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::Duration;
 
-use backend::{CompactionGoal, Engine, Progress};
+use backend::{CompactionGoal, DiskBudget, Engine, Progress};
 use cql_types::{Seconds, Space, Uuid, timeuuid_from};
 use node_env::NodeClock;
 use parking_lot::Mutex;
@@ -71,6 +71,7 @@ impl CompactionLog {
         &self,
         engine: &dyn Engine,
         goal: CompactionGoal,
+        budget: Option<&dyn DiskBudget>,
         clock: &NodeClock,
     ) -> Result<Progress, backend::Error> {
         let major_input = (goal == CompactionGoal::Everything).then(|| engine.stats());
@@ -83,7 +84,10 @@ impl CompactionLog {
         state.spaces.clear();
         drop(state);
 
-        let progress = engine.compact(goal);
+        let progress = match (goal, budget) {
+            (CompactionGoal::Due, Some(budget)) => engine.compact_within(budget),
+            (CompactionGoal::Due, None) | (CompactionGoal::Everything, _) => engine.compact(goal),
+        };
 
         let mut state = self.state.lock();
         state.running = None;

@@ -25,6 +25,7 @@ use node_env::{FileError, FileErrorKind, Files, Rng, SyncPoint};
 use crate::commitlog::LogId;
 use crate::commitlog::segment::{HEADER, SegmentHeader};
 use crate::directory_id::DirectoryId;
+use crate::disk::LOG_RESERVE_FILE;
 use crate::error::StorageError;
 use crate::options::StorageOptions;
 
@@ -314,8 +315,8 @@ fn foreign_entry(
         Err(error) => return Err(error.into()),
     };
     let is_foreign = |name: &str| {
-        let ours =
-            [LOCK_FILE, FORMAT_FILE, NEW_FORMAT_FILE].contains(&name) || folder.join(name) == logs;
+        let ours = [LOCK_FILE, FORMAT_FILE, NEW_FORMAT_FILE, LOG_RESERVE_FILE].contains(&name)
+            || folder.join(name) == logs;
         // An empty file system has the second; hidden files belong to tools that look after folders.
         !ours && name != "lost+found" && !name.starts_with('.')
     };

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use cql_mutation::DecodeError;
+use cql_schema::Table;
 use cql_types::Space;
 use node_env::FileError;
 use node_env::spawn::OffloadError;
@@ -34,6 +35,29 @@ pub enum WriteError {
         /// The most that may wait.
         limit_bytes: u64,
     },
+    /// The disk is full; nothing was written. Writes go on by themselves when there is space again.
+    #[error(fmt = disk_full)]
+    DiskFull {
+        /// The directory on that disk.
+        directory: PathBuf,
+        /// Whether writes that only delete are still accepted.
+        accepts_deletes: bool,
+    },
+}
+
+#[expect(clippy::ptr_arg, reason = "`thiserror` passes the fields by reference")]
+fn disk_full(
+    directory: &PathBuf,
+    accepts_deletes: &bool,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    let deletes = if *accepts_deletes { "DELETE, " } else { "" };
+    write!(
+        f,
+        "the disk of {} is full; writes resume when there is space again; {deletes}DROP, TRUNCATE and \
+         `nodetool clearsnapshot` still work",
+        directory.display()
+    )
 }
 
 impl WriteError {
@@ -46,7 +70,8 @@ impl WriteError {
                 LogError::TooLarge { .. } | LogError::NoSpace { .. } | LogError::Stopped { .. },
             )
             | Self::NotForData { .. }
-            | Self::Overloaded { .. } => false,
+            | Self::Overloaded { .. }
+            | Self::DiskFull { .. } => false,
         }
     }
 }
@@ -147,6 +172,17 @@ pub enum StorageError {
         /// The engine's words.
         why: String,
     },
+    /// Flushes keep failing. They are retried, and the rows are safe in the commit log.
+    #[error("flushes to {} keep failing: {why}", .directory.display())]
+    Flush {
+        /// The data directory.
+        directory: PathBuf,
+        /// The error of the last attempt.
+        why: String,
+    },
+    /// Rows of a stream, a repair or a restore were refused; nothing was written.
+    #[error(transparent)]
+    Refused(WriteError),
     /// Something did not end in time. Nothing is lost: the next start replays what was not flushed.
     #[error(
         "timed out waiting for {what}; nothing is lost, the next start replays what is not flushed"
@@ -175,6 +211,15 @@ impl StorageError {
         }
     }
 
+    /// Names the table whose read has met damage.
+    #[cold]
+    pub(crate) fn in_table(mut self, table: &Table) -> Self {
+        if let Self::Engine(backend::Error::Corrupt { what }) = &mut self {
+            *what = format!("table {}.{}: {what}", table.keyspace, table.name);
+        }
+        self
+    }
+
     /// Whether stored bytes are damaged: another read would find the same damage.
     pub(crate) fn is_damage(&self) -> bool {
         matches!(
@@ -199,6 +244,7 @@ impl StorageError {
         match self {
             Self::Engine(error) => error.is_no_space(),
             Self::File(error) => error.is_full(),
+            Self::Refused(error) => matches!(error, WriteError::DiskFull { .. }),
             Self::Replay(_)
             | Self::Corrupt { .. }
             | Self::Foreign { .. }
@@ -212,6 +258,7 @@ impl StorageError {
             | Self::RowOutgrowsPage
             | Self::Offload(_)
             | Self::Compaction { .. }
+            | Self::Flush { .. }
             | Self::Timeout { .. }
             | Self::Stopped
             | Self::NoMoreSpaces => false,

@@ -52,6 +52,7 @@ use crate::commitlog::{LogPosition, SharedLog};
 use crate::compression::catalog::CompressionCatalog;
 use crate::cpu_priority::CpuPriority;
 use crate::directories::FormatUpgrade;
+use crate::disk::DiskSpace;
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
 use crate::layout::metadata_keys::MetadataKey;
@@ -119,6 +120,7 @@ pub(crate) struct FlushContext {
     pub(crate) counters: Arc<NodeCounters>,
     /// Compaction is due after every ingest.
     pub(crate) compactor: Waker,
+    pub(crate) disk: Arc<DiskSpace>,
     /// The largest assigned write time that is stored.
     pub(crate) assigned: WriteTime,
     pub(crate) local_log: LocalLog,

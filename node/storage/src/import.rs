@@ -66,6 +66,9 @@ impl ImportBatch {
     }
 
     pub(crate) async fn install(self, node: &Node) -> Result<(), StorageError> {
+        if !self.memtable.is_empty() || !self.copies.is_empty() {
+            node.disk.check_write(true).map_err(StorageError::Refused)?;
+        }
         // The deletions first: a replica that is being rebuilt is read meanwhile.
         flush(node, self.memtable).await?;
         for rows in self.copies {

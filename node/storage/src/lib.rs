@@ -20,6 +20,7 @@
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `index` | attached indexes: postings, their marks, and the search for candidates |
@@ -53,6 +54,7 @@ mod compression;
 mod cpu_priority;
 mod directories;
 mod directory_id;
+mod disk;
 mod error;
 mod estimate;
 mod expiry;
@@ -94,6 +96,7 @@ pub use compression::codec::fuzz_compression;
 pub use compression::engine::with_decompression;
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
+pub use disk::{DiskSpace, DiskState, DiskStatus, Reserve};
 pub use error::{StorageError, WriteError};
 pub use estimate::{Estimate, Sample};
 pub use export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};

@@ -22,6 +22,7 @@ use crate::compression::engine::CompressingEngine;
 use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
 use crate::directory_id::DirectoryId;
+use crate::disk::{DiskSpace, watcher};
 use crate::error::StorageError;
 use crate::flush::{
     FlushContext, FlushLoop, FlushWorker, LocalLog, MetadataChange, TombstoneGcState,
@@ -69,6 +70,8 @@ pub(crate) struct Node {
     pub(crate) statistics: Arc<Statistics>,
     statistics_worker: LoopHandle,
     pub(crate) segments: SegmentAllocator,
+    pub(crate) disk: Arc<DiskSpace>,
+    disk_watcher: Option<LoopHandle>,
     /// The identity of the directories.
     directory: DirectoryId,
     /// Of the directories.
@@ -107,6 +110,7 @@ impl Node {
         if !factory.capabilities().contains(&Capability::Persistent) {
             forget_logs(env, &options, factory.name())?;
         }
+        let disk = DiskSpace::open(env, &options);
         let hooks = Arc::new(CompactionFilter::default());
         let engine = open_engine(factory, &options, &hooks)?;
         let compression = Arc::clone(&hooks.compression);
@@ -132,7 +136,7 @@ impl Node {
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
         };
-        let compactor = start_compactions(env, &hooks, &engine, filter);
+        let compactor = start_compactions(env, &hooks, &engine, &disk, filter);
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
         let row_cache = Arc::new(RowCache::new(options.memtable_bytes, rng.next_u64()));
@@ -152,19 +156,16 @@ impl Node {
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             compactor: compactor.thread().waker(),
+            disk: Arc::clone(&disk),
             assigned: found.assigned,
             part_bytes: options.part_bytes,
             bugs: env.bugs,
             tombstone_gc: TombstoneGcState::default(),
         };
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
-        let (body, flush_worker) = FlushLoop::new(context);
-        // The name of the thread seeds its delays in simulations: another one would change what recorded seeds replay.
-        // Writes wait for flushes when memory is short, and schema changes for numbers of spaces.
-        let flush_loop = env
-            .spawn
-            .dedicated("merger", Priority::Foreground, Box::new(body));
-        let flush_worker = flush_worker(flush_loop.waker());
+        let (flush_loop, flush_worker) = start_flushes(env, context);
+        let actions = disk_actions(&statistics, &flush_worker, &compactor);
+        let disk_watcher = watcher::start(env, &disk, &engine, actions);
         Ok(Self {
             env: env.clone(),
             table_activity: TableActivity::default(),
@@ -184,7 +185,9 @@ impl Node {
             compactor,
             statistics,
             statistics_worker,
-            segments: SegmentAllocator::start(env),
+            segments: SegmentAllocator::start(env, &disk),
+            disk,
+            disk_watcher,
             directory: id,
             locks: Mutex::new(locks),
             generation: logs.generation,
@@ -197,14 +200,14 @@ impl Node {
     }
 
     /// The loops that serve the whole node, in the order in which they end.
-    pub(crate) fn workers(&self) -> [&LoopHandle; 4] {
-        [
+    pub(crate) fn workers(&self) -> impl Iterator<Item = &LoopHandle> {
+        self.disk_watcher.iter().chain([
             self.segments.thread(),
             &self.flush_loop,
             // Before the compactor, which may outlast the deadline.
             &self.statistics_worker,
             self.compactor.thread(),
-        ]
+        ])
     }
 
     /// Lets another process use the directories.
@@ -369,10 +372,35 @@ impl Node {
     }
 }
 
+fn start_flushes(env: &Env, context: FlushContext) -> (LoopHandle, FlushWorker) {
+    let (body, flush_worker) = FlushLoop::new(context);
+    // The name of the thread seeds its delays in simulations: another one would change what recorded seeds replay.
+    // Writes wait for flushes when memory is short, and schema changes for numbers of spaces.
+    let flush_loop = env
+        .spawn
+        .dedicated("merger", Priority::Foreground, Box::new(body));
+    let flush_worker = flush_worker(flush_loop.waker());
+    (flush_loop, flush_worker)
+}
+
+fn disk_actions(
+    statistics: &Arc<Statistics>,
+    flush_worker: &FlushWorker,
+    compactor: &Compactor,
+) -> watcher::Actions {
+    let (statistics, flush_worker) = (Arc::clone(statistics), flush_worker.clone());
+    watcher::Actions {
+        flush: Box::new(move || statistics.flush_wanted.notify_waiters()),
+        probe: Box::new(move || flush_worker.probe()),
+        compactor: compactor.thread().waker(),
+    }
+}
+
 fn start_compactions(
     env: &Env,
     hooks: &CompactionFilter,
     engine: &Arc<dyn Engine>,
+    disk: &Arc<DiskSpace>,
     filter: FilterContext,
 ) -> Compactor {
     hooks.set(filter.clone());
@@ -381,6 +409,7 @@ fn start_compactions(
         env,
         log,
         engine,
+        Arc::clone(disk),
         filter.statistics,
         filter.backlog,
         filter.counters,

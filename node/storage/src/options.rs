@@ -6,6 +6,7 @@ use cql_mutation::PART_BYTES;
 use cql_types::length_usize;
 
 use crate::commitlog::{LogId, LogOptions, SyncMode};
+use crate::disk::Reserve;
 
 /// Length of a segment of the local store's log: half of it takes any group 0 change twice, as an entry and as what it does.
 /// A constant, so that what one node agrees to can be written by all.
@@ -30,6 +31,8 @@ pub struct StorageOptions {
     pub local_segment_bytes: u64,
     /// About how long the parts of large rows are; less than [`PART_BYTES`] in simulations only.
     pub part_bytes: usize,
+    /// The disk space that is kept for getting out of a full disk.
+    pub reserve: Reserve,
     /// Logs of earlier runs that are replayed although acknowledged writes are missing in them. Their files stay, under
     /// names that end in `.damaged`.
     pub start_without: Vec<LogId>,
@@ -49,6 +52,7 @@ impl StorageOptions {
             log: LogOptions::default(),
             local_segment_bytes: LOCAL_SEGMENT_BYTES,
             part_bytes: PART_BYTES,
+            reserve: Reserve::Off,
             start_without: Vec::new(),
         }
     }

@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Error, FilterMemory, Health,
-    Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
+    FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot,
+    Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 
@@ -78,6 +79,19 @@ impl Engine for PanicSafeEngine {
 
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         catch_panic(|| self.0.compact(goal))
+    }
+
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        catch_panic(|| self.0.compact_within(budget))
+    }
+
+    fn schedule_rewrite(&self) {
+        // The hook has logged a panic, and nothing is scheduled.
+        let _ = catch_unwind(AssertUnwindSafe(|| self.0.schedule_rewrite()));
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        catch_panic(|| Ok(self.0.rewrite_backlog_bytes())).ok()?
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {

@@ -155,6 +155,20 @@ impl RepairStorage {
         Ok(())
     }
 
+    /// Ends the losses in dead ranges, which nobody reads any more. Blocks.
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn release_dead(&self) -> Result<(), StorageError> {
+        for range in self.0.spaces.rules().dead_ranges() {
+            let is_within = |lost: &LostRange| lost.within(range).is_some();
+            while let Some(lost) = self.lost_ranges().into_iter().find(is_within) {
+                self.mark_restored(&lost, range)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Lets reads of a part of a lost range succeed again. Blocks.
     ///
     /// # Errors

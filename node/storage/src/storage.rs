@@ -12,6 +12,7 @@ use node_env::{Deadline, Env, Metric, metrics};
 
 use crate::commitlog::LogId;
 use crate::compaction_log::CompactionLog;
+use crate::disk::DiskSpace;
 use crate::error::StorageError;
 use crate::estimate::{Sample, disk_bytes, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
@@ -274,7 +275,7 @@ impl Storage {
     /// As [`Storage::import`].
     ///
     /// # Errors
-    /// The engine's; then some of it may be visible, and giving it again is right.
+    /// The engine's; then some of it may be visible, and giving it again is right. [`StorageError::Refused`] by a full node.
     ///
     /// # Cancel safety
     /// Safe; the rows may or may not come in.
@@ -313,6 +314,12 @@ impl Storage {
     #[must_use]
     pub fn data_directory(&self) -> &std::path::Path {
         &self.node.options.directory
+    }
+
+    /// The free space of the node's disks, and its reserve.
+    #[must_use]
+    pub fn disk(&self) -> &DiskSpace {
+        &self.node.disk
     }
 
     /// The bytes that memtables may take on this node.
@@ -361,7 +368,14 @@ impl Storage {
     /// The metrics of the storage that all shards share.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
+        let disk = self.node.disk.status();
         let pending = metrics! {
+            /// Bytes that can still be written before the node rejects writes for a full disk.
+            Gauge "messina_disk_writable_bytes" = disk.writable_bytes,
+            /// Bytes that the reserve files hold for getting out of a full disk.
+            Gauge "messina_disk_reserve_bytes" = disk.reserved_bytes,
+            /// 1 while the node rejects writes because a disk is full.
+            Gauge "messina_disk_full" = self.node.disk.is_full(),
             /// Bytes of data files that wait for compaction.
             Gauge "messina_compaction_backlog_bytes" = self.compaction_backlog_bytes(),
             /// Bytes in the row cache.
@@ -416,7 +430,8 @@ impl Storage {
     }
 
     /// Rewrites everything that is stored, so that what is dead gives back its disk space. One such compaction runs at a
-    /// time, on the thread of compactions; a caller that asks meanwhile waits for the next.
+    /// time, on the thread of compactions; a caller that asks meanwhile waits for the next. Without room for a second copy,
+    /// it goes file by file.
     ///
     /// # Errors
     /// [`StorageError::Compaction`]; [`StorageError::Stopped`] when the node is going down.

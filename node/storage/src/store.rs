@@ -39,6 +39,7 @@ use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
 use crate::cpu_priority::Urgency;
+use crate::disk::DiskSpace;
 use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
@@ -147,6 +148,8 @@ impl ShardStore {
             to_sync: Notify::new(),
             to_flush: Notify::new(),
             was_flushed: Notify::new(),
+            keeps_failing: Notify::new(),
+            flush_error: RefCell::default(),
             counters: ShardCounters::default(),
             activity: node.table_activity.add_shard(),
             log_counters,
@@ -237,6 +240,22 @@ impl ShardStore {
             Ok(result) => Ok(result?),
             Err(_) => Ok(self.shard.log.check_space(bytes)?),
         }
+    }
+
+    /// The free space of the node's disks. [`ShardStore::apply`] does not look at it: its caller knows what a write is for.
+    #[must_use]
+    #[inline]
+    pub fn disk(&self) -> &DiskSpace {
+        &self.shard.node.disk
+    }
+
+    /// As [`DiskSpace::check_write`], and counts a refusal.
+    ///
+    /// # Errors
+    /// [`WriteError::DiskFull`].
+    pub fn check_disk(&self, adds_data: bool) -> Result<(), WriteError> {
+        let checked = self.disk().check_write(adds_data);
+        checked.inspect_err(|_| self.shard.counters.rejected.add(1))
     }
 
     /// Whether the log has room for a batch of so many bytes.
@@ -353,6 +372,7 @@ impl ShardStore {
                 .add(output.result.stats.rows_scanned);
         } else {
             shard.activity.cancel(Operation::Read, &mut timer);
+            return output.map_err(|error| error.in_table(table));
         }
         output
     }
@@ -450,7 +470,11 @@ impl ShardStore {
                 number: round,
                 candidates,
             };
-            let (end, position) = self.shard.read_round(next, &mut needs_disk).await?;
+            let (end, position) = self
+                .shard
+                .read_round(next, &mut needs_disk)
+                .await
+                .map_err(|error| error.in_table(table))?;
             let ScanOutput {
                 mut result,
                 mut again,
@@ -519,7 +543,10 @@ impl ShardStore {
             // It skips no row for an index: another replica may have the cell that matches.
             candidates: None,
         };
-        self.shard.read_round(round, &mut false).await
+        self.shard
+            .read_round(round, &mut false)
+            .await
+            .map_err(|error| error.in_table(table))
     }
 
     /// The engine's words when its last flush or compaction has failed, most often that the disk is full.
@@ -534,11 +561,17 @@ impl ShardStore {
     /// Seals the memtable and waits until everything written so far is in the engine.
     ///
     /// # Errors
+    /// [`StorageError::Flush`] when flushes have failed for some seconds; they are retried all the same.
     /// [`StorageError::Stopped`] when the store fails to flush and the node is going down.
     ///
     /// # Cancel safety
     /// Safe; the flush goes on.
     pub async fn flush(&self) -> Result<(), StorageError> {
+        self.shard.unless_flushes_fail(self.flush_all()).await
+    }
+
+    /// Outlasts any number of failed flushes.
+    async fn flush_all(&self) -> Result<(), StorageError> {
         self.shard.seal();
         let target = self
             .shard
@@ -581,7 +614,7 @@ impl ShardStore {
     /// # Cancel safety
     /// Safe to call again.
     pub async fn close(&self, deadline: Deadline) -> Result<(), StorageError> {
-        let flushed = match deadline.run(self.flush()).await {
+        let flushed = match deadline.run(self.flush_all()).await {
             Ok(flushed) => flushed,
             Err(_) => Err(StorageError::Timeout {
                 what: "a flush".to_owned(),

@@ -80,6 +80,11 @@ impl File for RealFile {
             .set_len(len)
             .map_err(failed(FileOperation::Resize, &self.path))
     }
+
+    fn allocate(&self, len: u64) -> Result<(), FileError> {
+        rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, len)
+            .map_err(|error| FileError::os(FileOperation::Resize, &self.path, &error.into()))
+    }
 }
 
 impl RealFile {

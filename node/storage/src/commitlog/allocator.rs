@@ -11,9 +11,16 @@ use parking_lot::Mutex;
 use super::segment::SegmentHeader;
 use super::state::{Segment, SharedLog, path};
 use super::{LogLocation, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
+use crate::disk::DiskSpace;
 
 /// After the operating system refused a segment.
 const RETRY: Duration = Duration::from_millis(500);
+
+/// A segment has its full length only while so many of that length are free.
+const FREE_SEGMENTS_MIN: u64 = 4;
+
+/// One that is borrowed from the reserve is this part of a short one.
+const BORROWED_SHARE: u64 = 4;
 
 type Logs = Arc<Mutex<Vec<Weak<SharedLog>>>>;
 
@@ -24,10 +31,11 @@ pub(crate) struct SegmentAllocator {
 }
 
 impl SegmentAllocator {
-    pub(crate) fn start(env: &Env) -> Self {
+    pub(crate) fn start(env: &Env, disk: &Arc<DiskSpace>) -> Self {
         let logs = Logs::default();
         let body = AllocatorLoop {
             logs: Arc::clone(&logs),
+            disk: disk.has_reserve().then(|| Arc::clone(disk)),
             state: AllocationState::Healthy,
         };
         Self {
@@ -67,6 +75,8 @@ enum AllocationState {
 
 struct AllocatorLoop {
     logs: Logs,
+    /// `None` without a reserve.
+    disk: Option<Arc<DiskSpace>>,
     state: AllocationState,
 }
 
@@ -115,7 +125,7 @@ impl Loop for AllocatorLoop {
         let mut status = AllocationState::Healthy;
         let mut allocation_error = None;
         for log in logs {
-            if let Err(error) = log.allocate() {
+            if let Err(error) = log.allocate(self.disk.as_deref()) {
                 status = if status == AllocationState::Exhausted || log.is_full() {
                     AllocationState::Exhausted
                 } else {
@@ -137,11 +147,11 @@ impl SharedLog {
     ///
     /// # Errors
     /// [`FileErrorKind::Full`] when there is no space: call again when some came back; others: try again later.
-    pub(super) fn allocate(&self) -> Result<(), FileError> {
+    pub(super) fn allocate(&self, disk: Option<&DiskSpace>) -> Result<(), FileError> {
         // One at a time, so that numbers come in order.
         let _allocating = self.allocating.lock();
         loop {
-            let (free, length, number, salt) = {
+            let (free, length, length_min, number, salt) = {
                 let state = &mut *self.lock();
                 let Some(length) = state.missing(&self.options) else {
                     break;
@@ -151,7 +161,11 @@ impl SharedLog {
                 let free = free.map(|at| state.free.swap_remove(at));
                 let number = state.next_number;
                 state.next_number += 1;
-                (free, length, number, state.salt())
+                (free, length, state.length_min(), number, state.salt())
+            };
+            let length = match disk {
+                Some(disk) if free.is_none() => self.affordable(disk, length, length_min),
+                Some(_) | None => length,
             };
             let made = match free {
                 Some(free) => recycle(&self.location, &free, number, salt).inspect(|segment| {
@@ -175,24 +189,42 @@ impl SharedLog {
             self.space_changed.notify_waiters();
             made?;
         }
-        self.remove_free()
+        // A full node needs their space more.
+        let is_full = disk.is_some_and(DiskSpace::is_full);
+        self.remove_free(if is_full { 0 } else { self.options.spares })
+    }
+
+    /// Shortens a new segment when space is short, down to `length_min`, and borrows for it when there is none.
+    fn affordable(&self, disk: &DiskSpace, length: u64, length_min: u64) -> u64 {
+        let (files, directory) = (&self.location.files, &self.location.directory);
+        let free_bytes = files.available_space(directory).unwrap_or(u64::MAX);
+        let fits = |length: &u64| length.saturating_mul(FREE_SEGMENTS_MIN) <= free_bytes;
+        let short = self.options.first_segment_bytes;
+        let whole = Some(length).filter(|_| !disk.is_full());
+        let mut lengths = whole.into_iter().chain([short.max(length_min)]);
+        lengths.find(fits).unwrap_or_else(|| {
+            let length = (short / BORROWED_SHARE).max(length_min);
+            // Twice, for what the file system takes besides.
+            disk.make_room_for_log(length.saturating_mul(2));
+            length
+        })
     }
 
     /// Makes segments in reserve, on the thread of the log: a write has failed, and what it wrote needs another place.
     pub(super) fn allocate_spares(&self) -> Result<(), FileError> {
         self.lock().wants_spares = true;
-        self.allocate()
+        self.allocate(None)
     }
 
-    /// Keeps as many free segments as there are spares, to be used again, and removes the others.
-    fn remove_free(&self) -> Result<(), FileError> {
+    /// Keeps so many free segments, to be used again, and removes the others.
+    fn remove_free(&self, kept: usize) -> Result<(), FileError> {
         loop {
             let free = {
                 let free = &mut self.lock().free;
                 let odd = free
                     .iter()
                     .position(|one| one.length != self.options.segment_bytes);
-                match odd.or(free.len().checked_sub(self.options.spares + 1)) {
+                match odd.or(free.len().checked_sub(kept + 1)) {
                     Some(at) => free.swap_remove(at),
                     None => return Ok(()),
                 }

@@ -503,6 +503,11 @@ impl State {
         wants_spare.then_some(options.segment_bytes)
     }
 
+    /// The shortest segment that takes the largest frame that waits.
+    pub(super) const fn length_min(&self) -> u64 {
+        HEADER as u64 + self.requested as u64
+    }
+
     /// Opens a segment; what was open takes no more frames. `last` is the sequence before its first frame.
     fn open(&mut self, segment: Arc<Segment>, last: u64) {
         let full = self.current.replace(Open::new(segment));

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, Error, FilterMemory,
-    Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats,
-    VerifyReport, Visitor,
+    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry, Error,
+    FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot,
+    Stats, VerifyReport, Visitor,
 };
 use cql_types::Space;
 
@@ -111,6 +111,18 @@ impl Engine for CompressingEngine {
 
     fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         self.engine.compact(goal)
+    }
+
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.engine.compact_within(budget)
+    }
+
+    fn schedule_rewrite(&self) {
+        self.engine.schedule_rewrite();
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        self.engine.rewrite_backlog_bytes()
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {

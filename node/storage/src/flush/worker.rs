@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use node_env::{Loop, LoopPoll, Phase, Stopwatch, Waker, injected_bug};
 use parking_lot::Mutex;
@@ -23,6 +24,9 @@ use crate::memtable::Memtable;
 /// Jobs that may wait. Each shard has one flush here and a node at most 256 shards, so that a flush always finds a place;
 /// schema changes and imports beyond it wait outside.
 const JOBS_MAX: usize = 1_024;
+
+/// How often an index build looks whether a full disk has space again.
+const DISK_WAIT: Duration = Duration::from_secs(1);
 
 /// Work for the flush worker. It is begun only when its turn comes.
 enum Job {
@@ -100,6 +104,21 @@ impl FlushWorker {
         self.run(Job::TrainDictionary).await
     }
 
+    /// Has something small written, without waiting for it. Does nothing if the queue is full, since other writes come then.
+    pub(crate) fn probe(&self) {
+        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+            return;
+        };
+        let done = Completion {
+            sender: oneshot::channel().0,
+            _permit: permit,
+        };
+        // Every change includes the position of the local store's log.
+        let job = Job::Store(MetadataChange::new([]));
+        self.queue.lock().jobs.push_back((job, done));
+        self.waker.wake();
+    }
+
     /// The catalog of indexes or of compression has changed.
     pub(crate) fn wake(&self) {
         self.waker.wake();
@@ -132,6 +151,8 @@ pub(crate) struct FlushLoop {
     /// **The exclusiveness of the flush worker**: no job begins while so many are in progress.
     slots: usize,
     job_age: Stopwatch,
+    /// The last job failed for lack of disk space.
+    has_run_out: bool,
     /// Merges when no job does.
     tombstone_gc: TombstoneGc,
     /// Merges when neither does.
@@ -156,6 +177,7 @@ impl FlushLoop {
             active: VecDeque::new(),
             slots,
             job_age: Stopwatch::start(),
+            has_run_out: false,
         };
         (body, move |waker| FlushWorker {
             queue: shared,
@@ -171,8 +193,29 @@ impl FlushLoop {
             + usize::from(self.index_builder.is_merging())
     }
 
+    /// Takes a job, and makes room for it on the disk.
+    fn next_job(&mut self) -> Option<(Job, Completion)> {
+        let (job, done) = self.queue.lock().jobs.pop_front()?;
+        let bytes = match &job {
+            Job::Flush(memtable) => memtable.bytes() as u64,
+            // Imports are refused before the node is full.
+            Job::Copy(..)
+            | Job::Store(_)
+            | Job::EraseOutdated(_)
+            | Job::TrainDictionary
+            | Job::TombstoneGc => 0,
+        };
+        if std::mem::take(&mut self.has_run_out) {
+            self.context.disk.make_more_room(bytes);
+        } else {
+            self.context.disk.make_room(bytes);
+        }
+        Some((job, done))
+    }
+
     fn begin_jobs(&mut self, phase: Phase) {
-        if self.in_flight() == 0 && phase == Phase::Running && self.index_builder.is_starved() {
+        let may_build = phase == Phase::Running && !self.context.disk.is_full();
+        if self.in_flight() == 0 && may_build && self.index_builder.is_starved() {
             self.index_builder.begin(&mut self.context);
         }
         let is_free = self.in_flight() == 0;
@@ -181,7 +224,7 @@ impl FlushLoop {
             return;
         }
         while self.in_flight() < self.slots
-            && let Some((job, done)) = self.queue.lock().jobs.pop_front()
+            && let Some((job, done)) = self.next_job()
         {
             let job: Box<dyn FlushJob> = match job {
                 Job::Flush(memtable) => Box::new(MemtableFlush::new(memtable, &self.context)),
@@ -235,6 +278,9 @@ impl FlushLoop {
             LoopPoll::IdleFor(sleep) => sleep,
             busy => return busy,
         };
+        if self.context.disk.is_full() {
+            return LoopPoll::IdleFor(sleep.min(DISK_WAIT));
+        }
         match self.index_builder.begin(&mut self.context) {
             _ if self.index_builder.is_merging() => LoopPoll::Again,
             wait => LoopPoll::IdleFor(wait.map_or(sleep, |wait| wait.min(sleep))),
@@ -263,7 +309,13 @@ impl Loop for FlushLoop {
                     self.context.cpu_priority.reset();
                     done.complete(Ok(()));
                 }
-                Err(error) => done.complete(Err(error)),
+                Err(error) => {
+                    if error.is_no_space() {
+                        self.has_run_out = true;
+                        self.context.disk.engine_ran_out();
+                    }
+                    done.complete(Err(error));
+                }
             },
             (None, Phase::Running) if has_trained => {}
             (None, Phase::Running) => return self.poll_background(),

@@ -146,6 +146,14 @@ impl Statistics {
         }
     }
 
+    /// As [`Statistics::after_compaction`], for a major one that has taken many steps.
+    pub(crate) fn after_major_compaction(&self, has_succeeded: bool) {
+        self.reclaimer
+            .lock()
+            .end_compaction(has_succeeded, self.clock.monotonic());
+        self.wake_worker();
+    }
+
     pub(crate) fn after_compaction(&self, outcome: &Result<Progress, backend::Error>) {
         self.reclaimer
             .lock()

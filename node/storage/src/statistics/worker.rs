@@ -63,6 +63,7 @@ pub(crate) struct StatisticsWorker {
     next_expiry_check: Duration,
     wakes_compactor_until: Duration,
     reclaimed_filter_bytes: u64,
+    has_reserve: bool,
     lacks_space: bool,
     flush_rate: FlushRate,
     measure_error: LastError,
@@ -86,6 +87,7 @@ impl StatisticsWorker {
             next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
             reclaimed_filter_bytes: 0,
+            has_reserve: context.disk.has_reserve(),
             lacks_space: false,
             flush_rate: FlushRate::default(),
             measure_error: LastError::default(),
@@ -197,7 +199,10 @@ impl StatisticsWorker {
             }
             // A compaction that fills the disk makes the node reject writes.
             let needed_bytes = output.map_or(0, |bytes| bytes + bytes / 2);
-            let lacks_space = available.is_ok_and(|bytes| bytes < needed_bytes);
+            let goes_file_by_file =
+                self.has_reserve && self.engine.rewrite_backlog_bytes().is_some();
+            let lacks_space =
+                !goes_file_by_file && available.is_ok_and(|bytes| bytes < needed_bytes);
             if lacks_space && !self.lacks_space {
                 tracing::warn!(
                     needed_bytes,

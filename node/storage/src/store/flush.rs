@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Health;
+use node_env::Deadline;
 
 use super::shard::{Sealed, Shard};
 use crate::error::StorageError;
@@ -15,10 +16,14 @@ use crate::memtable::Origin;
 /// After a failed flush.
 const RETRY: Duration = Duration::from_millis(500);
 
+/// When flushes have failed for so long, those who wait for one get its error. Shorter trouble heals by itself, such as a disk that
+/// had to borrow from the reserve.
+const PATIENCE: Duration = Duration::from_secs(5);
+
 impl Shard {
     /// Flushes sealed memtables, oldest first, one at a time.
     pub(super) async fn flush_sealed(self: Rc<Self>) {
-        let mut last_error = LastError::default();
+        let (mut last_error, mut patience) = (LastError::default(), None);
         loop {
             let oldest = self.sealed.borrow().front().cloned();
             let Some(oldest) = oldest else {
@@ -35,6 +40,7 @@ impl Shard {
                 .await
             {
                 Ok(()) => {
+                    patience = None;
                     if last_error.clear() {
                         tracing::info!(log = %self.log.id(), "memtable flush recovered");
                     }
@@ -48,6 +54,13 @@ impl Shard {
                     self.counters.flush_failures.add(1);
                     if last_error.record(&error) {
                         tracing::warn!(log = %self.log.id(), %error, "memtable flush failed, will retry");
+                    }
+                    if patience
+                        .get_or_insert_with(|| Deadline::after(PATIENCE))
+                        .has_passed()
+                    {
+                        self.flush_error.replace(error.to_string());
+                        self.keeps_failing.notify_waiters();
                     }
                     // Retrying helps only an engine that is there.
                     if let Health::Failed { reason } = self.node.engine.health() {

@@ -103,6 +103,12 @@ impl ShardStore {
     /// # Cancel safety
     /// Safe.
     pub async fn flush_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
+        self.shard
+            .unless_flushes_fail(self.await_ranges(ranges))
+            .await
+    }
+
+    async fn await_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
         let shard = &self.shard;
         if shard.active.borrow().has_some_of(ranges) {
             self.ready_for_migration().await;

@@ -2,7 +2,10 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::{Arc, Weak};
+use std::task::Poll;
 
 use backend::ReadOptions;
 use cql_mutation::Mutation;
@@ -63,6 +66,9 @@ pub(super) struct Shard {
     pub(super) to_flush: Notify,
     /// A memtable was flushed.
     pub(super) was_flushed: Notify,
+    /// A flush has failed, as have all for some seconds; and its error.
+    pub(super) keeps_failing: Notify,
+    pub(super) flush_error: RefCell<String>,
     pub(super) counters: ShardCounters,
     pub(super) activity: ShardActivity,
     pub(super) log_counters: Arc<LogCounters>,
@@ -161,6 +167,7 @@ impl Shard {
         if before.abs_diff(now) >= RESIZE_STEP_BYTES {
             self.reported_bytes.set(now);
             self.node.row_cache.resize(before, now);
+            self.node.disk.unflushed_changed(before, now);
         }
     }
 
@@ -182,6 +189,24 @@ impl Shard {
             self.seal();
             flushed.await;
         }
+    }
+
+    /// Waits for something that takes a flush, unless flushes keep failing.
+    pub(super) async fn unless_flushes_fail(
+        &self,
+        wait: impl Future<Output = Result<(), StorageError>>,
+    ) -> Result<(), StorageError> {
+        let (mut wait, mut failed) = (pin!(wait), pin!(self.keeps_failing.notified()));
+        poll_fn(|context| match wait.as_mut().poll(context) {
+            Poll::Pending => failed.as_mut().poll(context).map(|()| {
+                Err(StorageError::Flush {
+                    directory: self.node.options.directory.clone(),
+                    why: self.flush_error.borrow().clone(),
+                })
+            }),
+            done @ Poll::Ready(_) => done,
+        })
+        .await
     }
 
     pub(super) async fn wait_for_log(&self, bytes: usize) -> Result<(), LogError> {
