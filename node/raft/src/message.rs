@@ -4,7 +4,7 @@
 //! entries that do not follow each other, counts beyond the bytes.
 
 use bytes::Bytes;
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use crate::codec::{
     DecodeError, Reader, corrupt, read_entry, read_snapshot, write_bytes, write_entry,
@@ -74,6 +74,21 @@ impl PeerMessage {
                 self.0.get_msg_type(),
                 MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse
             )
+    }
+
+    /// Whether it brings commands for the log, and not only changes of members or a new leader's empty entry.
+    #[must_use]
+    pub fn has_commands(&self) -> bool {
+        let is_command = |entry: &Entry| {
+            entry.get_entry_type() == EntryType::EntryNormal && !entry.data.is_empty()
+        };
+        self.0.get_msg_type() == MessageType::MsgAppend && self.0.entries.iter().any(is_command)
+    }
+
+    /// Whether a leader asks its receiver to take over.
+    #[must_use]
+    pub fn transfers_leadership(&self) -> bool {
+        self.0.get_msg_type() == MessageType::MsgTimeoutNow
     }
 
     /// The snapshot that it carries.
@@ -176,7 +191,7 @@ impl PeerMessage {
                 message.set_snapshot(snapshot.to_proto());
             }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
-                let entry = raft::eraftpb::Entry {
+                let entry = Entry {
                     data: reader.bytes("read context")?,
                     ..Default::default()
                 };

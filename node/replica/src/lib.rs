@@ -22,6 +22,7 @@ mod ballot_floors;
 pub mod batchlog_entry;
 mod error;
 mod fencing;
+mod full_disk;
 mod handlers;
 mod local_shards;
 pub mod messages;
@@ -49,10 +50,11 @@ pub use error::{
     ResponseCounts, Unavailable, WriteCause, WriteError,
 };
 pub use fencing::{Fence, FencingToken, Origin};
+pub use full_disk::adds_data;
 pub use handlers::{ReplicaService, SCHEMA_TIMEOUT};
 pub use local_shards::LocalShards;
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
-pub use node_storage::{LogError, LogPosition, WriteBatch};
+pub use node_storage::{DiskState, LogError, LogPosition, WriteBatch};
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};

@@ -108,7 +108,7 @@ pub(crate) fn flush(group: &Group, index: u64, request: Request, cx: &Context) {
         match replica.store().flush_ranges(route.ranges()).await {
             Ok(()) => request.responder.respond(Ok(Outcome::Done)),
             Err(error) => {
-                tracing::debug!(%error, "failed to flush a tablet for a member that copies it");
+                tracing::warn!(%error, "failed to flush a tablet for a member that copies it");
                 request.responder.retry(None);
             }
         }

@@ -12,6 +12,7 @@ use node_replica::{WriteCause, WriteError};
 use crate::barriers::{Barriers, Waiter};
 use crate::command::{Machine, Split};
 use crate::context::{AfterSync, CompletedRead, Context};
+use crate::full_disk;
 use crate::handle::Request;
 use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::log_store::{GroupRows, Identity};
@@ -173,6 +174,9 @@ impl Group {
         let leader = cx.driver.position(self.id).filter(|at| at.is_leader);
         match leader {
             Some(position) => {
+                if let Err(error) = full_disk::check_write(&request.operation, cx) {
+                    return request.responder.respond(Err(Refusal::Failed(error)));
+                }
                 let new = || Box::new(Leader::new(position.term));
                 self.leader
                     .get_or_insert_with(new)

@@ -20,6 +20,7 @@ mod copy;
 mod counters;
 mod envelope;
 mod frames;
+mod full_disk;
 #[doc(hidden)]
 pub mod fuzz;
 mod group;

@@ -10,6 +10,7 @@ use node_raft::{GroupId, GroupStatus, MemberId, MembersChange};
 use crate::command::Split;
 use crate::context::Context;
 use crate::envelope::Content;
+use crate::full_disk;
 use crate::group::Group;
 use crate::membership::{self, Step, member_of};
 
@@ -104,6 +105,11 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         }
         Some(Step::TransferTo(members)) => transfer(group, &members, status, tablet, cx),
         None if tablet.transition.is_some() || status.members.is_joint() => {}
+        None if full_disk::is_full(cx) && status.members.voters.len() > 1 => {
+            if group.ticks.led >= LED_TICKS_MIN {
+                transfer(group, &status.members.voters, status, tablet, cx);
+            }
+        }
         None => match preferred(group, tablet, cx) {
             Some(preferred) if group.ticks.led >= LED_TICKS_MIN => {
                 transfer(group, &BTreeSet::from([preferred]), status, tablet, cx);

@@ -9,6 +9,7 @@ use node_raft::MemberId;
 
 use crate::context::Context;
 use crate::envelope::{Content, Envelope};
+use crate::full_disk;
 use crate::group::Group;
 use crate::groups::Groups;
 
@@ -83,7 +84,11 @@ fn deliver(from: HostId, envelope: Envelope, group: &mut Group, cx: &mut Context
     let sender = members.and_then(|members| MemberId::new(members.member(from)?));
     let is_current =
         envelope.truncation >= route.truncation() && !cx.state.topology.is_excluded(from);
+    let is_in_transition = route.tablet(group.identity.last).transition.is_some();
     match envelope.content {
+        Content::Raft(message) if !full_disk::accepts(&message, is_in_transition, cx) => {
+            cx.handle.counters().messages_dropped.add(1);
+        }
         Content::Raft(message) if is_current && message.from() == sender => {
             if !message.is_response() {
                 group.wake(cx);

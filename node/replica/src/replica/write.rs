@@ -13,6 +13,7 @@ use super::Replica;
 use super::views::ViewWriter;
 use crate::error::ApplyError;
 use crate::fencing::{FencingToken, Origin};
+use crate::full_disk;
 use crate::request::Write;
 use crate::truncation::tables_of;
 use crate::view::ShardView;
@@ -63,6 +64,9 @@ impl Replica {
         };
         if !view.permits(fencing_token, tables_of(mutations)) {
             return Err(ApplyError::Stale);
+        }
+        if self.store.disk().is_full() {
+            full_disk::check(&self.store, mutations)?;
         }
         Ok(tables)
     }
