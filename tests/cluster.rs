@@ -11,6 +11,7 @@ mod build_script;
 mod disk;
 mod elastic;
 mod fragments;
+mod full_disk;
 mod group0_upgrade;
 mod journal;
 mod migration;

@@ -15,6 +15,7 @@ mod balancer;
 mod clock_file;
 mod clock_readings;
 mod clocks;
+pub(crate) mod damage;
 mod discovery;
 mod error;
 mod group0;
@@ -237,6 +238,7 @@ fn spawn_maintenance(
         Arc::clone(&shared.snapshots).run_expiry(),
     )?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
+    spawn_until_stopped(tasks, "damage", damage::run(shared.clone()))?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))?;
     spawn_until_stopped(
         tasks,

@@ -6,7 +6,7 @@ use backend::{Capability, Factory};
 use node_api::{AdminError, Maintenance};
 use tokio::sync::Mutex;
 
-use crate::boot::NodeShared;
+use crate::boot::{NodeShared, damage};
 use crate::config_reload::ReadConfig;
 use crate::native_transport::NativeTransport;
 use crate::verify::verify;
@@ -76,13 +76,10 @@ pub(crate) fn notices(node: &NodeShared) -> impl Iterator<Item = String> {
             node.storage.compaction_log().is_paused(),
             "Compactions are paused; run `messina nodetool enableautocompaction`",
         ),
-        (
-            !node.storage.engine().damage().lost.is_empty(),
-            "Data was lost with a damaged block, and is not restored yet; see docs/operations/repair.md#damaged-blocks",
-        ),
     ];
     switches
         .into_iter()
         .filter(|(applies, _)| *applies)
         .map(|(_, text)| text.to_owned())
+        .chain(damage::notice(node))
 }

@@ -1,5 +1,6 @@
 //! How the node is doing: what its parts say, and what only the server knows.
 
+mod disk;
 mod process;
 
 use std::collections::BTreeMap;
@@ -108,7 +109,10 @@ pub(crate) async fn node_status(
         problems.push(format!("The system tables reject writes: {refusal}"));
     }
     let free = free_bytes(&node.env, directory).await;
-    if let Some(free @ ..FREE_BYTES_MIN) = free {
+    let mut disk = disk::problem(node).await;
+    if let Some((full, _)) = disk.take_if(|(_, is_full)| *is_full) {
+        problems.push(full);
+    } else if let Some(free @ ..FREE_BYTES_MIN) = free {
         problems.push(format!(
             "The disk of the data directory is full: {free} bytes are free"
         ));
@@ -122,6 +126,7 @@ pub(crate) async fn node_status(
         && !node.closes_clients.is_cancelled()
         && !is_transport_disabled;
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
+    problems.extend(disk.map(|(warning, _)| warning));
     problems.extend(cluster.problems());
     problems.extend(replacement_notice(&state));
     problems.extend(crate::strong::problems(node, &state));

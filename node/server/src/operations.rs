@@ -220,7 +220,10 @@ pub(crate) fn ranges_to_clean(reports: &Reports, storage: &Storage) -> u64 {
 pub(crate) async fn flush(node: &NodeShared) -> Result<(), AdminError> {
     for shard in &node.requests {
         shard.flush().await.map_err(|error| AdminError::Failed {
-            why: error.to_string(),
+            why: format!(
+                "node {}: {error}",
+                node.published.load().local.listen_address
+            ),
         })?;
     }
     node.storage.refresh_statistics().await;

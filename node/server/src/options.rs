@@ -10,7 +10,7 @@ use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
-use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
+use node_storage::{LogId, LogOptions, Reserve, StorageOptions, SyncMode};
 
 use crate::boot::{BalancerOptions, BootError, Identity, NodeOptions};
 use crate::policy::policy;
@@ -125,6 +125,7 @@ fn storage_options(config: &Config) -> StorageOptions {
         log_directory: config.commitlog_directory(),
         memtable_bytes: memory.memtables,
         cache_bytes: memory.caches,
+        reserve: Reserve::Automatic,
         log: LogOptions {
             sync: match options.commitlog_sync {
                 CommitlogSync::Batch => SyncMode::Batch,

@@ -2,15 +2,20 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use node_api::AdminError;
-use node_env::{Loop, LoopPoll, Phase, Priority};
+use node_env::{Deadline, Loop, LoopPoll, Phase, Priority};
 use tokio::sync::{Mutex, oneshot};
 
-use crate::boot::NodeShared;
+use crate::boot::{NodeShared, damage};
 
 /// Damaged places that an error names.
 const SHOWN_MAX: usize = 20;
+
+/// How long the answer waits for the compaction that finds out which keys the damage has taken.
+const ISOLATION_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_PERIOD: Duration = Duration::from_millis(50);
 
 struct CancelOnDrop(Arc<AtomicBool>);
 
@@ -52,12 +57,28 @@ pub(crate) async fn verify(node: &NodeShared, lock: Arc<Mutex<()>>) -> Result<()
         Ok(mut report) => {
             let places = report.damage.len();
             report.damage.truncate(SHOWN_MAX);
+            let tables = affected_tables(node).await;
+            let tables = tables.map(|names| format!("; rows of {names} are affected"));
             format!(
-                "damaged places in the data files: {places}; see docs/operations/troubleshooting.md\n{}",
+                "damaged places in the data files: {places}{}; see docs/operations/troubleshooting.md\n{}",
+                tables.unwrap_or_default(),
                 report.damage.join("\n")
             )
         }
         Err(error) => format!("failed to read the data files: {error}"),
     };
     Err(AdminError::Failed { why })
+}
+
+async fn affected_tables(node: &NodeShared) -> Option<String> {
+    let (storage, deadline) = (&node.storage, Deadline::after(ISOLATION_TIMEOUT));
+    // Asking starts that compaction.
+    drop(storage.for_repair().lost_ranges());
+    while storage.engine().damage().awaits_compaction
+        && !storage.compaction_log().is_paused()
+        && !deadline.has_passed()
+    {
+        tokio::time::sleep(POLL_PERIOD).await;
+    }
+    damage::lost_tables(node)
 }

@@ -48,4 +48,4 @@ pub use step::{
     BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, Member, Message, Request, Step, Take,
 };
 pub use store::{SYNC_SNAPSHOT, Snapshots};
-pub use usage::{TableUsage, usage};
+pub use usage::{TableUsage, held_bytes, usage};

@@ -47,6 +47,8 @@ pub struct Snapshots {
     pub(crate) factory: Option<Box<dyn Factory>>,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
+    /// When [`held_bytes`](crate::held_bytes) last measured, how many snapshots, and their bytes.
+    pub(crate) held: Mutex<Option<(Duration, usize, u64)>>,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
@@ -75,6 +77,7 @@ impl Snapshots {
             storage: storage.clone(),
             factory,
             changing: Arc::default(),
+            held: Mutex::default(),
             directory: storage.data_directory().join("snapshots"),
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
@@ -135,6 +138,12 @@ impl Snapshots {
         Ok(())
     }
 
+    /// How many there are.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.manifests.lock().len()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {
         self.manifests.lock().values().cloned().collect()
     }
@@ -181,6 +190,7 @@ impl Snapshots {
     }
 
     pub(crate) fn write_file(&self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+        self.storage.disk().make_room(bytes.len() as u64);
         unless_missing(self.env.files.remove(path))?;
         let file = self.env.files.create(path, 0, SYNC_SNAPSHOT)?;
         file.write_at(0, bytes)?;
@@ -190,6 +200,7 @@ impl Snapshots {
     /// Makes a manifest durable. Blocks.
     pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
         let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
+        self.storage.disk().make_room(0);
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
         self.write_file(&new, &encode_document(manifest))?;
         files.rename(&new, &self.path(&manifest.tag, "manifest"))?;

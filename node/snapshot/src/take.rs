@@ -43,6 +43,10 @@ fn write_data(
         &snapshots.env.files,
         snapshots.path(&manifest.tag, "data"),
     );
+    // A checkpoint takes a directory entry for each data file, and some small files.
+    storage
+        .disk()
+        .make_room(storage.engine().stats().files * 64);
     files.create_dir_all(&directory, SYNC_SNAPSHOT)?;
     if manifest.content == Content::Checkpoint {
         storage.engine().checkpoint(&directory)?;
@@ -106,12 +110,13 @@ fn check_unchanged(
 
 /// Leaves clients the reserve that streams leave them. Blocks.
 pub(crate) fn check_disk(snapshots: &Snapshots, bytes: u64) -> Result<(), StepError> {
+    let margin_bytes = snapshots.storage.disk().margin_bytes();
     match snapshots
         .env
         .files
         .available_space(snapshots.storage.data_directory())
     {
-        Ok(free) if free < NodeLoad::RESERVE_BYTES / 2 + bytes => {
+        Ok(free) if free < NodeLoad::RESERVE_BYTES / 2 + margin_bytes + bytes => {
             Err(StepError::Permanent(format!(
                 "the disk has only {} MiB left; clear snapshots or add space",
                 free >> 20

@@ -1,8 +1,25 @@
 //! The disk space of snapshots.
 
+use std::time::Duration;
+
 use crate::engine_files::files;
 use crate::manifest::Content;
 use crate::store::Snapshots;
+
+/// Measuring looks at every file of every snapshot, and health checks ask often.
+const MEASURE_EVERY: Duration = Duration::from_secs(10);
+
+/// About the bytes that clearing all snapshots would free; `None` while another caller measures them. Blocks.
+#[must_use]
+pub fn held_bytes(snapshots: &Snapshots) -> Option<u64> {
+    let mut held = snapshots.held.try_lock()?;
+    let (now, count) = (snapshots.env.clock.monotonic(), snapshots.count());
+    if !held.is_some_and(|(at, counted, _)| counted == count && now < at + MEASURE_EVERY) {
+        let bytes = usage(snapshots).iter().map(|table| table.live).sum();
+        *held = Some((snapshots.env.clock.monotonic(), count, bytes));
+    }
+    held.map(|(.., bytes)| bytes)
+}
 
 /// A table in a snapshot.
 #[derive(Debug)]

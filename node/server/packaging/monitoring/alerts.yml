@@ -171,6 +171,13 @@ groups:
           summary: "Flushes fail on {{ $labels.instance }}"
           description: "The usual cause is a full disk."
 
+      - alert: MessinaDiskFull
+        expr: messina_disk_full == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "A disk of {{ $labels.instance }} is full"
+          description: "The node rejects writes. Clear snapshots, drop or delete data, or add a node."
+
       - alert: MessinaDiskAlmostFull
         expr: >-
           messina_disk_free_bytes < 2 ^ 30

@@ -20,12 +20,13 @@ const READ_MAX: u64 = 64 << 20;
 const TABLET_READ_MIN: u64 = 4 << 10;
 const TABLET_READ_MAX: u64 = 256 << 10;
 
+/// The free space that new tablets may take.
 pub(super) fn free_space(node: &NodeShared) -> FreeSpace {
-    let (files, directory) = (
-        Arc::clone(&node.env.files),
-        node.storage.data_directory().to_owned(),
-    );
-    Arc::new(move || files.available_space(&directory).ok())
+    let (files, storage) = (Arc::clone(&node.env.files), node.storage.clone());
+    Arc::new(move || {
+        let free_bytes = files.available_space(storage.data_directory()).ok()?;
+        Some(free_bytes.saturating_sub(storage.disk().margin_bytes()))
+    })
 }
 
 /// Reports at every interval, and when a stream has failed. Never ends.

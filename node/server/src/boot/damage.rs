@@ -1,0 +1,92 @@
+//! Damaged blocks, as far as a node deals with them alone: it has them isolated, names their tables, and forgets the losses of
+//! data that is gone anyway. Repair restores the others.
+
+use std::time::Duration;
+
+use cql_types::Space;
+use node_env::offload;
+use node_storage::{SpaceRange, StorageError};
+
+use super::shared::NodeShared;
+
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// Tables that a message names.
+const NAMED_MAX: usize = 10;
+
+/// Never ends.
+pub(super) async fn run(node: NodeShared) {
+    let mut last_error = None;
+    loop {
+        tokio::time::sleep(PERIOD).await;
+        // Asking also starts the compaction that isolates new damage.
+        if node.storage.for_repair().lost_ranges().is_empty() {
+            continue;
+        }
+        let error = release(&node).await.err().map(|error| error.to_string());
+        if let Some(error) = error.as_ref().filter(|_| error != last_error) {
+            tracing::warn!(
+                error,
+                "failed to forget the lost keys of dropped data; retrying"
+            );
+        }
+        last_error = error;
+    }
+}
+
+async fn release(node: &NodeShared) -> Result<(), StorageError> {
+    let (states, storage) = (node.published.clone(), node.storage.for_repair());
+    let release = move || {
+        if let Some(spaces) = states.load().allocated_spaces() {
+            let range = |(space, first, last)| SpaceRange { space, first, last };
+            storage.release_unused(&Vec::from_iter(spaces.into_iter().map(range)))?;
+        }
+        storage.release_dead()
+    };
+    offload(&node.env.spawn, "release unused lost keys", release).await?
+}
+
+/// The tables that have lost keys, such as "k.a, k.b"; `None` if those are only in snapshots or system tables.
+pub(crate) fn lost_tables(node: &NodeShared) -> Option<String> {
+    let (state, lost) = (
+        node.published.load(),
+        node.storage.for_repair().lost_ranges(),
+    );
+    lost.first()?;
+    let has_lost = |space: Space| {
+        let whole = SpaceRange::whole(space);
+        let is_within = |range| lost.iter().any(|lost| lost.within(range).is_some());
+        is_within(whole) || is_within(whole.companion())
+    };
+    let tables = state.user_tablets().filter_map(|(id, _)| {
+        let spaces = state.space_assignments(id)?;
+        let table = state.schema.table_by_id(id)?;
+        let is_affected = spaces.iter().any(|one| has_lost(one.space));
+        is_affected.then(|| format!("{}.{}", table.keyspace, table.name))
+    });
+    let mut names = Vec::from_iter(tables);
+    names.sort();
+    let more = names.len().saturating_sub(NAMED_MAX);
+    names.truncate(NAMED_MAX);
+    names.extend((more > 0).then(|| format!("and {more} more")));
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+/// What the health check says of damage.
+pub(crate) fn notice(node: &NodeShared) -> Option<String> {
+    let damage = node.storage.engine().damage();
+    let what = if !damage.lost.is_empty() {
+        let tables = lost_tables(node).map(|names| format!(" (in {names})"));
+        format!(
+            "Data was lost with a damaged block, and is not restored yet{}",
+            tables.unwrap_or_default()
+        )
+    } else if damage.awaits_compaction {
+        "A data file may have a damaged block, which the next compaction looks for".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{what}; see docs/operations/repair.md#damaged-blocks"
+    ))
+}
