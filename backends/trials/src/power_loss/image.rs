@@ -46,6 +46,10 @@ pub(super) fn kind(recording: &[CrashPoint], moment: &CrashPoint) -> Option<Stri
         _ => moment.names.iter().find(|(_, named)| **named == node)?.0,
     };
     let path = path.strip_prefix(&root).ok()?.to_str()?;
+    // Nothing reads that tree after a crash, so its syncs protect nothing.
+    if path.contains("/.tmp-draft") {
+        return None;
+    }
     let mut name =
         format!("{word} {path}").replace(|character: char| character.is_ascii_digit(), "#");
     while name.contains("##") {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Capability, CompactionGoal, Direction, Engine, Error, Factory, KeepAll, OpenOptions, Progress,
+    Capability, CompactionGoal, Direction, DiskBudget, Engine, Error, Factory, KeepAll,
+    OpenOptions, Progress,
 };
 
 pub(super) type Model = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -20,9 +21,29 @@ pub(super) enum Step {
     Delete { from: u32, to: u32 },
     Compact,
     CompactEverything,
+    RewriteFileByFile,
     Discard { from: u32, to: u32 },
     Checkpoint,
     Reopen,
+}
+
+/// Nothing is free but the reserve.
+struct FullDisk;
+
+impl DiskBudget for FullDisk {
+    fn is_short(&self) -> bool {
+        true
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        0
+    }
+
+    fn loan_bytes_max(&self) -> u64 {
+        1 << 20
+    }
+
+    fn borrow(&self, _bytes: u64) {}
 }
 
 /// The steps that an engine can do.
@@ -53,6 +74,7 @@ fn all_steps() -> Vec<Step> {
         Step::Discard { from: 80, to: 200 },
         Step::CompactEverything,
         put(0, 10, 5),
+        Step::RewriteFileByFile,
         Step::Reopen,
         put(1, 3, 6),
     ]
@@ -98,6 +120,7 @@ pub(super) fn model(steps: &[Step]) -> Model {
             Step::Open
             | Step::Compact
             | Step::CompactEverything
+            | Step::RewriteFileByFile
             | Step::Discard { .. }
             | Step::Checkpoint
             | Step::Reopen => {}
@@ -168,6 +191,11 @@ fn execute(
             }
         },
         Step::CompactEverything => engine.compact(CompactionGoal::Everything).map(drop),
+        Step::RewriteFileByFile => {
+            engine.schedule_rewrite();
+            while engine.compact_within(&FullDisk)? != Progress::Idle {}
+            Ok(())
+        }
         Step::Discard { from, to } => {
             engine.discard_range(&key(from), Some(&key(to)))?;
             execute(factory, root, Step::Compact, slot)

@@ -133,7 +133,7 @@ impl Sizes {
 
     /// What a compaction step may borrow: flushes must still fit beside it, also of the writes that are still accepted.
     pub(super) fn loan_max(&self) -> u64 {
-        let kept = self.unflushed + self.writable() + self.margin().min(self.wanted / 8);
+        let kept = self.unflushed + self.writable() + self.margin().min(self.wanted / 16);
         self.spare().saturating_sub(kept)
     }
 
