@@ -16,6 +16,7 @@ mod ballot_floor_file;
 mod clock_file;
 mod clock_readings;
 mod clocks;
+pub(crate) mod damage;
 mod discovery;
 mod error;
 mod group0;
@@ -244,6 +245,7 @@ fn spawn_maintenance(
     let suspended = suspended_replicas::run(shared.clone(), raft_loss);
     spawn_until_stopped(tasks, "suspended replicas", suspended)?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
+    spawn_until_stopped(tasks, "damage", damage::run(shared.clone()))?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))?;
     spawn_until_stopped(
         tasks,

@@ -61,4 +61,4 @@ pub use step::{
     Message, Request, Step, Take,
 };
 pub use store::{SYNC_SNAPSHOT, Snapshots};
-pub use usage::{TableUsage, usage};
+pub use usage::{TableUsage, held_bytes, usage};

@@ -50,6 +50,8 @@ pub struct Snapshots {
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) journal: JournalFile,
+    /// When [`held_bytes`](crate::held_bytes) last measured, how many snapshots, and their bytes.
+    pub(crate) held: Mutex<Option<(Duration, usize, u64)>>,
     directory: PathBuf,
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
@@ -81,6 +83,7 @@ impl Snapshots {
             factory,
             changing: Arc::default(),
             journal: JournalFile::new(env, storage.data_directory(), SYNC_SNAPSHOT),
+            held: Mutex::default(),
             directory: storage.data_directory().join("snapshots"),
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
@@ -147,6 +150,12 @@ impl Snapshots {
         Ok(())
     }
 
+    /// How many there are.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.manifests.lock().len()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {
         self.manifests.lock().values().cloned().collect()
     }
@@ -193,6 +202,7 @@ impl Snapshots {
     }
 
     pub(crate) fn write_file(&self, path: &Path, bytes: &[u8]) -> Result<(), FileError> {
+        self.storage.disk().make_room(bytes.len() as u64);
         unless_missing(self.env.files.remove(path))?;
         let file = self.env.files.create(path, 0, SYNC_SNAPSHOT)?;
         file.write_at(0, bytes)?;
@@ -203,6 +213,7 @@ impl Snapshots {
     pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
         let _alone = self.saving.lock();
         let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
+        self.storage.disk().make_room(0);
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
         self.write_file(&new, &encode_document(manifest))?;
         files.rename(&new, &self.path(&manifest.tag, "manifest"))?;

@@ -27,6 +27,7 @@ mod cover;
 mod envelope;
 mod fence;
 mod frames;
+mod full_disk;
 #[doc(hidden)]
 pub mod fuzz;
 mod group;
