@@ -138,6 +138,7 @@ impl Coordinator {
             bugs,
         } = parts;
         injections.register(&injection_points::ALL);
+        read_barrier.share_with(&replica);
         let read_bytes = options.get().read_bytes;
         let virtual_bytes = read_bytes / VIRTUAL_PART;
         let virtual_tables: Rc<dyn VirtualTables> = virtual_tables.into();

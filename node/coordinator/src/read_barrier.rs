@@ -9,7 +9,8 @@
 use std::pin::Pin;
 use std::rc::Rc;
 
-use node_replica::{WriteCause, WriteError};
+use futures_util::FutureExt as _;
+use node_replica::{Replica, WriteCause, WriteError};
 
 type PendingBarrier = Pin<Box<dyn Future<Output = Result<(), String>>>>;
 
@@ -24,6 +25,12 @@ impl ReadBarrier {
         F: Future<Output = Result<(), String>> + 'static,
     {
         Self(Rc::new(move || Box::pin(begin())))
+    }
+
+    /// Lets a replica pass it too.
+    pub(crate) fn share_with(&self, replica: &Replica) {
+        let begin = Rc::clone(&self.0);
+        replica.set_read_barrier(move || begin().map(|passed| passed.is_ok()).boxed_local());
     }
 
     /// Waits until this node has applied all that group 0 has committed by now.

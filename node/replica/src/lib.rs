@@ -27,6 +27,7 @@ mod handlers;
 mod known_columns;
 mod local_shards;
 pub mod messages;
+mod orphans;
 mod paging;
 mod partition_locks;
 mod pending_tablets;

@@ -12,12 +12,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{ShardId, length_usize};
+use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, Drain, VersionHold};
 use node_env::{Env, Injections, NodeClock, Reader, Rng as _, injected_bug};
 use node_storage::ShardStore;
 use tokio::sync::{Notify, Semaphore};
 
 use crate::ballot_floors::BallotFloors;
+use crate::orphans::Orphans;
 use crate::partition_locks::PartitionLocks;
 use crate::pending_tablets::{PendingTablets, ShardAddress};
 use crate::shard_handle::ShardStats;
@@ -54,6 +56,7 @@ pub struct Replica {
     view_reads: Semaphore,
     view_backlog: Rc<ViewBacklog>,
     deletions: DeletionProgress,
+    orphans: Rc<Orphans>,
     undecided: Undecided,
     ballot_floors: BallotFloors,
     clock: Arc<NodeClock>,
@@ -81,7 +84,11 @@ impl Replica {
         let (host_hash, ..) = states.load().local.host_id.0.as_fields();
         env.injections.register(&MIGRATION_POINTS);
         let pending_tablets = PendingTablets::all(states.load());
-        let view = Rc::new(ShardView::new(Arc::clone(states.load())));
+        let orphans = Rc::<Orphans>::default();
+        let view = Rc::new(ShardView::new(
+            Arc::clone(states.load()),
+            Rc::clone(&orphans),
+        ));
         Self {
             shard,
             view_locks: Rc::default(),
@@ -99,6 +106,7 @@ impl Replica {
             injections: env.injections.clone(),
             locks: Rc::default(),
             deletions: DeletionProgress::default(),
+            orphans,
             undecided: Undecided::default(),
             ballot_floors: BallotFloors::new(if injected_bug!(env.bugs, BallotFloorFromClock) {
                 env.clock.write_time()
@@ -109,6 +117,11 @@ impl Replica {
             process_id,
             host_hash,
         }
+    }
+
+    /// Gives it a read barrier of group 0, whose result says whether it has passed. Only the first call counts.
+    pub fn set_read_barrier(&self, begin: impl Fn() -> LocalBoxFuture<'static, bool> + 'static) {
+        self.orphans.barrier.get_or_init(|| Box::new(begin));
     }
 
     /// The shard that this replica runs on.
@@ -150,7 +163,7 @@ impl Replica {
                 self.version
                     .replace(Rc::new(self.drain.hold(state.topology.version)));
             }
-            *view = Rc::new(ShardView::new(Arc::clone(state)));
+            *view = Rc::new(ShardView::new(Arc::clone(state), Rc::clone(&self.orphans)));
         }
         Rc::clone(&view)
     }

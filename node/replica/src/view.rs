@@ -19,12 +19,14 @@ use node_storage::SpaceRange;
 use crate::error::WriteError;
 use crate::fencing::{Fence, FencingToken};
 use crate::known_columns::KnownColumns;
+use crate::orphans::Orphans;
 
 /// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
     state: Arc<ClusterState>,
     time: WriteTime,
     may_migrate: bool,
+    orphans: Rc<Orphans>,
     routes: RefCell<BTreeMap<TableId, Rc<Route>>>,
     /// Most requests want the table of the one before.
     last: RefCell<Option<(TableId, Rc<Route>)>>,
@@ -185,11 +187,12 @@ impl Route {
 }
 
 impl ShardView {
-    pub(crate) fn new(state: Arc<ClusterState>) -> Self {
+    pub(crate) fn new(state: Arc<ClusterState>, orphans: Rc<Orphans>) -> Self {
         Self {
             time: state.newest_change_time(),
             may_migrate: state.feature_enabled(MIGRATION_FEATURE),
             state,
+            orphans,
             routes: RefCell::default(),
             last: RefCell::default(),
         }
@@ -242,7 +245,8 @@ impl ShardView {
     }
 
     /// Whether these mutations have only columns and fields that this state has given out. No others may be stored, because a
-    /// recovery of group 0 may take back the change that has added them.
+    /// recovery of group 0 may take back the change that has added them. Those that a recovery has taken back already count too,
+    /// once [`Replica::await_columns`](crate::Replica::await_columns) has found that out.
     #[must_use]
     pub fn knows_columns(&self, mutations: &[Mutation]) -> bool {
         let mut mutations = mutations.iter();
@@ -252,7 +256,7 @@ impl ShardView {
     pub(crate) fn knows_columns_of(&self, table: TableId, update: &PartitionUpdate) -> bool {
         self.route(table).is_none_or(|route| {
             let columns = route.columns.as_ref();
-            columns.is_none_or(|columns| columns.cover(update))
+            columns.is_none_or(|columns| columns.cover(update) || self.orphans.admits(table))
         })
     }
 

@@ -7,7 +7,9 @@ use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{CounterWriter, Mutation, PageLimit, Partitions, ReadCommand, ReadResult};
+use cql_mutation::{
+    CounterWriter, Mutation, PageLimit, PartitionUpdate, Partitions, ReadCommand, ReadResult,
+};
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, Space};
 use node_cluster::TabletMap;
@@ -73,6 +75,7 @@ impl Replica {
             .write_bytes(&update.key)
             .is_none_or(|bytes| self.store.can_admit(bytes));
         if !can_write
+            || self.unknown_value(update)?.is_some()
             || self.locks.is_locked(update.table.id, update.token)
             || injected_bug!(self.store.bugs(), UnlockBeforeAppend)
         {
@@ -136,6 +139,14 @@ impl Replica {
         &self,
         update: &Update,
     ) -> Result<Option<(Updated, Applied)>, WriteError> {
+        if let Some(value) = self.unknown_value(update)? {
+            let table = update.table.id;
+            let unknown = || {
+                let is_known = self.state().knows_columns_of(table, &value);
+                (!is_known).then_some(table).into_iter().collect()
+            };
+            Box::pin(self.await_known(&unknown)).await?;
+        }
         let mut guard = Some(self.locks.lock(update.table.id, update.token).await?);
         if let Some(bytes) = update.operation.write_bytes(&update.key) {
             self.store.admit(bytes).await.map_err(ApplyError::from)?;
@@ -254,6 +265,20 @@ impl Replica {
         Box::pin(self.store.read(table, command, slice::from_ref(&range))).await
     }
 
+    /// A value that its proposer has found on another replica, if it is newer than the schemas of both.
+    #[inline]
+    fn unknown_value(&self, update: &Update) -> Result<Option<Box<PartitionUpdate>>, WriteError> {
+        if let Operation::Propose(proposal) = &update.operation
+            && let Some(value) = &proposal.value
+            && value.origin != proposal.ballot
+        {
+            let value = value.update()?;
+            let is_known = self.state().knows_columns_of(update.table.id, &value);
+            return Ok((!is_known).then(|| Box::new(value)));
+        }
+        Ok(None)
+    }
+
     /// `None` unless this shard serves the partition now.
     fn place(&self, update: &Update) -> Result<Option<Place>, WriteError> {
         let (view, id) = (self.state(), update.table.id);
@@ -265,14 +290,6 @@ impl Replica {
             && !route.is_local(update.token);
         if is_shared || !view.permits(update.fencing_token, [id]) {
             return Err(WriteError::Stale);
-        }
-        // A value that its proposer has found on another replica may be newer than the schemas of both.
-        if let Operation::Propose(proposal) = &update.operation
-            && let Some(value) = &proposal.value
-            && value.origin != proposal.ballot
-            && !view.knows_columns_of(id, &value.update()?)
-        {
-            return Err(ApplyError::UnknownColumn.into());
         }
         let pending_tablets = self.pending_tablets.borrow();
         let is_served = route.owner(update.token) == Some(self.shard)

@@ -1,9 +1,12 @@
 //! Writes: found in the newest state of the cluster, then one frame of the log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::time::Duration;
 
 use cql_mutation::{ClusteringKey, Mutation, RowBuf};
-use cql_types::{Space, WriteTime};
+use cql_types::{Space, TableId, WriteTime};
+use futures_util::future::select;
 use node_env::{Deadline, injected_bug};
 use node_paxos::state_row;
 use node_storage::watermark::WatermarkPin;
@@ -19,6 +22,9 @@ use crate::request::Write;
 use crate::truncation::tables_of;
 use crate::view::ShardView;
 use crate::view_updates::Applied;
+
+/// A change of the schema mostly arrives within this time, and then needs no read barrier.
+const USUAL_LAG: Duration = Duration::from_millis(250);
 
 /// The tables of a write.
 #[derive(Clone, Copy)]
@@ -218,18 +224,36 @@ impl Replica {
     /// # Cancel safety
     /// Safe.
     pub async fn await_columns(&self, mutations: &[Mutation]) -> Result<(), ApplyError> {
-        let is_known = || self.state().knows_columns(mutations);
-        if is_known() {
+        if self.state().knows_columns(mutations) {
             return Ok(());
         }
+        let unknown = || {
+            let (view, all) = (self.state(), mutations.iter());
+            let unknown = all.filter(|one| !view.knows_columns_of(one.table, &one.update));
+            unknown.map(|one| one.table).collect()
+        };
+        Box::pin(self.await_known(&unknown)).await
+    }
+
+    /// Waits until no table is left in which a write has `unknown` columns.
+    pub(super) async fn await_known(
+        &self,
+        unknown: &dyn Fn() -> BTreeSet<TableId>,
+    ) -> Result<(), ApplyError> {
         let mut states = self.states.borrow().clone();
-        let applied = async {
-            while !is_known() {
+        let applied = pin!(async {
+            while !unknown().is_empty() {
                 states.changed().await;
             }
-        };
-        let applied = Box::pin(Deadline::after(SCHEMA_TIMEOUT).run(applied)).await;
-        applied.map_err(|_| ApplyError::UnknownColumn)
+        });
+        let orphaned = pin!(async {
+            tokio::time::sleep(USUAL_LAG).await;
+            if !self.orphans.find(unknown).await {
+                std::future::pending::<()>().await;
+            }
+        });
+        let known = Deadline::after(SCHEMA_TIMEOUT).run(select(applied, orphaned));
+        known.await.map(drop).map_err(|_| ApplyError::UnknownColumn)
     }
 
     /// Waits until the tablets of these partitions have arrived, unless one belongs to another shard.

@@ -6,6 +6,7 @@ mod damage;
 mod large_deletions;
 mod old_commits;
 mod only_copies;
+mod orphans;
 mod spellings;
 mod tombstones;
 
