@@ -13,7 +13,7 @@ use node_snapshot::Names;
 
 use crate::backup::{self, BackupOptions};
 use crate::cluster::Cluster;
-use crate::heartbeat;
+use crate::heartbeat::{self, Purpose};
 use crate::location::Location;
 use crate::maintenance;
 use crate::repository::Repository;
@@ -222,7 +222,7 @@ async fn run_command(
             "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
             _ => {
                 let prune = maintenance::prune(&repository, number(given, "keep") as usize);
-                heartbeat::alone(&repository, &progress, prune).await
+                heartbeat::alone(&repository, &progress, Purpose::Prune, prune).await
             }
         };
     }
@@ -253,7 +253,7 @@ async fn run_command(
     };
     let repository = repository(given, true)?;
     let backup = backup::run(&cluster, &repository, &options);
-    heartbeat::alone(&repository, &cluster.progress, backup).await
+    heartbeat::alone(&repository, &cluster.progress, Purpose::Backup, backup).await
 }
 
 async fn run_restore(

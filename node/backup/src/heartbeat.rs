@@ -22,6 +22,14 @@ const SILENCE: Duration = Duration::from_secs(6);
 /// Of two commands that begin together, the one that has written last goes on.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// What a command does to a location.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    Backup,
+    /// It only deletes, and must work on a location that is too full for the file.
+    Prune,
+}
+
 struct Heartbeat<'h> {
     repository: &'h Repository,
     path: Path,
@@ -49,7 +57,8 @@ impl Heartbeat<'_> {
         )
     }
 
-    async fn acquire(&self, progress: &ProgressBar) -> Result<(), String> {
+    /// Fails if another command is running.
+    async fn check_silence(&self, progress: &ProgressBar) -> Result<(), String> {
         if let Some(first) = self.repository.read(&self.path).await? {
             progress
                 .note("checking whether the previous command on this location is still running");
@@ -62,11 +71,6 @@ impl Heartbeat<'_> {
                     None => break,
                 }
             }
-        }
-        self.write(0).await?;
-        sleep(LOOK_INTERVAL).await;
-        if self.is_taken_over().await? {
-            return Err(self.refusal());
         }
         Ok(())
     }
@@ -85,6 +89,7 @@ impl Heartbeat<'_> {
 pub(crate) async fn alone(
     repository: &Repository,
     progress: &ProgressBar,
+    purpose: Purpose,
     work: impl Future<Output = Result<String, String>>,
 ) -> Result<String, String> {
     let process = std::process::id();
@@ -96,7 +101,20 @@ pub(crate) async fn alone(
             RandomState::new().hash_one(process)
         ),
     };
-    heartbeat.acquire(progress).await?;
+    heartbeat.check_silence(progress).await?;
+    match (heartbeat.write(0).await, purpose) {
+        (Ok(()), _) => sleep(LOOK_INTERVAL).await,
+        (Err(why), Purpose::Backup) => return Err(why),
+        (Err(why), Purpose::Prune) => {
+            progress.note(&format!(
+                "warning: {why}; pruning all the same, so start no backup until it has ended"
+            ));
+            return work.await;
+        }
+    }
+    if heartbeat.is_taken_over().await? {
+        return Err(heartbeat.refusal());
+    }
     let (mut work, mut count) = (pin!(work), 0);
     let result = loop {
         tokio::select! {

@@ -73,3 +73,18 @@ async fn a_running_backup_keeps_others_from_its_location() {
         .unwrap();
     first.until_it_says("Saved backup").await;
 }
+
+#[tokio::test]
+async fn a_location_that_takes_no_heartbeat_can_be_pruned() {
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    let backup = format!("backup {directory}");
+    for _ in 0..2 {
+        messina(&node, &backup).await.unwrap();
+    }
+    // A directory in its place fails the write, as a full disk does.
+    std::fs::create_dir_all(format!("{directory}/pending/heartbeat")).unwrap();
+    refused(&node, &backup, "pending/heartbeat").await;
+    let pruned = messina(&node, &format!("backup prune {directory} --keep 1")).await;
+    assert!(pruned.unwrap().contains("Deleted 1 of 2 backups"));
+}
