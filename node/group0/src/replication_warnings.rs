@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::{Keyspace, Replication};
 use cql_types::{HostId, Uuid};
-use node_cluster::{ClusterState, ReplicationChange};
+use node_cluster::{CANCELLED_REMOVALS_FEATURE, ClusterState, ReplicationChange};
 use node_topology::replication_stakes;
 
 /// A warning names so many obstacles; `nodetool netstats` has all.
@@ -19,10 +19,16 @@ pub(crate) fn deletion_warning(
 ) -> Option<String> {
     let deletions = replication_stakes(state, keyspace, goal).deletions;
     let tag = ReplicationChange::snapshot_tag(request, &keyspace.name);
+    // The snapshots have come with the release of that feature.
+    let keepers = if state.feature_enabled(CANCELLED_REMOVALS_FEATURE) {
+        "each node"
+    } else {
+        "each node that is upgraded from release 0.4"
+    };
     (!deletions.is_empty()).then(|| {
         format!(
             "this change of keyspace {} deletes {}. If that is a mistake, alter the keyspace again, which copies them back. \
-             Unless auto_snapshot is off, each node keeps what it deletes as the snapshot {tag}; \
+             Unless auto_snapshot is off, {keepers} keeps what it deletes as the snapshot {tag}; \
              `nodetool clearsnapshot -t {tag}` frees that disk space",
             keyspace.name,
             deletions.join(", and ")
