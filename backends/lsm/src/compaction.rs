@@ -26,6 +26,10 @@ const ALWAYS_REWRITE_BYTES: u64 = 512 * 1024 * 1024;
 /// A larger one, when at least one in so many bytes lies in tables with discarded keys.
 const REWRITE_SHARE: u64 = 8;
 
+/// A step in place keeps flushes from being installed, for a time that grows with the square of the number of files: the tree
+/// searches a list for each file that it moves. That is a tenth of a second for so many, and seconds for 10 TB.
+const CHEAP_IN_PLACE_TABLES_MAX: usize = 20_000;
+
 impl LsmState {
     /// One step, on the caller's thread.
     pub(crate) fn compact(
@@ -106,11 +110,16 @@ impl LsmState {
             return Ok(false);
         };
         let spare_bytes = budget.spare_bytes();
-        if self.in_place.merge_bytes_max(tree) <= spare_bytes && self.run_due(open)? {
+        let has_room = self.in_place.merge_bytes_max(tree) <= spare_bytes;
+        if has_room && self.run_due(open)? {
             return Ok(true);
         }
-        // Beyond that size only a few files have discarded keys beside others, so rewriting just those is far cheaper.
         let bytes = self.view()?.bytes();
+        let is_needed = !has_room || budget.is_short() || self.in_place.backlog_bytes() > 0;
+        if !is_needed && tree.table_count() > CHEAP_IN_PLACE_TABLES_MAX {
+            return Ok(bytes <= spare_bytes && self.rewrite_for_discards(open)?);
+        }
+        // Beyond that size only a few files have discarded keys beside others, so rewriting just those is far cheaper.
         if bytes <= ALWAYS_REWRITE_BYTES.min(spare_bytes) && self.rewrite_for_discards(open)? {
             return Ok(true);
         }
