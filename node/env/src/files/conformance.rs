@@ -54,6 +54,26 @@ fn kind_of<T>(result: Result<T, FileError>) -> FileErrorKind {
     }
 }
 
+#[test]
+fn a_file_is_allocated_in_full_or_not_taken_for_that() {
+    use std::os::unix::fs::MetadataExt as _;
+
+    const MIB: u64 = 1 << 20;
+    with_files(Which::Real, "allocate", |files, dir| {
+        let file = files.create(&dir.join("a"), 0, WHY).unwrap();
+        for len in [MIB, 18 * MIB] {
+            if let Err(error) = file.allocate(len) {
+                return assert_eq!(error.kind, FileErrorKind::Unsupported);
+            }
+            let found = std::fs::metadata(dir.join("a")).unwrap();
+            assert!(found.len() == len && found.blocks() * 512 >= len);
+        }
+        // A hole, such as ZFS makes.
+        file.set_len(64 * MIB).unwrap();
+        assert_eq!(kind_of(file.allocate(65 * MIB)), FileErrorKind::Unsupported);
+    });
+}
+
 #[rstest]
 fn bytes_written_are_read(#[values(Which::Real, Which::Simulated)] which: Which) {
     with_files(which, "bytes", |files, dir| {

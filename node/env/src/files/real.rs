@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +14,9 @@ use super::{
 
 /// Zero bytes written at once when a file is made; a shard on the same CPU waits for so many.
 const FILL: usize = 32 << 10;
+
+/// Bytes preallocated at once. ZFS calls a disk full that lacks a tenth more than it is asked for.
+const ALLOCATION_STEP: u64 = 16 << 20;
 
 /// The operating system's files; paths mean what they mean to the process.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,8 +85,28 @@ impl File for RealFile {
     }
 
     fn allocate(&self, len: u64) -> Result<(), FileError> {
-        rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, len)
-            .map_err(|error| FileError::os(FileOperation::Resize, &self.path, &error.into()))
+        let failed = failed(FileOperation::Resize, &self.path);
+        // Only the new part: XFS wants free space for the whole range, also for what is allocated already.
+        let mut at = self.len()?;
+        while at < len {
+            let (flags, step) = (
+                rustix::fs::FallocateFlags::empty(),
+                ALLOCATION_STEP.min(len - at),
+            );
+            rustix::fs::fallocate(&self.file, flags, at, step)
+                .map_err(|error| failed(error.into()))?;
+            at += step;
+            // ZFS reports success, and leaves a hole.
+            if self.file.metadata().map_err(&failed)?.blocks() * 512 < at / 2 {
+                return Err(FileError::plain(
+                    FileOperation::Resize,
+                    &self.path,
+                    FileErrorKind::Unsupported,
+                    "the file system does not preallocate",
+                ));
+            }
+        }
+        Ok(())
     }
 }
 
