@@ -247,7 +247,10 @@ async fn the_recovery_leader_must_be_known_newest_and_agreed_on() {
         &format!("node {} has applied more", nodes[2].address().ip()),
     )
     .await;
-    restart(&mut nodes[2], &[OPTION, &ids[2]]).await;
+    // However long the newer node takes to restart, the older one founds no group meanwhile.
+    assert!(nodes[2].terminate().await.success());
+    until_log_says(&nodes[3], "to respond again").await;
+    start(&mut nodes[2], &[OPTION, &ids[2]]).await;
     until_log_says(&nodes[2], "has another recovery_leader").await;
     nodes[3].kill();
     nodes[3].forget_option(OPTION);

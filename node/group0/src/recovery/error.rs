@@ -21,7 +21,7 @@ pub enum RecoveryError {
     UnknownNode(String),
     /// The founder is not the newest survivor.
     #[error(
-        "node {0} has applied more of group 0 than the founder; make it the recovery leader, or stop it for good"
+        "node {0} has applied more of group 0 than the founder; make it the recovery leader, or stop it for good and restart the founder"
     )]
     Newer(String),
     /// It was not there when a new group was founded from older tables.

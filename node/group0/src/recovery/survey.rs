@@ -198,6 +198,38 @@ impl Survey {
             .filter(|new| new.former.contains(&of.group))
     }
 
+    /// As [`Self::next_step`], for a node that asks again and again. `rivals` keeps the members whose last report forbade it to
+    /// lead a recovery. It founds no group while one of them is silent: that one may be restarting, and would found another.
+    ///
+    /// # Errors
+    /// What else it waits for.
+    pub fn next_step_among(
+        &self,
+        local: Id,
+        rivals: &mut BTreeSet<Id>,
+    ) -> Result<Option<RecoveryStep>, RecoveryError> {
+        if let Some(own) = self.reports.get(&local) {
+            rivals.retain(|id| !self.reports.contains_key(id));
+            let found = self.reports.iter().filter(|(_, one)| {
+                one.applied > own.applied
+                    || one.group != own.group
+                    || one.recovery_leader.is_some_and(|other| other != local)
+            });
+            rivals.extend(found.map(|(id, _)| *id));
+        }
+        let step = self.next_step(local)?;
+        let silent = rivals.iter().find(|id| !self.reports.contains_key(id));
+        match (&step, silent) {
+            (Some(RecoveryStep::Found(new)), Some(id)) if new.procedure == Procedure::Leader => {
+                Err(RecoveryError::Waiting(
+                    self.name(*id),
+                    "respond again, since it had newer tables or another recovery_leader; if it is gone for good, restart this node",
+                ))
+            }
+            _ => Ok(step),
+        }
+    }
+
     /// What a node in recovery mode does by itself; `None` while it waits for its operator.
     ///
     /// # Errors

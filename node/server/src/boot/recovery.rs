@@ -1,6 +1,7 @@
 //! Takes a node out of recovery mode and through the upgrade onto group 0. [`node_group0::recovery`] decides the steps.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::rc::Rc;
 use std::time::Duration;
@@ -121,6 +122,7 @@ async fn run(member: &Member) {
     if member.recovery_leader.get().is_some() || member.seeks_group.get() {
         sleep(LISTEN_PERIOD).await;
     }
+    let mut rivals = BTreeSet::new();
     let mut states = member.book.published.subscribe();
     let (mut logged, mut warned) = (
         UpgradeState::PostRaft,
@@ -136,7 +138,7 @@ async fn run(member: &Member) {
                 states.changed().await;
                 continue;
             }
-            UpgradeState::Recovery => recovery_step(member).await.map_err(Into::into),
+            UpgradeState::Recovery => recovery_step(member, &mut rivals).await.map_err(Into::into),
             UpgradeState::PreRaft | UpgradeState::Synchronize => upgrade_step(member).await,
         };
         match stepped.map_err(|error| error.to_string()) {
@@ -181,8 +183,8 @@ fn log_state(state: UpgradeState, tables: &SystemTableCache) {
     }
 }
 
-async fn recovery_step(member: &Member) -> Result<(), RecoveryError> {
-    match member.survey().await?.next_step(member.id)? {
+async fn recovery_step(member: &Member, rivals: &mut BTreeSet<Id>) -> Result<(), RecoveryError> {
+    match member.survey().await?.next_step_among(member.id, rivals)? {
         Some(step) => drop(member.step(step).await?),
         None => sleep(4 * RETRY_PERIOD).await,
     }
