@@ -1,6 +1,6 @@
 //! Finds out what a restore would do, before it changes anything.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use node_snapshot::{ColumnMap, Description, Member, Names, SavedTable, Step};
 
@@ -116,15 +116,8 @@ impl Plan {
             .keyspaces
             .get(&saved.keyspace)
             .is_some_and(is_strongly_consistent)
-            && let Some(replica) = target
-                .ranges
-                .iter()
-                .find(|range| cluster.is_absent(range.host))
         {
-            return Err(format!(
-                "{name} is strongly consistent, and is loaded only into all its replicas; start, replace or remove node {}, or leave the table out with --except",
-                cluster.address(replica.host)
-            ));
+            self.warnings.extend(absent_replicas(cluster, target)?);
         }
         // Once totals are folded, a saved one would count twice, or one sum would replace the other.
         let may_merge =
@@ -211,4 +204,27 @@ async fn has_data(
     }
     cluster.responders(responses)?;
     Ok(false)
+}
+
+/// What becomes of the replicas that a strongly consistent table has on absent nodes.
+fn absent_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<Option<String>, String> {
+    let (name, mut leads) = (table.full_name(), BTreeMap::<_, i64>::new());
+    for range in &table.ranges {
+        *leads.entry(range.last).or_default() += if cluster.is_absent(range.host) { -1 } else { 1 };
+    }
+    let absent = || (table.ranges.iter()).filter(|range| cluster.is_absent(range.host));
+    if let Some(range) = absent().find(|range| leads.get(&range.last) <= Some(&0)) {
+        return Err(format!(
+            "{name} is strongly consistent, and needs a majority of its replicas; start, replace or remove node {}, or leave the table out with --except",
+            cluster.address(range.host)
+        ));
+    }
+    let nodes = BTreeSet::from_iter(absent().map(|range| cluster.address(range.host)));
+    Ok((!nodes.is_empty()).then(|| {
+        format!(
+            "{name} is strongly consistent, so the tablets that get rows give up their replicas on {}. \
+             Stop no other node until new ones are built, which needs that node or a spare one",
+            Vec::from_iter(nodes).join(", ")
+        )
+    }))
 }

@@ -344,7 +344,7 @@ impl Group0Handle {
         .await
     }
 
-    /// Takes replicas that may have lost Raft state from their tablets, as many as fit into a command.
+    /// Takes replicas that may have lost Raft state, or would miss an import, from their tablets, as many as fit into a command.
     ///
     /// # Errors
     /// As [`Group0Handle::move_tablet`].
@@ -358,7 +358,7 @@ impl Group0Handle {
         let timeout = self.timeouts.load().change;
         self.request(
             ChangeKind::GiveUpReplicas(losses),
-            "give up replicas that may have lost Raft state",
+            "give up strongly consistent replicas",
             timeout,
         )
         .await

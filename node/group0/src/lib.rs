@@ -85,7 +85,7 @@ pub use error::{
 pub use features::COMMAND_FORMAT_2;
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
-pub use node_topology::{Force, NodeOperation, TabletMove};
+pub use node_topology::{Force, NodeOperation, ReplicaLoss, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
 pub use reports::Reports;
 pub use request::{Author, ChangeOutcome, MigrationStep};

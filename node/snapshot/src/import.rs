@@ -61,7 +61,7 @@ impl Target {
             && state.truncation(self.table).0 == self.truncation
     }
 
-    fn tablets<'s>(self, state: &'s ClusterState, chunk: &Chunk) -> &'s [Tablet] {
+    pub(crate) fn tablets<'s>(self, state: &'s ClusterState, chunk: &Chunk) -> &'s [Tablet] {
         let map = state.tablets.get(self.table);
         map.and_then(|map| {
             map.tablets()

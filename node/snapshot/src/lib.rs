@@ -15,6 +15,7 @@ mod catalog;
 mod chunk;
 mod columns;
 mod deleted_replicas;
+mod down_replicas;
 mod engine_files;
 mod error;
 mod execute;

@@ -77,7 +77,7 @@ pub(crate) fn plan(
         .collect()
 }
 
-/// A strongly consistent table is loaded only into all its replicas, so it must be possible to place them on live nodes.
+/// A strongly consistent table is loaded only into a majority of its replicas, so it must be possible to place those on live nodes.
 fn check_live_nodes(
     state: &ClusterState,
     down: &BTreeSet<HostId>,
@@ -91,6 +91,7 @@ fn check_live_nodes(
             .collect(),
         Replication::Local | Replication::Everywhere => Vec::new(),
     };
+    let (mut all_dead, mut placed, mut placed_live) = (Vec::new(), 0, 0);
     for (data_center, factor) in factors {
         let nodes = state.topology.present().filter(|(_, node)| {
             node.accepts_tablets() && data_center.is_none_or(|name| *name == *node.data_center)
@@ -98,13 +99,19 @@ fn check_live_nodes(
         let (dead, live): (Vec<_>, Vec<_>) = nodes
             .map(|(host, _)| host)
             .partition(|host| down.contains(host));
-        if !dead.is_empty() && live.len() < factor as usize {
-            return Err(StepError::Permanent(format!(
-                "a strongly consistent table is loaded only into all its replicas, and these nodes are down: {}; \
-                 start, replace or remove them, or leave it out with --except",
-                state.topology.format_addresses(dead).unwrap_or_default()
-            )));
-        }
+        placed += (live.len() + dead.len()).min(factor as usize);
+        placed_live += live.len().min(factor as usize);
+        all_dead.extend(dead);
+    }
+    if placed > placed_live && 2 * placed_live <= placed {
+        return Err(StepError::Permanent(format!(
+            "a strongly consistent table needs a majority of its replicas, and these nodes are down: {}; \
+             start, replace or remove them, or leave it out with --except",
+            state
+                .topology
+                .format_addresses(all_dead)
+                .unwrap_or_default()
+        )));
     }
     Ok(())
 }

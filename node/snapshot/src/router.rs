@@ -12,6 +12,7 @@ use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
 use serde_json::value::RawValue;
 
 use crate::chunk::Chunk;
+use crate::down_replicas;
 use crate::error::StepError;
 use crate::format::Id;
 use crate::import::Target;
@@ -49,7 +50,8 @@ struct Router<'r> {
 
 /// Whether every QUORUM read finds the rows of a chunk although these nodes lack them.
 ///
-/// A strongly consistent table needs them on all replicas: they bypass its Raft log, and any replica may lead.
+/// A strongly consistent table needs them on all replicas: they bypass its Raft log, and any replica may lead. So it gives up
+/// those that are down; see [`down_replicas`].
 fn may_leave_out(
     state: &ClusterState,
     table: TableId,
@@ -135,12 +137,23 @@ impl Router<'_> {
         if !target.is_open(&self.service.states.load()) {
             self.service.barrier().await?;
         }
+        let without =
+            BTreeSet::from_iter(self.limits.without.iter().map(|host| HostId(host.uuid())));
+        let dead = &without & &self.service.down.load();
+        // Each round takes one node from a tablet.
+        for _ in &dead {
+            let state = self.service.states.load();
+            let tablets = chunks.iter().flat_map(|one| target.tablets(&state, one));
+            let tablets = (target.table, Vec::from_iter(tablets));
+            let round = down_replicas::give_up(self.service, &state, tablets, &dead);
+            if !target.is_open(&state) || !Box::pin(round).await? {
+                break;
+            }
+        }
         let (state, mut by_host) = (self.service.states.load(), BTreeMap::<_, Vec<_>>::new());
         if !target.is_open(&state) {
             return Err(StepError::Permanent("the table was dropped or truncated, or its comment was changed, which ends its restore".to_owned()));
         }
-        let without =
-            BTreeSet::from_iter(self.limits.without.iter().map(|host| HostId(host.uuid())));
         for chunk in chunks {
             let nowhere = || {
                 StepError::Transient(
@@ -164,7 +177,7 @@ impl Router<'_> {
             .find(|host| by_host.contains_key(host))
         {
             let why = if without.contains(host) {
-                ", and a tablet needs half of its replicas, or all if it is strongly consistent; start or remove that node"
+                ", and a tablet needs half of its replicas, or a majority if it is strongly consistent; start or remove that node"
             } else {
                 ""
             };

@@ -100,15 +100,14 @@ async fn a_dead_node_stops_no_resumed_backup_no_undo_and_no_backup_after_a_recov
         "{summary}"
     );
     assert_eq!(keys(&nodes[0], Quorum).await, [1].into());
-    // Its rows bypass the Raft log, so the dead replica would come back without them, and might lead.
-    for flag in ["--as=other", "--merge"] {
+    // A strongly consistent table gives up its replicas on the dead node, be it old or new.
+    for (flag, table) in [("--merge", "s.t"), ("--as=other", "other.t")] {
         let line = format!("restore {directory} --only s {flag} --skip-down-nodes");
-        let error = messina(&nodes[0], &line).await.unwrap_err();
-        assert!(
-            error.contains(&address.to_string()) && error.contains("Nothing was changed"),
-            "{error}"
-        );
+        messina(&nodes[0], &line).await.unwrap();
+        let select = format!("SELECT p FROM {table}");
+        assert_eq!(request(&nodes[0], Quorum, &select).await, Ok(1));
     }
+    cql(&nodes[0], "DROP KEYSPACE other").await;
 
     nodes[1].kill();
     until_down(&nodes[0], "2").await;

@@ -1,14 +1,14 @@
 //! Every write time of a strongly consistent tablet is covered by its Raft log, however it has arrived.
 
-use cql_types::Consistency::{All, One, Quorum};
+use cql_types::Consistency::{One, Quorum};
 use cql_types::ShardId;
 use messina_sim::tablets;
 use node_env::injection::Action;
 use node_env::{Clock as _, InjectedBug, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
-    Chunk, ColumnMap, Exported, Id, Manifest, Message, Names, Request, RestoreMarker, Step,
-    StepError, Take, route,
+    Chunk, ColumnMap, Exported, Id, LimitedRequest, Limits, Manifest, Message, Names,
+    RestoreMarker, Step, StepError, Take, route,
 };
 use tokio::time::sleep;
 
@@ -27,7 +27,21 @@ const SKEW: i64 = 8_000_000;
 async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::Bytes {
     let (shared, hosts) = (&member.node.shared, Vec::new());
     let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
-    let request = Message::encode(&Request { hosts, step }, chunks);
+    // As the command does, it goes on without the nodes that are down.
+    let limits = Limits {
+        stall_seconds: None,
+        without: (shared.down.load().iter())
+            .map(|host| host.0.into())
+            .collect(),
+    };
+    let request = Message::encode(
+        &LimitedRequest {
+            hosts,
+            step,
+            limits,
+        },
+        chunks,
+    );
     route(shared.backups(), &peers, request).await
 }
 
@@ -44,10 +58,7 @@ async fn restore_rows(cluster: &Cluster, ahead: i64) {
     let (node, id) = (cluster.node(1), Id::checksum(b""));
     let marker = RestoreMarker { id, done: 0 };
     for statement in [
-        format!(
-            "CREATE KEYSPACE e WITH {}",
-            replication(cluster.members.len())
-        ),
+        format!("CREATE KEYSPACE e WITH {}", replication(3)),
         "CREATE TABLE e.t (p int PRIMARY KEY, v int)".to_owned(),
         format!("ALTER TABLE k.t WITH comment = '{marker}'"),
     ] {
@@ -56,8 +67,9 @@ async fn restore_rows(cluster: &Cluster, ahead: i64) {
     let time = node.machine.sim.clock.wall_micros() + ahead;
     for key in all_keys() {
         let insert = format!("INSERT INTO e.t (p, v) VALUES ({key}, 0) USING TIMESTAMP {time}");
-        node.run(All, &insert).await;
+        node.run(Quorum, &insert).await;
     }
+    sleep(SECOND).await;
     let take = Step::Take(Take {
         tag: "saved".to_owned(),
         names: Names(vec!["e".to_owned()]),
@@ -165,6 +177,28 @@ fn an_outvoted_node_leads_no_tablet_until_its_clock_is_right() {
         wake_groups(&cluster).await;
         let groups = tablets::tablets(&cluster.node(1).state()).len() as u64;
         assert!(led(&cluster) >= groups / 3);
+    });
+}
+
+#[test]
+fn a_replica_that_is_down_during_a_restore_returns_with_the_rows() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
+        let (_, machine) = cluster.lose(3).await;
+        restore_rows(&cluster, 0).await;
+        cluster.start(3, machine).await;
+        // It leads none of its old groups, and passes no barrier in them.
+        let early = cluster.node(3).request(Quorum, "SELECT p FROM k.t").await;
+        assert!(
+            early.as_ref().ok().is_none_or(|keys| *keys == all_keys()),
+            "{early:?}"
+        );
+        sleep(5 * SECOND).await;
+        cluster.settle(3).await;
+        cluster.lose(2).await;
+        wake_groups(&cluster).await;
+        assert_eq!(cluster.node(3).keys("k.t").await, all_keys());
+        assert!(keeps_updates(&cluster).await);
     });
 }
 
