@@ -178,7 +178,7 @@ impl StrongHandle {
         passed.is_ok()
     }
 
-    /// Where a node's replica of a token stands; `None` if it does not say in time.
+    /// Where a node's replica of the tablet that ends with a token stands; `None` if it does not say in time.
     ///
     /// # Cancel safety
     /// Safe.
@@ -203,7 +203,6 @@ impl StrongHandle {
             Ok(Outcome::Standing(standing)) => Some(standing),
             Ok(Outcome::LogEnd(end)) => Some(Standing {
                 is_suspended: false,
-                has_log: end.index > 0,
                 end,
             }),
             Ok(_) | Err(_) => None,

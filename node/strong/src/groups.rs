@@ -11,15 +11,15 @@ use crate::apply::{Child, apply};
 use crate::command::Machine;
 use crate::context::Context;
 use crate::group::Group;
+use crate::handover;
 use crate::log_store::{GroupRows, Identity, LoadError, Stored};
-use crate::operation::{LogEnd, Standing};
-use crate::recovery;
+use crate::recovery::{self, Heir};
 use crate::suspension::Suspended;
 
 #[derive(Default)]
 pub(crate) struct Groups {
     pub(crate) running: BTreeMap<GroupId, Group>,
-    /// By table and last token.
+    /// Those that run or are suspended, by table and last token.
     by_token: BTreeMap<(TableId, Token), GroupId>,
     /// The tablets that the groups were last brought in line with.
     maps: BTreeMap<TableId, TabletMap>,
@@ -29,18 +29,35 @@ pub(crate) struct Groups {
     pub(crate) behind: BTreeSet<GroupId>,
     /// Those that do not run, and must not start afresh: they would forget their votes.
     pub(crate) failed: BTreeSet<GroupId>,
-    /// Those that may have lost Raft state.
+    /// Those that may have lost Raft state. One whose tablet has left stays while it has the last writes of another.
     pub(crate) suspended: BTreeMap<GroupId, Suspended>,
     /// Whether one has started since this was last cleared.
     pub(crate) has_started: bool,
 }
 
-fn id_of(group: &RaftGroup) -> GroupId {
+/// The log of a group that runs or is suspended.
+#[derive(Clone, Copy)]
+pub(crate) struct Log {
+    pub(crate) id: GroupId,
+    /// Its first token; `None` until a new member has its first snapshot.
+    first: Option<Token>,
+    pub(crate) last: Token,
+}
+
+impl Log {
+    /// Whether it has the writes to a token.
+    pub(crate) fn has(self, token: Token) -> bool {
+        self.first
+            .is_some_and(|first| (first..=self.last).contains(&token))
+    }
+}
+
+pub(crate) fn id_of(group: &RaftGroup) -> GroupId {
     GroupId(group.id.as_u128())
 }
 
 /// The group and the member that this shard must run for a tablet.
-fn wanted<'t>(tablet: &'t Tablet, cx: &Context) -> Option<(&'t RaftGroup, MemberId)> {
+pub(crate) fn wanted<'t>(tablet: &'t Tablet, cx: &Context) -> Option<(&'t RaftGroup, MemberId)> {
     let (local, group) = (&cx.state.local, tablet.raft_group.as_deref()?);
     let is_here = tablet.shard_on(local.host_id, local.shards) == Some(cx.replica.shard());
     Some((
@@ -77,17 +94,23 @@ impl Groups {
         for (id, stored) in stored {
             match stored {
                 Ok(stored)
-                    if is_wanted(id, stored.identity, cx) && is_suspect(stored.identity, cx) =>
+                    if is_suspect(stored.identity, cx)
+                        && (is_wanted(id, stored.identity, cx)
+                            || !recovery::stored_heirs(&stored, cx).is_empty()) =>
                 {
-                    self.suspended.insert(id, Suspended(stored));
+                    self.insert_suspended(id, Suspended(stored));
                 }
-                Ok(Stored {
-                    identity,
-                    state,
-                    last_time,
-                }) if is_wanted(id, identity, cx)
-                    || !is_suspect(identity, cx) && recovery::has_heirs(identity, &state, cx) =>
+                // One whose tablet has left starts once more, for the tablets that were recovered from it.
+                Ok(stored)
+                    if is_wanted(id, stored.identity, cx)
+                        || (recovery::stored_heirs(&stored, cx).iter())
+                            .any(|heir| heir.is_alone) =>
                 {
+                    let Stored {
+                        identity,
+                        state,
+                        last_time,
+                    } = stored;
                     match Group::start(id, identity, state, cx) {
                         Ok(mut group) => {
                             group.covered = last_time;
@@ -146,9 +169,26 @@ impl Groups {
     pub(crate) fn suspend(&mut self, id: GroupId, cx: &mut Context) {
         if let Some(group) = self.running.get(&id) {
             tracing::error!(group = %id, table = %group.identity.table, "a replica of a strongly consistent tablet has lost Raft entries that it has acknowledged, and is rebuilt; check that the disk keeps what it has synced");
-            self.suspended.insert(id, Suspended::of(group, cx));
+            let left = Suspended::of(group, cx);
             self.remove(id, cx);
+            self.insert_suspended(id, left);
         }
+    }
+
+    fn insert_suspended(&mut self, id: GroupId, left: Suspended) {
+        let Identity { table, last, .. } = left.0.identity;
+        self.by_token.insert((table, last), id);
+        self.suspended.insert(id, left);
+    }
+
+    fn remove_suspended(&mut self, id: GroupId) -> Option<Suspended> {
+        let left = self.suspended.remove(&id)?;
+        let key = (left.0.identity.table, left.0.identity.last);
+        // Its tablet may have begun again under another group.
+        if self.by_token.get(&key) == Some(&id) {
+            self.by_token.remove(&key);
+        }
+        Some(left)
     }
 
     /// Keeps a replica that may have lost Raft state out of its group, unless it is alone there.
@@ -159,50 +199,78 @@ impl Groups {
         identity: Identity,
         cx: &mut Context,
     ) {
-        let left = self.suspended.remove(&id);
+        let left = self.remove_suspended(id);
         let left = left.unwrap_or_else(|| Suspended::empty(identity));
         if tablet.replicas.len() > 1 || tablet.transition.is_some() {
-            self.suspended.insert(id, left);
+            self.insert_suspended(id, left);
         } else if left.machine().is_some() || !self.may_split_off(identity) {
             let group = left.resume(id, first, cx);
             self.insert(group, true, cx);
         }
     }
 
-    /// Where this shard's replica of a token stands; `None` if it has none, or that has failed.
-    pub(crate) fn standing(&self, table: TableId, token: Token, cx: &Context) -> Option<Standing> {
-        let tablet = cx.state.tablets.get(table)?.tablet(token)?;
-        let id = id_of(wanted(tablet, cx)?.0);
-        let log_of = |id: &GroupId| match (self.running.get(id), self.suspended.get(id)) {
-            (Some(group), _) => {
-                let at = cx.driver.position(*id)?;
-                let (term, index) = (at.last_term, at.last_index);
-                Some((
-                    group.identity,
-                    group.machine?,
-                    LogEnd {
-                        term,
-                        index,
-                        ancestor: None,
-                    },
-                ))
-            }
-            (None, left) => {
-                left.and_then(|left| Some((left.0.identity, left.machine()?, left.end())))
-            }
-        };
-        let parent = || {
-            let all = self.running.keys().chain(self.suspended.keys());
-            all.filter_map(log_of).find(|(identity, machine, _)| {
-                identity.table == table && (machine.first..=identity.last).contains(&token)
+    /// The log that has this shard's last writes to a tablet, if any has: its own, or that of the next group above that it may
+    /// have been split off from, which has the same member id.
+    pub(crate) fn nearest_log(&self, tablet: Identity) -> Option<Log> {
+        let range = (tablet.table, tablet.last)..=(tablet.table, Token::MAX);
+        self.by_token.range(range).find_map(|(_, &id)| {
+            let (identity, machine) = match (self.running.get(&id), self.suspended.get(&id)) {
+                (Some(group), _) => (group.identity, group.machine),
+                (None, left) => (left?.0.identity, Some(left?.machine()?)),
+            };
+            (identity.member == tablet.member).then(|| Log {
+                id,
+                first: machine.map(|machine| machine.first),
+                last: identity.last,
             })
-        };
-        let own = log_of(&id);
-        (!self.failed.contains(&id)).then(|| Standing {
-            is_suspended: self.suspended.contains_key(&id),
-            has_log: own.is_some(),
-            end: own.or_else(parent).map(|(.., end)| end).unwrap_or_default(),
         })
+    }
+
+    /// The suspended group whose log has this shard's last writes to a tablet.
+    fn suspended_log(&self, tablet: Identity) -> Option<GroupId> {
+        let log = self.nearest_log(tablet).filter(|log| log.has(tablet.last));
+        log.map(|log| log.id)
+            .filter(|id| self.suspended.contains_key(id))
+    }
+
+    /// Starts the tablets that go on alone from the log of a suspended group, and deletes the suspended groups that have left
+    /// and have no tablet's last writes.
+    fn follow_suspended(&mut self, table: TableId, cx: &mut Context) {
+        let all = self.suspended.iter();
+        let own = all.filter(|(_, left)| left.0.identity.table == table);
+        for id in Vec::from_iter(own.map(|(id, _)| *id)) {
+            // One that was just started is no longer there.
+            let Some(left) = self.suspended.get(&id) else {
+                continue;
+            };
+            let mut heirs = recovery::stored_heirs(&left.0, cx);
+            heirs.retain(|heir| {
+                !self.failed.contains(&heir.id) && self.suspended_log(heir.identity) == Some(id)
+            });
+            let goes_on = |heir: &Heir| heir.is_alone && !heir.is_moving;
+            let (alone, waiting): (Vec<_>, _) = heirs.into_iter().partition(goes_on);
+            let (identity, last_time) = (left.0.identity, left.last_time(cx));
+            let children = left.machine().map(|machine| {
+                let parent = (
+                    id,
+                    identity,
+                    Machine {
+                        last_time,
+                        ..machine
+                    },
+                );
+                recovery::bequeath(parent, &left.0.state.entries, alone, cx)
+            });
+            for child in children.into_iter().flatten() {
+                self.remove_suspended(child.id);
+                self.split_off(child, cx);
+            }
+            if waiting.is_empty() && !is_wanted(id, identity, cx) {
+                self.remove_suspended(id);
+                cx.frames
+                    .push(GroupRows::new(cx.replica.shard(), id).erase(cx.clock.write_time()));
+            }
+        }
     }
 
     /// Brings the groups in line with the state of `cx`, for the tables whose tablets have changed.
@@ -249,24 +317,22 @@ impl Groups {
                 .map(|group| group.id),
         );
         for id in gone {
-            let heirs = self
-                .running
-                .get(&id)
-                .map(|group| recovery::bequeath(group, cx));
-            for heir in heirs.into_iter().flatten() {
-                self.split_off(heir, cx);
+            if let Some(group) = self.running.get(&id)
+                && let Some(machine) = group.machine
+            {
+                let mut heirs = recovery::heirs(group.identity, machine, cx);
+                heirs.retain(|heir| heir.is_alone);
+                let entries = cx.driver.entries_after(id, group.applied);
+                for child in recovery::bequeath((id, group.identity, machine), &entries, heirs, cx)
+                {
+                    self.split_off(child, cx);
+                }
             }
             if let Some(group) = self.remove(id, cx) {
                 cx.frames.push(group.rows.erase(cx.clock.write_time()));
             }
         }
-        let has_left = |id: &GroupId, Suspended(left): &mut Suspended| {
-            left.identity.table == table && !is_wanted(*id, left.identity, cx)
-        };
-        for (id, _) in Vec::from_iter(self.suspended.extract_if(.., has_left)) {
-            cx.frames
-                .push(GroupRows::new(cx.replica.shard(), id).erase(cx.clock.write_time()));
-        }
+        self.follow_suspended(table, cx);
         let Some(map) = cx
             .state
             .tablets
@@ -289,10 +355,15 @@ impl Groups {
                     last,
                     member,
                 };
-                // A parent that runs has lost nothing, or has gone on alone.
-                if self.suspended.contains_key(&id)
-                    || is_suspect(identity, cx) && !self.may_split_off(identity)
-                {
+                let left = self.suspended.get(&id).map(|left| left.0.identity);
+                if left.is_some_and(|left| left != identity) {
+                    // The new member waits until no tablet needs the log of the former one.
+                    continue;
+                }
+                let has_lost_parent = !self.suspended.is_empty()
+                    && group.founding.is_none()
+                    && self.suspended_log(identity).is_some();
+                if left.is_some() || has_lost_parent || is_suspect(identity, cx) {
                     self.suspend_or_resume(id, (first, tablet), identity, cx);
                 } else {
                     self.create(tablet, group, identity, cx);
@@ -402,8 +473,18 @@ impl Groups {
 
     fn split_off(&mut self, child: Child, cx: &mut Context) {
         let is_known = self.running.contains_key(&child.id) || self.failed.contains(&child.id);
-        let is_known = is_known || self.suspended.contains_key(&child.id);
-        if !is_known && is_wanted(child.id, child.identity, cx) {
+        if is_known || !is_wanted(child.id, child.identity, cx) {
+            return;
+        }
+        if let Some(left) = self.suspended.get_mut(&child.id) {
+            // It stays suspended. Its parent no longer stands for it, so it needs a log of its own to be chosen by.
+            if left.machine().is_none() {
+                let machine = Machine::decode(&child.state.snapshot.data);
+                let time = machine.map_or(left.0.last_time, |machine| machine.last_time);
+                (left.0.state, left.0.last_time) = (child.state, left.0.last_time.max(time));
+                handover::store(child.id, &left.0, cx);
+            }
+        } else {
             let group = Group::create(child.id, child.identity, child.state, cx);
             self.insert(group, false, cx);
             if child.campaigns {

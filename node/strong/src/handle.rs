@@ -218,7 +218,7 @@ impl StrongHandle {
         }
     }
 
-    /// Where the log of a node's replica ends.
+    /// Where the log of a node's replica ends. `token` is the last one of its tablet.
     ///
     /// # Errors
     /// Why it does not say.

@@ -5,18 +5,24 @@
 //! ```
 //!
 //! No group runs while its state is stored twice. So after a crash in between, either copy will do.
+//!
+//! While a shard cannot read its state, another goes ahead if it has the state of all its groups and none for others. That may
+//! leave an older copy on the first, so of two copies the later one is kept.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cql_types::ShardId;
 use node_cluster::ClusterState;
+use node_env::Published;
 use node_raft::GroupId;
 use node_replica::ApplyError;
-use tokio::sync::{Barrier, Mutex};
+use tokio::sync::Mutex;
 
 use crate::command::Machine;
 use crate::context::Context;
 use crate::log_store::{Found, GroupRows, LoadError, Stored};
+use crate::recovery;
 
 /// The groups of one shard.
 pub(crate) type Own = BTreeMap<GroupId, Result<Stored, LoadError>>;
@@ -24,11 +30,23 @@ pub(crate) type Own = BTreeMap<GroupId, Result<Stored, LoadError>>;
 /// The groups that other shards have found for one.
 type Offers = BTreeMap<GroupId, Result<Stored, String>>;
 
+/// How far a shard has come.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Reading,
+    /// It has failed to read, and tries again.
+    Failing,
+    Offered,
+    Stored,
+    Done,
+}
+
 /// Where the shards of a node exchange Raft state when they start.
 pub struct Handover {
     /// By the shard that they are for.
     offers: Mutex<BTreeMap<ShardId, Offers>>,
-    all_shards: Barrier,
+    /// By shard.
+    phases: Published<Vec<Phase>>,
 }
 
 /// The shard and the member id of each group that this node has a replica in.
@@ -44,8 +62,38 @@ fn homes(state: &ClusterState) -> BTreeMap<GroupId, (ShardId, u64)> {
     homes.collect()
 }
 
-/// The identity comes last, since a start finds a group by it.
-fn store(id: GroupId, stored: &Stored, cx: &mut Context) {
+/// The shard that needs a stored group: for itself, or for the tablets that it has yet to split off.
+fn home(
+    (id, stored): (GroupId, &Result<Stored, LoadError>),
+    homes: &BTreeMap<GroupId, (ShardId, u64)>,
+    cx: &Context,
+) -> Option<ShardId> {
+    let of = |id: GroupId| {
+        let (home, member) = *homes.get(&id)?;
+        let is_other = |stored: &Stored| stored.identity.member.get() != member;
+        (!stored.as_ref().is_ok_and(is_other)).then_some(home)
+    };
+    of(id).or_else(|| {
+        of(recovery::stored_heirs(stored.as_ref().ok()?, cx)
+            .first()?
+            .id)
+    })
+}
+
+/// Whether a copy of a group's state can be read, and another is no later. A new member has a higher id.
+fn is_as_late<E>(one: &Result<Stored, E>, other: &Result<Stored, String>) -> bool {
+    let progress = |stored: &Stored| {
+        let (state, hard) = (&stored.state, stored.state.hard_state);
+        let last = state.entries.last().map(|entry| (entry.term, entry.index));
+        let end = last.max(Some((state.snapshot.term, state.snapshot.index)));
+        let vote = (hard.term, hard.vote.is_some());
+        (stored.identity.member, vote, end, stored.last_time)
+    };
+    one.is_ok() && one.as_ref().ok().map(progress) >= other.as_ref().ok().map(progress)
+}
+
+/// Writes all rows of a group. The identity comes last, since a start finds a group by it.
+pub(crate) fn store(id: GroupId, stored: &Stored, cx: &mut Context) {
     let (rows, state) = (GroupRows::new(cx.replica.shard(), id), &stored.state);
     let (frames, now) = (&mut cx.frames, || cx.clock.write_time());
     // An interrupted handover may have left some rows.
@@ -82,45 +130,79 @@ impl Handover {
     pub fn new(shards: u32) -> Self {
         Self {
             offers: Mutex::default(),
-            all_shards: Barrier::new(shards as usize),
+            phases: Published::new(vec![Phase::Reading; shards as usize]),
         }
+    }
+
+    fn enter(&self, shard: ShardId, phase: Phase) {
+        self.phases.publish_with(|old| {
+            let mut phases = Vec::clone(old);
+            phases[shard.index()] = phase;
+            Arc::new(phases)
+        });
+    }
+
+    /// Waits until all shards have come so far; returns how far the last one has.
+    async fn await_all(&self, phase: Phase) -> Phase {
+        let mut phases = self.phases.subscribe();
+        loop {
+            let last = phases.load().iter().copied().min().unwrap_or(Phase::Done);
+            if last >= phase {
+                return last;
+            }
+            phases.changed().await;
+        }
+    }
+
+    /// For a shard that cannot read its state: those that need nothing of it do not wait.
+    pub(crate) fn report_failure(&self, shard: ShardId) {
+        self.enter(shard, Phase::Failing);
     }
 
     /// Every shard calls it once, with what it has found, and gets the groups that are its own.
     pub(crate) async fn exchange(&self, found: Found, cx: &mut Context) -> Result<Own, ApplyError> {
         let (shard, mut own, mut gone) = (cx.replica.shard(), Own::new(), Vec::new());
-        let homes = (!found.is_empty()).then(|| homes(&cx.state));
+        let (homes, mut has_others) = (homes(&cx.state), false);
         let mut offers = self.offers.lock().await;
         for ((stored_on, id), stored) in found {
-            let is_member = |member| match &stored {
-                Ok(stored) => stored.identity.member.get() == member,
-                Err(_) => true,
-            };
-            let home = homes.as_ref().and_then(|homes| homes.get(&id));
-            let home = home.and_then(|&(home, member)| is_member(member).then_some(home));
+            let home = home((id, &stored), &homes, cx);
             if stored_on == shard && home.is_none_or(|home| home == shard) {
                 own.insert(id, stored);
                 continue;
             }
+            has_others = true;
             // What cannot be read stays, so that no later start takes the replica for a new one.
             if stored.is_ok() || home.is_none() {
                 gone.push(GroupRows::new(stored_on, id));
             }
             if let Some(home) = home {
                 let offer = stored.map_err(|error| error.to_string());
-                offers.entry(home).or_default().insert(id, offer);
+                let offered = offers.entry(home).or_default();
+                if !offered
+                    .get(&id)
+                    .is_some_and(|other| is_as_late(other, &offer))
+                {
+                    offered.insert(id, offer);
+                }
             }
         }
         drop(offers);
-        self.all_shards.wait().await;
+        self.enter(shard, Phase::Offered);
+        let is_complete = || {
+            let mut here = homes.iter().filter(|(_, (home, _))| *home == shard);
+            here.all(|(id, (_, member))| match own.get(id) {
+                Some(Ok(stored)) => stored.identity.member.get() == *member,
+                Some(Err(_)) | None => false,
+            })
+        };
+        if self.await_all(Phase::Failing).await == Phase::Failing && !has_others && is_complete() {
+            self.enter(shard, Phase::Done);
+            return Ok(own);
+        }
+        self.await_all(Phase::Offered).await;
         let offered = self.offers.lock().await.remove(&shard);
         for (id, offer) in offered.unwrap_or_default() {
-            let member = offer.as_ref().ok().map(|offer| offer.identity.member);
-            let has_own = own.get(&id).is_some_and(|own| {
-                own.as_ref()
-                    .is_ok_and(|own| member.is_none_or(|member| own.identity.member == member))
-            });
-            if !has_own {
+            if !own.get(&id).is_some_and(|own| is_as_late(own, &offer)) {
                 if let Ok(stored) = &offer {
                     store(id, stored, cx);
                 }
@@ -128,12 +210,14 @@ impl Handover {
             }
         }
         sync(cx).await?;
-        self.all_shards.wait().await;
+        self.enter(shard, Phase::Stored);
+        self.await_all(Phase::Stored).await;
         for rows in gone {
             cx.frames.push(rows.erase(cx.clock.write_time()));
         }
         sync(cx).await?;
-        self.all_shards.wait().await;
+        self.enter(shard, Phase::Done);
+        self.await_all(Phase::Done).await;
         Ok(own)
     }
 }

@@ -17,7 +17,7 @@ use cql_types::{HostId, Uuid, length_usize};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use node_cluster::{ClusterState, LocalProgress};
-use node_env::{Deadline, Env, Published, Reader};
+use node_env::{Deadline, Env, InjectionPoint, Published, Reader};
 use node_raft::{Driver, GroupId, Output, RequestId, Settings};
 use node_replica::{ApplyError, Replica};
 use node_rpc::Peers;
@@ -33,7 +33,7 @@ use crate::handle::{Event, Inbox, Request, StrongHandle};
 use crate::handover::Handover;
 use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
-use crate::operation::{Operation, Outcome};
+use crate::operation::{Operation, Outcome, Refusal};
 use crate::receive::Receiver;
 use crate::request::Header;
 use crate::{client, copy, fence, log_store, survivor};
@@ -62,6 +62,11 @@ const LARGE_READS_MAX: usize = 4;
 const COPIES_MAX: usize = 2;
 
 const LOAD_RETRY_INTERVAL: Duration = Duration::from_secs(10);
+
+const BEFORE_READING: InjectionPoint = InjectionPoint::new(
+    "tablet_before_reading_state",
+    "a shard that starts is about to read the Raft state of its strongly consistent tablets; a failure is retried",
+);
 
 /// What a host is made of.
 pub struct HostParts {
@@ -119,7 +124,10 @@ impl GroupHost {
         let rng = parts
             .env
             .rng(&format!("tablet groups {}", parts.replica.shard()));
-        parts.env.injections.register(&[BEFORE_MEMBERS]);
+        parts
+            .env
+            .injections
+            .register(&[BEFORE_MEMBERS, BEFORE_READING]);
         let cx = Context {
             state: parts.replica.state(),
             replica: parts.replica,
@@ -168,12 +176,17 @@ impl GroupHost {
     /// As a crash.
     pub async fn run(mut self) {
         let stored = loop {
-            match log_store::read(&self.cx.replica).await {
+            let read = match self.cx.injections.check(BEFORE_READING) {
+                Ok(()) => log_store::read(&self.cx.replica).await,
+                Err(injected) => Err(injected.into()),
+            };
+            match read {
                 Ok(stored) => break stored,
                 Err(error) => {
                     tracing::error!(%error, "failed to read the Raft state of strongly consistent tablets; retrying")
                 }
             }
+            self.handover.report_failure(self.cx.replica.shard());
             tokio::time::sleep(LOAD_RETRY_INTERVAL).await;
         };
         self.await_suspects().await;
@@ -406,22 +419,21 @@ impl GroupHost {
             .state
             .route(request.table.id)
             .filter(|route| !route.has_replaced(&request.table));
-        let standing = matches!(*request.operation, Operation::Standing | Operation::LogEnd)
-            .then(|| self.groups.standing(request.table.id, request.token, cx))
-            .flatten()
-            .filter(|_| route.is_some());
-        match (&*request.operation, standing) {
-            // After a sync, since a replica that has gone on alone must not need its suspension again.
-            (Operation::Standing, Some(standing)) => {
-                let outcome = Outcome::Standing(standing);
-                return cx
-                    .after_sync
-                    .push(AfterSync::Respond(request.responder, outcome));
-            }
-            (Operation::LogEnd, Some(standing)) if standing.is_suspended && standing.has_log => {
-                return request.responder.respond(Ok(Outcome::LogEnd(standing.end)));
-            }
-            _ => {}
+        if matches!(*request.operation, Operation::Standing | Operation::LogEnd) {
+            let standing = route.ok_or(Refusal::Retry(None)).and_then(|_| {
+                survivor::standing(&self.groups, request.table.id, request.token, cx)
+            });
+            return match standing {
+                // After a sync, since a replica that has gone on alone must not need its suspension again.
+                Ok(standing) if matches!(*request.operation, Operation::Standing) => {
+                    let outcome = Outcome::Standing(standing);
+                    cx.after_sync
+                        .push(AfterSync::Respond(request.responder, outcome));
+                }
+                other => request
+                    .responder
+                    .respond(other.map(|standing| Outcome::LogEnd(standing.end))),
+            };
         }
         let id = route.and_then(|route| {
             Some(GroupId(
@@ -433,10 +445,6 @@ impl GroupHost {
                     .as_u128(),
             ))
         });
-        if matches!(*request.operation, Operation::LogEnd) {
-            let end = survivor::log_end(&self.groups, request.table.id, request.token, cx);
-            return request.responder.respond(end);
-        }
         let Some(group) = id.and_then(|id| self.groups.running.get_mut(&id)) else {
             return request.responder.retry(None);
         };
@@ -455,10 +463,11 @@ impl GroupHost {
                 cx.after_sync
                     .push(AfterSync::Respond(request.responder, outcome));
             }
-            Operation::Standing => request.responder.retry(None),
             Operation::Barrier => group.barrier(request, cx),
             Operation::Flush(index) => copy::flush(group, index, request, cx),
-            Operation::LogEnd => unreachable!("it is answered without a group"),
+            Operation::Standing | Operation::LogEnd => {
+                unreachable!("it is answered without a group")
+            }
         }
     }
 

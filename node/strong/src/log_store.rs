@@ -29,6 +29,8 @@ pub(crate) enum LoadError {
     Entry(#[from] node_raft::DecodeError),
     #[error(transparent)]
     Fetch(#[from] FetchError),
+    #[error(transparent)]
+    Injected(#[from] node_env::injection::Injected),
     /// As the shard that stores it has found.
     #[error("{0}")]
     Elsewhere(String),

@@ -71,8 +71,6 @@ impl LogEnd {
 pub struct Standing {
     /// Whether it may have lost Raft state, and takes no part.
     pub is_suspended: bool,
-    /// Whether it has a log of this tablet. Otherwise `end` is of the tablet that has yet to split it off, if there is one.
-    pub has_log: bool,
     /// The last entry.
     pub end: LogEnd,
 }

@@ -12,7 +12,7 @@ use crate::apply::Child;
 use crate::command::{Command, Machine};
 use crate::context::Context;
 use crate::group::Group;
-use crate::log_store::Identity;
+use crate::log_store::{Identity, Stored};
 
 pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
     let is_last = matches!(&tablet.replicas[..], [only] if only.host == cx.state.local.host_id);
@@ -88,9 +88,18 @@ pub(crate) fn recover(group: &mut Group, cx: &mut Context) -> Result<(), Invalid
     Ok(())
 }
 
-/// The tablets that were split off a group and then recovered on this replica, each with its first token. The group has not
-/// applied that split, so their last writes are in its log.
-fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<(Token, GroupId, Identity)> {
+/// A tablet that was split off a group which has not applied that split, so that its last writes are in the log of that group.
+pub(crate) struct Heir {
+    first: Token,
+    pub(crate) id: GroupId,
+    pub(crate) identity: Identity,
+    /// Whether this node has its only replica.
+    pub(crate) is_alone: bool,
+    pub(crate) is_moving: bool,
+}
+
+/// The heirs of a group that this node has a replica of, ascending.
+pub(crate) fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<Heir> {
     let (local, mut first, mut heirs) = (cx.state.local.host_id, machine.first, Vec::new());
     let map = cx.state.tablets.get(identity.table);
     let map = map.filter(|_| !injected_bug!(cx.bugs, RecoverChildOnAnySurvivor));
@@ -99,45 +108,48 @@ fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<(Token, Grou
         .flat_map(|map| map.overlapping(machine.first, identity.last));
     for tablet in below.filter(|tablet| tablet.last_token < identity.last) {
         let last = tablet.last_token;
-        if let (Some(group), [only]) = (&tablet.raft_group, &tablet.replicas[..])
-            && only.host == local
+        if let Some(group) = &tablet.raft_group
+            && tablet.storage_on(local).is_some()
             && group.founding.is_none()
             && group.member(local) == Some(identity.member.get())
         {
-            heirs.push((
+            heirs.push(Heir {
                 first,
-                GroupId(group.id.as_u128()),
-                Identity { last, ..identity },
-            ));
+                id: GroupId(group.id.as_u128()),
+                identity: Identity { last, ..identity },
+                is_alone: matches!(&tablet.replicas[..], [only] if only.host == local),
+                is_moving: tablet.transition.is_some(),
+            });
         }
         first = Token(last.0 + 1);
     }
     heirs
 }
 
-/// Whether a stored group whose tablet has left this node must start once more, for [`bequeath`].
-pub(crate) fn has_heirs(identity: Identity, state: &GroupState, cx: &Context) -> bool {
-    Machine::decode(&state.snapshot.data)
-        .is_ok_and(|machine| !heirs(identity, machine, cx).is_empty())
+/// The [`heirs`] of a group that does not run.
+pub(crate) fn stored_heirs(stored: &Stored, cx: &Context) -> Vec<Heir> {
+    let machine = Machine::decode(&stored.state.snapshot.data);
+    machine.map_or(Vec::new(), |machine| heirs(stored.identity, machine, cx))
 }
 
-/// For a group whose tablet has left this node: applies its whole log to its [`heirs`], as their recovery would, and returns
-/// their groups. These must be created before its rows are deleted.
-pub(crate) fn bequeath(group: &Group, cx: &mut Context) -> Vec<Child> {
-    let Some(mut machine) = group.machine else {
-        return Vec::new();
-    };
-    let heirs = heirs(group.identity, machine, cx);
+/// Applies the entries behind the machine of a group to heirs that are alone, as their recovery would, and returns their
+/// groups. These must be created before its rows are deleted.
+pub(crate) fn bequeath(
+    (id, identity, mut machine): (GroupId, Identity, Machine),
+    entries: &[LogEntry],
+    heirs: Vec<Heir>,
+    cx: &mut Context,
+) -> Vec<Child> {
     if heirs.is_empty() {
         return Vec::new();
     }
-    tracing::warn!(group = %group.id, table = %group.identity.table, tablets = heirs.len(), "recovering tablets from the log of the tablet that they were split off; this replica goes on alone");
+    tracing::warn!(group = %id, table = %identity.table, tablets = heirs.len(), "recovering tablets from the log of the tablet that they were split off; this replica goes on alone");
     cx.handle.counters().recoveries.add(heirs.len() as u64);
     let is_inherited = |token: Token| {
-        let heir = heirs.get(heirs.partition_point(|(.., heir)| heir.last < token));
-        heir.is_some_and(|(first, ..)| *first <= token)
+        let heir = heirs.get(heirs.partition_point(|heir| heir.identity.last < token));
+        heir.is_some_and(|heir| heir.first <= token)
     };
-    for entry in cx.driver.entries_after(group.id, group.applied) {
+    for entry in entries {
         let Payload::Command(data) = &entry.payload else {
             continue;
         };
@@ -146,23 +158,30 @@ pub(crate) fn bequeath(group: &Group, cx: &mut Context) -> Vec<Child> {
                 machine.last_time = machine.last_time.max(writes.time);
                 writes.mutations.retain(|one| is_inherited(one.token));
                 cx.frames
-                    .push_writes(writes.mutations, group.identity.member, writes.truncation);
+                    .push_writes(writes.mutations, identity.member, writes.truncation);
             }
             Ok(Command::Split(_)) => {}
             Err(error) => {
-                tracing::error!(group = %group.id, index = entry.index, %error, "an entry cannot be read; the recovered tablets lack its writes");
+                tracing::error!(group = %id, index = entry.index, %error, "an entry cannot be read; the recovered tablets lack its writes");
             }
         }
     }
-    let children = heirs.into_iter().map(|(first, id, identity)| {
-        let mut state = GroupState::initial(Members::of_voters([identity.member]));
-        state.snapshot.data = Machine { first, ..machine }.encode();
-        Child {
-            id,
-            identity,
-            state,
-            campaigns: true,
-        }
-    });
+    let children = heirs.into_iter().map(
+        |Heir {
+             first,
+             id,
+             identity,
+             ..
+         }| {
+            let mut state = GroupState::initial(Members::of_voters([identity.member]));
+            state.snapshot.data = Machine { first, ..machine }.encode();
+            Child {
+                id,
+                identity,
+                state,
+                campaigns: true,
+            }
+        },
+    );
     children.collect()
 }

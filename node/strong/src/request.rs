@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::{Buf as _, Bytes};
+use bytes::{Buf, Bytes};
 use cql_mutation::{
     ConditionError, ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, PARTITION_END,
     PartitionUpdate, ReadResult,
@@ -152,6 +152,30 @@ const END: u8 = 9;
 const COVERED: u8 = 16;
 const STANDING: u8 = 17;
 
+fn encode_end(end: LogEnd) -> Vec<u8> {
+    let own = [end.term.to_le_bytes(), end.index.to_le_bytes()].concat();
+    match end.ancestor {
+        None => own,
+        // Release 0.4 reads only the empty log in front.
+        Some(last) => [&[0; 16][..], &last.0.to_le_bytes(), &own].concat(),
+    }
+}
+
+/// It is the last part of its response.
+fn decode_end(body: &mut impl Buf) -> Result<LogEnd, bytes::TryGetError> {
+    let own = (body.try_get_u64_le()?, body.try_get_u64_le()?);
+    let ancestor = body.try_get_i64_le().ok().map(Token);
+    let (term, index) = match ancestor {
+        None => own,
+        Some(_) => (body.try_get_u64_le()?, body.try_get_u64_le()?),
+    };
+    Ok(LogEnd {
+        term,
+        index,
+        ancestor,
+    })
+}
+
 pub(crate) fn encode_response(response: Response) -> Bytes {
     let with = |kind: u8, parts: &[&[u8]]| [&[OK, kind][..], &parts.concat()].concat().into();
     match response {
@@ -162,26 +186,11 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Ok(Outcome::Covered(time, last)) => {
             with(COVERED, &[&time.0.to_le_bytes(), &last.0.to_le_bytes()])
         }
-        Ok(Outcome::Standing(Standing {
-            is_suspended,
-            has_log,
-            end,
-        })) => {
-            let flags = [is_suspended.into(), has_log.into()];
-            with(
-                STANDING,
-                &[&flags, &end.term.to_le_bytes(), &end.index.to_le_bytes()],
-            )
+        Ok(Outcome::Standing(Standing { is_suspended, end })) => {
+            with(STANDING, &[&[is_suspended.into()], &encode_end(end)])
         }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
-        Ok(Outcome::LogEnd(end)) => {
-            let (term, index) = (end.term.to_le_bytes(), end.index.to_le_bytes());
-            match end.ancestor {
-                None => with(END, &[&term, &index]),
-                // Release 0.4 reads only the empty log in front.
-                Some(last) => with(END, &[&[0; 16], &last.0.to_le_bytes(), &term, &index]),
-            }
-        }
+        Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
         Ok(Outcome::Conditional(result)) => match result {
             Ok(ConditionalResult::Applied { has_newer_cells }) => {
                 with(APPLIED, &[&[has_newer_cells.into()]])
@@ -234,27 +243,10 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
         ),
         (STANDING, Operation::Standing) => Outcome::Standing(Standing {
             is_suspended: body.try_get_u8()? != 0,
-            has_log: body.try_get_u8()? != 0,
-            end: LogEnd {
-                ancestor: None,
-                term: body.try_get_u64_le()?,
-                index: body.try_get_u64_le()?,
-            },
+            end: decode_end(&mut body)?,
         }),
         (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
-        (END, Operation::LogEnd) => {
-            let own = (body.try_get_u64_le()?, body.try_get_u64_le()?);
-            let ancestor = body.try_get_i64_le().ok().map(Token);
-            let (term, index) = match ancestor {
-                None => own,
-                Some(_) => (body.try_get_u64_le()?, body.try_get_u64_le()?),
-            };
-            Outcome::LogEnd(LogEnd {
-                term,
-                index,
-                ancestor,
-            })
-        }
+        (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),
         (APPLIED, Operation::Conditional(_)) => {
             Outcome::Conditional(Ok(ConditionalResult::Applied {
                 has_newer_cells: body.try_get_u8()? != 0,

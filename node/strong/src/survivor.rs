@@ -1,50 +1,62 @@
-//! Says where a replica's writes to a tablet end, so that a recovery can choose among the survivors.
+//! Says where a replica's writes to a tablet end, so that a recovery, or a tablet with suspended replicas, can choose the best.
 //!
-//! Group 0 commits a split before the tablet's group does. A replica that has not applied it has no group for the new tablet, and
-//! that is no empty log: the tablet's writes are in the log of the group that it is split off.
+//! Group 0 commits a split before the tablet's group does. A replica that has not applied it has no log of the new tablet, and
+//! that is no empty log: the tablet's writes are in the log of the group that it is split off, whether that runs or is suspended.
 
 use cql_types::{TableId, Token};
 use node_env::injected_bug;
-use node_raft::GroupId;
 use node_replica::{WriteCause, WriteError};
 
 use crate::context::Context;
-use crate::groups::Groups;
-use crate::operation::{LogEnd, Outcome, Refusal, Response};
+use crate::groups::{Groups, id_of, wanted};
+use crate::log_store::Identity;
+use crate::operation::{LogEnd, Refusal, Standing};
 
-/// The response to [`Operation::LogEnd`](crate::Operation::LogEnd).
-pub(crate) fn log_end(groups: &Groups, table: TableId, token: Token, cx: &Context) -> Response {
+/// Where this shard's replica of a tablet stands. `last` is its last token as the asker knows it: this node may not even have
+/// applied the split in group 0.
+pub(crate) fn standing(
+    groups: &Groups,
+    table: TableId,
+    last: Token,
+    cx: &Context,
+) -> Result<Standing, Refusal> {
     let map = cx.state.tablets.get(table).ok_or(Refusal::Retry(None))?;
+    let own = map.tablet(last).and_then(|tablet| wanted(tablet, cx));
+    let (group, member) = own.ok_or(Refusal::Retry(None))?;
+    let nearest = groups.nearest_log(Identity {
+        table,
+        last,
+        member,
+    });
     let looks_for_parent = !injected_bug!(cx.bugs, RecoverChildOnAnySurvivor);
-    let (host, mut own) = (cx.state.local.host_id, None);
-    // A tablet that was split off lies below its parent, and has the same member ids.
-    for tablet in map.overlapping(token, Token::MAX) {
-        let Some(group) = &tablet.raft_group else {
-            break;
-        };
-        let (last, member) = *own.get_or_insert((tablet.last_token, group.member(host)));
-        let (id, is_own) = (GroupId(group.id.as_u128()), tablet.last_token == last);
-        if !is_own && !looks_for_parent {
-            break;
-        }
-        if group.member(host) != member {
-            continue;
-        }
-        if groups.failed.contains(&id) && looks_for_parent {
+    if looks_for_parent && !groups.failed.is_empty() {
+        let bound = nearest.map_or(Token::MAX, |log| log.last);
+        let nearer = map.overlapping(last, bound);
+        let mut nearer = nearer.filter_map(|tablet| wanted(tablet, cx));
+        if nearer.any(|(group, one)| one == member && groups.failed.contains(&id_of(group))) {
             let stopped = WriteError::Failed(WriteCause::ReplicaStopped);
             return Err(Refusal::Failed(stopped));
         }
-        let Some(running) = groups.running.get(&id) else {
-            continue;
-        };
-        let has_writes = running.machine.is_some_and(|machine| machine.first <= last);
-        let position = cx.driver.position(id).filter(|_| has_writes);
-        let end = position.map(|at| LogEnd {
-            term: at.last_term,
-            index: at.last_index,
-            ancestor: (!is_own).then_some(tablet.last_token),
-        });
-        return Ok(Outcome::LogEnd(end.unwrap_or_default()));
     }
-    Ok(Outcome::LogEnd(LogEnd::default()))
+    let log = nearest.filter(|log| log.has(last) && (looks_for_parent || log.last == last));
+    let end = log.and_then(|log| {
+        let (term, index) = match groups.suspended.get(&log.id) {
+            Some(left) => left.end(),
+            None => cx
+                .driver
+                .position(log.id)
+                .map(|at| (at.last_term, at.last_index))?,
+        };
+        Some(LogEnd {
+            term,
+            index,
+            ancestor: (log.last != last).then_some(log.last),
+        })
+    });
+    // What is kept of a former member says nothing about a new one.
+    let left = groups.suspended.get(&id_of(group));
+    Ok(Standing {
+        is_suspended: left.is_some_and(|left| left.0.identity.member == member),
+        end: end.unwrap_or_default(),
+    })
 }

@@ -4,6 +4,9 @@
 //! Such a replica must not take part under its member id: it would vote as if it had never acknowledged those entries, or twice
 //! in a term. So it is suspended, until group 0 takes it from its tablet or leaves it as the only replica. Then it can
 //! contradict nobody, and goes on with all that it has.
+//!
+//! The tablets that its group has yet to split off are suspended with it, and its log stands for theirs: it is kept until each
+//! has left the node or has gone on alone from that log.
 
 use cql_types::{Token, WriteTime};
 use node_raft::{GroupId, GroupState, LogEntry, Members, Payload};
@@ -12,7 +15,6 @@ use crate::command::Machine;
 use crate::context::Context;
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, Stored};
-use crate::operation::LogEnd;
 
 /// What is left of a suspended replica.
 pub(crate) struct Suspended(pub(crate) Stored);
@@ -46,19 +48,24 @@ impl Suspended {
         Machine::decode(&self.0.state.snapshot.data).ok()
     }
 
-    pub(crate) fn end(&self) -> LogEnd {
+    /// The term and the index of its last entry.
+    pub(crate) fn end(&self) -> (u64, u64) {
         let GroupState {
             snapshot, entries, ..
         } = &self.0.state;
         let last = entries.last().map(|entry| (entry.term, entry.index));
-        let (term, index) = last
-            .unwrap_or_default()
-            .max((snapshot.term, snapshot.index));
-        LogEnd {
-            term,
-            index,
-            ancestor: None,
-        }
+        last.unwrap_or_default()
+            .max((snapshot.term, snapshot.index))
+    }
+
+    /// No row of this replica is later, although the entries of some may be lost.
+    pub(crate) fn last_time(&self, cx: &Context) -> WriteTime {
+        let applied = self.machine().map(|machine| machine.last_time);
+        let now = (!cx.clock.is_outvoted()).then(|| cx.clock.newest_time());
+        [applied, now]
+            .into_iter()
+            .flatten()
+            .fold(self.0.last_time, Ord::max)
     }
 
     /// Starts it as the only voter of a tablet that begins at `first`, and commits every command that it still has.
@@ -66,12 +73,8 @@ impl Suspended {
         let (identity, rows) = (self.0.identity, GroupRows::new(cx.replica.shard(), id));
         tracing::warn!(group = %id, table = %identity.table, "a replica that may have lost writes is the only one of its tablet, and goes on");
         let mut machine = self.machine().unwrap_or(Machine::new(first));
-        machine.last_time = machine.last_time.max(self.0.last_time);
-        // It may have rows whose entries are lost.
-        if !cx.clock.is_outvoted() {
-            machine.last_time = machine.last_time.max(cx.clock.newest_time());
-        }
-        let term = self.end().term.max(self.0.state.hard_state.term) + 1;
+        machine.last_time = self.last_time(cx);
+        let term = self.end().0.max(self.0.state.hard_state.term) + 1;
         let base = self.0.state.snapshot.index.max(1);
         let mut state = GroupState::initial(Members::of_voters([identity.member]));
         (state.snapshot.index, state.snapshot.term) = (base, term);

@@ -133,13 +133,7 @@ async fn examine(
     let ask = async |host| {
         let standing = strong.standing(state, target, host, Deadline::after(TIMEOUT));
         let standing = standing.await?;
-        Some((
-            host,
-            (
-                standing.is_suspended,
-                (standing.has_log, standing.end.term, standing.end.index),
-            ),
-        ))
+        Some((host, (standing.is_suspended, standing.end.rank())))
     };
     match ask(local).await {
         Some((_, (true, _))) => {}

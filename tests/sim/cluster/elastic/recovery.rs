@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::super::Member;
 use super::injected_bugs::assert_needed;
+use super::strong_loss::{flush_shards, restart_without_logs};
 use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, TIMEOUT, all_keys, begin_move, end_move, replication, until,
 };
@@ -220,8 +221,9 @@ fn a_stream_waits_until_its_receiver_knows_the_columns() {
     });
 }
 
-/// Has group 0 split the tablets twice while their groups are cut off, and then gives up nodes 3 and 4.
-async fn lose_majority_in_a_split(cluster: &mut Cluster) {
+/// Has group 0 split the tablets twice while their groups are cut off, and then gives up nodes 3 and 4. With `suspends`, the
+/// survivors then start without their commit logs, which have nothing that is not flushed.
+async fn lose_majority_in_a_split(cluster: &mut Cluster, suspends: bool) {
     for member in &cluster.members {
         member.inject(TABLET_RAFT, Action::Fail);
     }
@@ -236,83 +238,113 @@ async fn lose_majority_in_a_split(cluster: &mut Cluster) {
     // Until no survivor leads any more, and could bring the other up to date.
     sleep(5 * SECOND).await;
     give_up(cluster, [3, 4]).await;
+    if suspends {
+        flush_shards(cluster).await;
+        restart_without_logs(cluster, &[1, 2]).await;
+        let is_suspended = |member: &Member| member.node.shared.strong.suspended_groups() > 0;
+        until("the survivors are suspended", || {
+            cluster.members.iter().all(is_suspended)
+        })
+        .await;
+    }
+}
+
+async fn goes_on_from_the_best_parent(bugs: InjectedBugs, suspends: bool) -> bool {
+    let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
+    cluster.fill(One).await;
+    let mut survivors = [cluster.node(1), cluster.node(2)];
+    survivors.sort_by_key(|member| member.host());
+    let [fresh, stale] = survivors;
+    stale.inject(TABLET_RAFT, Action::Fail);
+    for key in 0..KEYS {
+        insist(fresh, &format!("UPDATE k.t SET v = {key} WHERE p = {key}")).await;
+    }
+    lose_majority_in_a_split(&mut cluster, suspends).await;
+    recover_tablets(cluster.node(1)).await;
+    sleep(30 * SECOND).await;
+    cluster.node(1).run(One, "SELECT v FROM k.t").await == all_keys()
 }
 
 #[test]
 fn a_tablet_that_was_split_off_goes_on_from_the_best_log_of_its_parent() {
     assert_needed(InjectedBug::RecoverChildOnAnySurvivor, async |bugs| {
-        let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
-        cluster.fill(One).await;
-        let mut survivors = [cluster.node(1), cluster.node(2)];
-        survivors.sort_by_key(|member| member.host());
-        let [fresh, stale] = survivors;
-        stale.inject(TABLET_RAFT, Action::Fail);
-        for key in 0..KEYS {
-            insist(fresh, &format!("UPDATE k.t SET v = {key} WHERE p = {key}")).await;
-        }
-        lose_majority_in_a_split(&mut cluster).await;
-        recover_tablets(cluster.node(1)).await;
-        sleep(30 * SECOND).await;
-        cluster.node(1).run(One, "SELECT v FROM k.t").await == all_keys()
+        goes_on_from_the_best_parent(bugs, false).await
     });
+}
+
+#[test]
+fn the_log_of_a_suspended_parent_counts_too() {
+    run(1, async {
+        assert!(goes_on_from_the_best_parent(InjectedBugs::NONE, true).await);
+    });
+}
+
+async fn inherits_the_log(bugs: InjectedBugs, suspends: bool) -> bool {
+    let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
+    cluster.fill(One).await;
+    let state = cluster.node(1).state();
+    let (table, token) = (
+        state.schema.table("k", "t").unwrap().id,
+        tablets::token(&state, 0),
+    );
+    let parents = Vec::from_iter(tablets::tablets(&state).iter().map(|one| one.last_token));
+    // Every log gets the write, and no member learns that it is committed.
+    let leader = state
+        .tablets
+        .get(table)
+        .unwrap()
+        .preferred_leader(table, token)
+        .unwrap();
+    let leader = cluster
+        .members
+        .iter()
+        .find(|one| one.host() == leader.host)
+        .unwrap();
+    leader.inject(TABLET_RAFT, Action::Fail);
+    let cut = async {
+        sleep(SECOND / 10).await;
+        cluster
+            .members
+            .iter()
+            .for_each(|member| member.inject(TABLET_RAFT, Action::Fail));
+    };
+    let (written, ()) = tokio::join!(leader.request(One, "UPDATE k.t SET v = 7 WHERE p = 0"), cut);
+    written.unwrap_err();
+    lose_majority_in_a_split(&mut cluster, suspends).await;
+
+    let (first, state) = (cluster.node(1), cluster.node(1).state());
+    assert!(!parents.contains(&tablets::tablet(&state, 0).last_token));
+    let recoveries = tablets::tablets(&state)
+        .iter()
+        .map(|tablet| TabletRecovery {
+            table,
+            last_token: tablet.last_token,
+            survivor: cluster
+                .node(1 + u8::from(parents.contains(&tablet.last_token)))
+                .host(),
+        });
+    let recovered = first
+        .node
+        .shared
+        .group0
+        .recover_tablets(recoveries.collect());
+    recovered.await.unwrap();
+    sleep(30 * SECOND).await;
+    assert_eq!(first.keys("k.t").await, all_keys());
+    first.run(One, "SELECT v FROM k.t").await == [7]
 }
 
 #[test]
 fn it_gets_the_log_of_a_parent_that_goes_on_elsewhere() {
     assert_needed(InjectedBug::RecoverChildOnAnySurvivor, async |bugs| {
-        let mut cluster = cluster(bugs, 4, true, &[TABLE]).await;
-        cluster.fill(One).await;
-        let state = cluster.node(1).state();
-        let (table, token) = (
-            state.schema.table("k", "t").unwrap().id,
-            tablets::token(&state, 0),
-        );
-        let parents = Vec::from_iter(tablets::tablets(&state).iter().map(|one| one.last_token));
-        // Every log gets the write, and no member learns that it is committed.
-        let leader = state
-            .tablets
-            .get(table)
-            .unwrap()
-            .preferred_leader(table, token)
-            .unwrap();
-        let leader = cluster
-            .members
-            .iter()
-            .find(|one| one.host() == leader.host)
-            .unwrap();
-        leader.inject(TABLET_RAFT, Action::Fail);
-        let cut = async {
-            sleep(SECOND / 10).await;
-            cluster
-                .members
-                .iter()
-                .for_each(|member| member.inject(TABLET_RAFT, Action::Fail));
-        };
-        let (written, ()) =
-            tokio::join!(leader.request(One, "UPDATE k.t SET v = 7 WHERE p = 0"), cut);
-        written.unwrap_err();
-        lose_majority_in_a_split(&mut cluster).await;
+        inherits_the_log(bugs, false).await
+    });
+}
 
-        let (first, state) = (cluster.node(1), cluster.node(1).state());
-        assert!(!parents.contains(&tablets::tablet(&state, 0).last_token));
-        let recoveries = tablets::tablets(&state)
-            .iter()
-            .map(|tablet| TabletRecovery {
-                table,
-                last_token: tablet.last_token,
-                survivor: cluster
-                    .node(1 + u8::from(parents.contains(&tablet.last_token)))
-                    .host(),
-            });
-        let recovered = first
-            .node
-            .shared
-            .group0
-            .recover_tablets(recoveries.collect());
-        recovered.await.unwrap();
-        sleep(30 * SECOND).await;
-        assert_eq!(first.keys("k.t").await, all_keys());
-        first.run(One, "SELECT v FROM k.t").await == [7]
+#[test]
+fn a_suspended_parent_leaves_its_log_too() {
+    run(1, async {
+        assert!(inherits_the_log(InjectedBugs::NONE, true).await);
     });
 }
 

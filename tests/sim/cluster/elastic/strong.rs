@@ -6,7 +6,7 @@ use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{Any, One, Quorum, Serial};
 use futures_util::future::join_all;
 use messina_sim::tablets::{self, migration};
-use node_env::injection::Action;
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
@@ -487,6 +487,33 @@ fn raft_state_follows_its_tablets_through_any_number_of_shards() {
                     cluster.start(2, machine).await;
                 }
             }
+        });
+    }
+}
+
+#[test]
+fn a_shard_that_cannot_read_its_raft_state_holds_up_only_those_that_need_it() {
+    // With another number of shards, some state may be on the one that fails.
+    for (shards, goes_ahead) in [(2, true), (3, false)] {
+        run(1, async {
+            let mut cluster = strong(1, 1).await;
+            cluster.fill(One).await;
+            let mut machine = cluster.kill(1).await;
+            let (point, times) = ("tablet_before_reading_state", Times::Once { skip: 0 });
+            (machine.injections).enable_early(point, Action::Fail, times, Parameters::new());
+            let node = machine.boot(shards).await.unwrap();
+            cluster.members.push(Member {
+                number: 1,
+                machine,
+                node,
+            });
+            sleep(3 * SECOND).await;
+            let node = cluster.node(1);
+            let led = node.node.shared.strong.led_groups() as usize;
+            assert!(led < tablets::tablets(&node.state()).len());
+            assert!(led > 0 || !goes_ahead);
+            sleep(10 * SECOND).await;
+            assert_eq!(node.run(Quorum, SCAN).await, all_keys());
         });
     }
 }

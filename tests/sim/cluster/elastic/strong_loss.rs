@@ -44,7 +44,7 @@ async fn set_all(cluster: &Cluster, value: i32) {
     sleep(SECOND).await;
 }
 
-async fn flush_shards(cluster: &Cluster) {
+pub(super) async fn flush_shards(cluster: &Cluster) {
     for member in &cluster.members {
         for shard in &member.node.shared.requests {
             shard.flush().await.unwrap();
@@ -61,7 +61,7 @@ fn member_ids(cluster: &Cluster, number: u8) -> BTreeSet<u64> {
         .collect()
 }
 
-async fn restart_without_logs(cluster: &mut Cluster, numbers: &[u8]) {
+pub(super) async fn restart_without_logs(cluster: &mut Cluster, numbers: &[u8]) {
     let mut machines = Vec::new();
     for number in numbers {
         machines.push((*number, cluster.kill(*number).await));
