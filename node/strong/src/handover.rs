@@ -137,7 +137,10 @@ impl Handover {
     fn enter(&self, shard: ShardId, phase: Phase) {
         self.phases.publish_with(|old| {
             let mut phases = Vec::clone(old);
-            phases[shard.index()] = phase;
+            match phases.get_mut(shard.index()) {
+                Some(own) => *own = phase,
+                None => unreachable!("shard {shard} starts beside {} shards", old.len()),
+            }
             Arc::new(phases)
         });
     }

@@ -509,8 +509,8 @@ fn a_shard_that_cannot_read_its_raft_state_holds_up_only_those_that_need_it() {
             });
             sleep(3 * SECOND).await;
             let node = cluster.node(1);
-            let led = node.node.shared.strong.led_groups() as usize;
-            assert!(led < tablets::tablets(&node.state()).len());
+            let led = node.node.shared.strong.led_groups();
+            assert!(led < tablets::tablets(&node.state()).len() as u64);
             assert!(led > 0 || !goes_ahead);
             sleep(10 * SECOND).await;
             assert_eq!(node.run(Quorum, SCAN).await, all_keys());
