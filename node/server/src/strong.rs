@@ -69,7 +69,7 @@ pub(crate) fn problems(
         ))
     } else if let unavailable @ 1.. = unavailable_tablets(node, state) {
         Some(format!(
-            "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down, or if they are gone for good, see `messina nodetool recovertablets`"
+            "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down, or if they are gone for good, run `messina nodetool recover --all`"
         ))
     } else {
         (leaderless > 0).then(|| {

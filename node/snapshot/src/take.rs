@@ -110,18 +110,17 @@ fn check_unchanged(
 
 /// Leaves clients the reserve that streams leave them. Blocks.
 pub(crate) fn check_disk(snapshots: &Snapshots, bytes: u64) -> Result<(), StepError> {
-    let margin_bytes = snapshots.storage.disk().margin_bytes();
+    let needed = NodeLoad::RESERVE_BYTES / 2 + snapshots.storage.disk().margin_bytes() + bytes;
     match snapshots
         .env
         .files
         .available_space(snapshots.storage.data_directory())
     {
-        Ok(free) if free < NodeLoad::RESERVE_BYTES / 2 + margin_bytes + bytes => {
-            Err(StepError::Permanent(format!(
-                "the disk has only {} MiB left; clear snapshots or add space",
-                free >> 20
-            )))
-        }
+        Ok(free) if free < needed => Err(StepError::Permanent(format!(
+            "the disk has only {} MiB left, and this needs {} MiB; clear other snapshots or add space",
+            free >> 20,
+            needed.div_ceil(1 << 20)
+        ))),
         Ok(_) | Err(_) => Ok(()),
     }
 }

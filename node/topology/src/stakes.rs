@@ -83,7 +83,7 @@ pub fn removal_stakes(state: &ClusterState, dead: &BTreeSet<HostId>) -> Vec<Stri
     };
     let mut lines = Vec::from_iter(dead.iter().map(|host| {
         format!(
-            "Node {host} at {} is excluded, and can never return. It has replicas of {} tablets.",
+            "The removal excludes node {host} at {}, which can then never return. It has replicas of {} tablets.",
             topology.format_addresses([*host]).unwrap_or_default(),
             state.tablets_naming(*host)
         )

@@ -67,8 +67,12 @@ pub(super) fn describe(risk: &DataAtRisk) -> Vec<String> {
         ));
     }
     if let Some(worst) = mild.iter().max_by_key(|one| one.levels.len()) {
+        let (keep, lose) = match mild.len() {
+            1 => ("table keeps", "It loses"),
+            _ => ("tables keep", "They lose"),
+        };
         lines.push(format!(
-            "{} {}tables keep every write of a quorum. They lose only the writes at {} that no other replica has.",
+            "{} {}{keep} every write of a quorum. {lose} only the writes at {} that no other replica has.",
             mild.len(),
             if severe.is_empty() { "" } else { "other " },
             worst.levels.join(", ")

@@ -40,7 +40,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} sees {{ $value }} strongly consistent tablets without a majority or a leader"
-          description: "They take no writes. Bring their nodes back, or see `messina nodetool recovertablets`."
+          description: "They take no writes. Bring their nodes back, or run `messina nodetool recover --all`."
 
       - alert: MessinaStrongGroupFailed
         expr: messina_strong_groups_failed > 0
