@@ -14,6 +14,9 @@ pub(crate) struct Request {
     pub(crate) step: Step,
 }
 
+/// The cluster feature with which a repair asks all nodes for the writes at ANY that they have not delivered.
+pub const ONLY_COPIES_FEATURE: &str = "repair_awaits_hints";
+
 /// The first and the last token of a tablet, or of a part of one.
 pub(crate) type Tokens = (i64, i64);
 
@@ -21,6 +24,9 @@ pub(crate) type Tokens = (i64, i64);
 pub(crate) enum Step {
     /// Delivers hints and logged batches; needs no session. Returns the second at which it began.
     FlushHints,
+    /// Needs no session, but [`ONLY_COPIES_FEATURE`]. If the node may still have writes at ANY for these replicas that none of them
+    /// has, returns a second before which none of those began.
+    OldestOnlyCopy(Vec<u128>),
     /// Returns [`Opened`].
     Open(Open),
     /// Flushes the memtables.

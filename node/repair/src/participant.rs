@@ -70,6 +70,7 @@ impl Participant {
         let count = length_u32(self.sessions.borrow().len());
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
+            Step::OldestOnlyCopy(replicas) => respond(self.oldest_only_copy(&replicas)),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
             Step::Flush => {
                 let session = session()?;
@@ -165,6 +166,14 @@ impl Participant {
             Rc::new(LocalSession::open(&self.node, id, table, open)?),
         );
         Ok(opened)
+    }
+
+    fn oldest_only_copy(&self, replicas: &[u128]) -> Option<i64> {
+        let targets = Vec::from_iter(replicas.iter().map(|id| HostId(Uuid::from_u128(*id))));
+        let stored = self.node.hints.oldest_only_copy(&targets)?;
+        // A hint is stored when its write has timed out at the latest.
+        let timeout_s = (self.node.options)().write_timeout.as_secs();
+        Some(stored.seconds().0.saturating_sub_unsigned(timeout_s + 1))
     }
 
     async fn flush_hints(&self, table: TableId) -> Result<i64, NodeError> {

@@ -19,7 +19,9 @@ use crate::compare::Comparison;
 use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
 use crate::local_session::CHUNK_BYTES_MAX;
-use crate::message::{Cursor, Fold, Open, Opened, PaxosPage, Read, Step, Tokens};
+use crate::message::{
+    Cursor, Fold, ONLY_COPIES_FEATURE, Open, Opened, PaxosPage, Read, Step, Tokens,
+};
 use crate::participant::Participant;
 use crate::tasks::RepairTask;
 
@@ -98,6 +100,12 @@ impl<'s> Session<'s> {
         } else {
             Ok(None)
         };
+        // Before the comparison, which may miss what is delivered while it runs.
+        let only_copy = if is_complete {
+            self.oldest_only_copy().await
+        } else {
+            None
+        };
         let comparing = async {
             self.open(hosts).await?;
             self.compare(is_complete).await
@@ -109,7 +117,8 @@ impl<'s> Session<'s> {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
                 flushed => flushed.map_err(|error| RepairError::NotFlushed(Box::new(error)))?,
             };
-            self.record(flushed).await?;
+            let held = only_copy.map(|second| second.max(self.last_repair().0));
+            self.record(flushed.or(held)).await?;
         }
         compared.and(closed)
     }
@@ -160,6 +169,36 @@ impl<'s> Session<'s> {
             .await?
             .into_iter()
             .min())
+    }
+
+    /// A second before which no write at ANY began that a live node still has to deliver to the replicas. Such a write is given up
+    /// once a repair has covered it. Nodes that do not respond are passed by, or any of them could keep all tombstones.
+    async fn oldest_only_copy(&self) -> Option<i64> {
+        if self.table.options.tombstone_gc.mode != TombstoneGcMode::TimeoutAndRepair
+            || !self.state.feature_enabled(ONLY_COPIES_FEATURE)
+        {
+            return None;
+        }
+        let topology = &self.state.topology;
+        let live = topology.nodes.keys().filter(|host| {
+            topology.is_member(**host) && !topology.is_excluded(**host) && self.node.is_up(**host)
+        });
+        let responses = join_all(live.map(|host| {
+            let step = Step::OldestOnlyCopy(self.request.replicas.clone());
+            self.client.call::<Option<i64>>(*host, step)
+        }));
+        responses.await.into_iter().flatten().flatten().min()
+    }
+
+    /// The latest repair time of the repaired tablets. Tombstones before it may be purged, so an old hint must not take it back.
+    fn last_repair(&self) -> Seconds {
+        let state = self.node.states.load();
+        let map = state.tablets.get(self.table.id);
+        let times = self
+            .repaired
+            .iter()
+            .filter_map(|(first, _)| map?.repair_times(Token(*first)).repaired);
+        times.max().unwrap_or(Seconds::MIN)
     }
 
     /// In one order, so that two coordinators cannot keep each other out.
@@ -361,9 +400,10 @@ impl<'s> Session<'s> {
         }
     }
 
-    async fn record(&self, hints_flushed: Option<i64>) -> Result<(), RepairError> {
+    /// `hints_until` is the second from which hints may be missing from the replicas.
+    async fn record(&self, hints_until: Option<i64>) -> Result<(), RepairError> {
         // An undecided value is a write of its ballot's time that the replicas may still get.
-        let mut began = hints_flushed
+        let mut began = hints_until
             .map(Seconds)
             .into_iter()
             .fold(self.began().min(self.undecided.seconds()), Ord::min);
@@ -385,7 +425,7 @@ impl<'s> Session<'s> {
                 .collect(),
             has_flushed_hints: self.table.options.tombstone_gc.mode == TombstoneGcMode::Repair,
             times: RepairTimes {
-                repaired: Some(began),
+                repaired: Some(began).filter(|began| *began > Seconds(0)),
                 paxos_settled_before: Some(settled).filter(|ballot| *ballot > WriteTime::MIN),
             },
         };

@@ -1,6 +1,6 @@
 //! How far the hints of all shards are delivered, for operators who wait for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,6 +68,8 @@ struct Backlog {
     /// Shards that have not yet looked for the hints of earlier runs.
     unscanned_shards: u32,
     delivered_until: BTreeMap<Queue, WriteTime>,
+    /// Those of its queues that may have the only copy of a write at ANY.
+    with_only_copies: BTreeSet<Queue>,
 }
 
 impl HintBacklog {
@@ -80,6 +82,7 @@ impl HintBacklog {
             backlog: Published::new(Backlog {
                 unscanned_shards: shards,
                 delivered_until: BTreeMap::new(),
+                with_only_copies: BTreeSet::new(),
             }),
         }
     }
@@ -130,12 +133,38 @@ impl HintBacklog {
         }
     }
 
+    /// If a hint for one of these nodes may be the only copy of a write at ANY, a time before which no such hint was stored.
+    #[must_use]
+    pub fn oldest_only_copy(&self, targets: &[HostId]) -> Option<WriteTime> {
+        let backlog = self.backlog.load();
+        if backlog.unscanned_shards > 0 {
+            return Some(WriteTime::MIN);
+        }
+        let queues = backlog.with_only_copies.iter();
+        queues
+            .filter(|queue| targets.contains(&queue.target))
+            .filter_map(|queue| backlog.delivered_until.get(queue).copied())
+            .min()
+    }
+
+    /// Until it is empty, an open queue may have the only copy of a write at ANY.
+    pub(super) fn mark_only_copy(&self, queue: Queue) {
+        if !self.backlog.load().with_only_copies.contains(&queue) {
+            self.change(|backlog| {
+                backlog.with_only_copies.insert(queue);
+            });
+        }
+    }
+
     /// Notes up to when a queue has no hints any more; `None` if it is empty.
     pub(super) fn set(&self, queue: Queue, delivered_until: Option<WriteTime>) {
         self.change(|backlog| {
             match delivered_until {
                 Some(time) => backlog.delivered_until.insert(queue, time),
-                None => backlog.delivered_until.remove(&queue),
+                None => {
+                    backlog.with_only_copies.remove(&queue);
+                    backlog.delivered_until.remove(&queue)
+                }
             };
         });
     }

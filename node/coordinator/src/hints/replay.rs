@@ -105,6 +105,8 @@ impl HintManager {
                     target: HostId(partition.key.target),
                 };
                 self.queues.open(queue, self.clock.write_time());
+                // Only reading all of it could tell.
+                self.queues.backlog.mark_only_copy(queue);
             }
             if command.resume.is_none() {
                 return Ok(());

@@ -151,6 +151,9 @@ impl HintManager {
             self.queues.unstored.borrow_mut().push_back(hint);
             self.queues.has_unstored.notify_one();
             self.queues.open(queue, time);
+            if retention == Retention::OnlyCopy {
+                self.queues.backlog.mark_only_copy(queue);
+            }
             receipt
         });
         Some(receipt.collect())

@@ -70,6 +70,7 @@ pub const VERSIONS: Versions = Versions {
         "rate_limits",
         node_strong::RECOVERY_FEATURE,
         node_cluster::REPAIR_FEATURE,
+        node_repair::ONLY_COPIES_FEATURE,
         node_snapshot::JOURNAL_FEATURE,
         "roles",
         node_auth::VERSION_1_FEATURE,

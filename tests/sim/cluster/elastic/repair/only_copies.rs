@@ -6,7 +6,7 @@ use node_env::injection::Action;
 use rstest::rstest;
 use tokio::time::sleep;
 
-use super::super::super::isolate;
+use super::super::super::{Member, isolate};
 use super::super::{Cluster, SECOND, TABLE};
 use crate::machine::run;
 
@@ -88,6 +88,39 @@ fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes() {
         holder.end_injections();
         sleep(20 * SECOND).await;
         assert_eq!(replica.run(All, SELECT).await, [0; 0]);
+    });
+}
+
+/// The replicas are back, but their hints are slow to come.
+#[rstest]
+fn no_repair_covers_a_write_at_any_that_is_still_being_delivered(
+    #[values(false, true)] restarts: bool,
+) {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let mut cluster = with_spare_node(2, options).await;
+        let (replicas, others) = cluster.replicas(0);
+        let (replica, holder) = (replicas[0].number, others[0].number);
+        for replica in replicas {
+            replica.inject("rpc_receive_hints", Action::Fail);
+        }
+        cluster.node(holder).inject("rpc_send_write", Action::Fail);
+        cluster.node(holder).run(Any, INSERT).await;
+        if restarts {
+            let machine = cluster.kill(holder).await;
+            cluster.start(holder, machine).await;
+        }
+        sleep(15 * SECOND).await;
+        let replica = cluster.node(replica);
+        replica.repair_all().await;
+        assert_eq!(replica.run(All, SELECT).await, [0; 0]);
+        sleep(15 * SECOND).await;
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(15 * SECOND).await;
+        assert_eq!(replica.run(All, SELECT).await, [0]);
+        let held = replica.repair_times().into_iter().max();
+        replica.repair_all().await;
+        assert!(replica.repair_times().into_iter().min() > held);
     });
 }
 
