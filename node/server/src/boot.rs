@@ -65,6 +65,7 @@ pub(crate) use clock_readings::clock_problems;
 pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
+pub use leave::Handover;
 pub use liveness::{Heartbeat, Phase};
 pub(crate) use offline::OfflineTables;
 pub use options::{BalancerOptions, Identity, NodeOptions};
@@ -106,6 +107,8 @@ pub async fn boot(
 }
 
 /// As [`boot`]; `on_locked` runs once the data directory is this process's, before anything waits for other nodes.
+///
+/// One thing: the wiring, with each component after those that it uses.
 pub(crate) async fn boot_with(
     env: Env,
     options: NodeOptions,
@@ -176,6 +179,7 @@ pub(crate) async fn boot_with(
         recall: Default::default(),
         table_storage: Arc::default(),
         closes_clients: CancellationToken::new(),
+        handover: Arc::default(),
         balancing: Published::new(options.balancing),
         env,
         storage,

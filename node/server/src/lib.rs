@@ -60,6 +60,7 @@ mod virtual_tables;
 mod waits;
 
 pub use backend_engines::engines;
+pub use operations::decommission;
 pub use policy::policy;
 pub use process::main;
 pub use repair::request_repair;

@@ -25,7 +25,17 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// A cleanup that has freed nothing for so long compacts everything, which also reports why the engine cannot.
 const CLEANUP_STALL: Duration = Duration::from_secs(60);
 
-pub(crate) async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminError> {
+/// Makes the node leave, or attaches to that. `force` allows fewer replicas, and ends a wait for writes that only this node has.
+///
+/// # Errors
+/// The request is refused, or has failed.
+///
+/// # Cancel safety
+/// Safe; it goes on.
+pub async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminError> {
+    if force {
+        node.handover.abandon();
+    }
     // In its last step the node is out of the Raft group, and can propose nothing.
     let last_step = {
         let state = node.published.load();

@@ -29,9 +29,11 @@ pub(crate) fn of_requests(node: &NodeShared, state: &ClusterState) -> Vec<String
         .present()
         .filter(|(_, one)| one.state == NodeState::Decommissioning && !one.is_excluded);
     let leaving = topology.format_addresses(leaving.map(|(host, _)| host));
-    if let Some((leaving, down)) = leaving.zip(down) {
+    if let Some(obstacle) = node.handover.obstacle() {
+        lines.push(obstacle);
+    } else if let Some((leaving, down)) = leaving.zip(down) {
         lines.push(format!(
-            "the last step of a decommission ({leaving}) needs its node, and waits up to 5 minutes to deliver its hints and logged batches; these nodes are down: {down}"
+            "the last step of a decommission ({leaving}) needs its node, and waits up to 5 minutes to deliver its hints and logged batches, or longer if it has the only copy of a write, as `nodetool decommission` there shows; these nodes are down: {down}"
         ));
     }
     lines

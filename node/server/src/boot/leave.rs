@@ -8,8 +8,10 @@ use std::time::Duration;
 use node_cluster::LocalProgress;
 use node_coordinator::Coordinator;
 use node_env::Deadline;
+use parking_lot::Mutex;
 use system_tables::types::NodeState;
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
 use super::shared::NodeShared;
 
@@ -22,35 +24,78 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(300);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Between two searches for such copies.
-const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
+const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Waits until no view update is pending, and no hint is left that may be the only copy of an acknowledged write.
-async fn await_only_copies(node: &NodeShared, coordinator: &Coordinator) {
+/// The wait of a leaving node for writes that would be lost with it.
+#[derive(Debug, Default)]
+pub struct Handover {
+    obstacle: Mutex<Option<String>>,
+    is_abandoned: CancellationToken,
+}
+
+impl Handover {
+    /// What the node waits for without a time limit, and what the operator can do.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<String> {
+        self.obstacle.lock().clone()
+    }
+
+    /// Lets the node leave without those writes. It does nothing before the operator can have read what is at stake.
+    pub(crate) fn abandon(&self) {
+        if self.obstacle.lock().is_some() {
+            self.is_abandoned.cancel();
+        }
+    }
+}
+
+/// Why the node may have the only copy of an acknowledged write, or of its view updates.
+async fn find_obstacle(node: &NodeShared, coordinator: &Coordinator) -> Option<String> {
     for shard in &node.requests {
-        while shard
-            .stats()
-            .await
-            .is_some_and(|stats| stats.has_pending_view_updates)
-        {
+        let stats = shard.stats().await;
+        if stats.is_some_and(|stats| stats.has_pending_view_updates) {
+            let down = node.down.load();
+            let down = (node.published.load().topology).format_addresses(down.iter().copied());
+            let remedy = match down {
+                Some(down) => format!("start or remove the nodes that are down ({down})"),
+                None => "run `nodetool health` on the other nodes".to_owned(),
+            };
+            return Some(format!(
+                "too few replicas take its view updates, without which views need `nodetool viewcheck --repair`; {remedy}"
+            ));
+        }
+    }
+    match coordinator.hints().find_only_copy().await {
+        Ok(host) => {
+            let address = node.published.load().topology.format_addresses([host?]);
+            let name = address.or_else(|| host.map(|host| host.to_string()))?;
+            Some(format!(
+                "it has the only copy of writes at ANY for node {name}; start that node, check its health, or remove it"
+            ))
+        }
+        Err(why) => Some(format!("it cannot read its hints: {why}")),
+    }
+}
+
+/// Waits until there is no such obstacle, or the operator accepts the loss.
+async fn await_only_copies(node: &NodeShared, coordinator: &Coordinator) {
+    let (handover, address) = (&node.handover, node.published.load().local.listen_address);
+    while let Some(why) = find_obstacle(node, coordinator).await {
+        let line = format!(
+            "node {address} cannot leave, because {why}. To lose these writes instead, run `nodetool decommission --force` on {address}"
+        );
+        if handover.obstacle.lock().replace(line.clone()).as_ref() != Some(&line) {
+            tracing::warn!("{line}");
+        }
+        let abandoned = Deadline::after(SEARCH_INTERVAL).run(handover.is_abandoned.cancelled());
+        if abandoned.await.is_ok() {
             tracing::warn!(
-                "the decommission waits, because view updates of this node lack a majority of their replicas; start the nodes \
-                 that are down, or remove them with `nodetool removenode`"
+                why,
+                "leaving by force, and losing writes that only this node has"
             );
-            sleep(SEARCH_INTERVAL).await;
+            break;
         }
     }
-    loop {
-        match coordinator.hints().find_only_copy().await {
-            Ok(None) => return,
-            Ok(Some(host)) => tracing::warn!(
-                node = node.published.load().topology.format_addresses([host]),
-                "the decommission waits, because this node has the only copy of writes at ANY for another; start that node, \
-                 or remove it with `nodetool removenode`"
-            ),
-            Err(why) => tracing::warn!(why, "failed to read the hints before leaving; retrying"),
-        }
-        sleep(SEARCH_INTERVAL).await;
-    }
+    *handover.obstacle.lock() = None;
 }
 
 /// Runs on one shard; never ends.

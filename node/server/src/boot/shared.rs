@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
+use super::leave::Handover;
 use super::options::BalancerOptions;
 use super::recovery_handle::RecoveryHandle;
 use super::unsynced_file::UnsyncedFile;
@@ -92,6 +93,8 @@ pub struct NodeShared {
     pub(crate) table_storage: Arc<TableStorage>,
     /// Cancelled when it must stop serving clients, because it leaves.
     pub closes_clients: CancellationToken,
+    /// What then keeps it from leaving.
+    pub handover: Arc<Handover>,
     /// Whether its commit logs may have lacked writes that it had acknowledged.
     pub may_have_lost_writes: bool,
     /// Says so to the next start.

@@ -4,9 +4,9 @@ use cql_types::Consistency::{All, Any, One};
 use node_env::InjectedBugs;
 use node_env::injection::Action;
 use rstest::rstest;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::super::super::{Member, isolate};
+use super::super::super::{Member, address, isolate};
 use super::super::{Cluster, SECOND, TABLE};
 use crate::machine::run;
 
@@ -121,6 +121,43 @@ fn no_repair_covers_a_write_at_any_that_is_still_being_delivered(
         let held = replica.repair_times().into_iter().max();
         replica.repair_all().await;
         assert!(replica.repair_times().into_iter().min() > held);
+    });
+}
+
+#[rstest]
+fn a_decommission_names_the_node_for_which_it_has_the_only_copy(
+    #[values("start", "remove", "force")] remedy: &str,
+) {
+    run(1, async {
+        let mut cluster = with_spare_node(1, "gc_grace_seconds = 900").await;
+        // It gets no replica, so no move delays its last step.
+        cluster.join(4).await;
+        cluster.set_hint_window(900);
+        sleep(2 * SECOND).await;
+        let target = cluster.replicas(0).0[0].number;
+        let (host, machine) = cluster.lose(target).await;
+        cluster.node(4).run(Any, INSERT).await;
+        let holder = cluster.node(4).node.shared.clone();
+        let mut leaving = Box::pin(messina::decommission(&holder, true));
+        timeout(330 * SECOND, &mut leaving).await.unwrap_err();
+        let obstacle = holder.handover.obstacle().unwrap();
+        assert!(
+            obstacle.contains(&format!("at ANY for node {}", address(target))),
+            "{obstacle}"
+        );
+        let other = target % 3 + 1;
+        match remedy {
+            "start" => cluster.start(target, machine).await,
+            "remove" => {
+                let other = cluster.node(other);
+                other.complete(other.removal(host, true)).await.unwrap();
+            }
+            _ => leaving = Box::pin(messina::decommission(&holder, true)),
+        }
+        timeout(60 * SECOND, leaving).await.unwrap().unwrap();
+        if remedy != "force" {
+            assert_eq!(cluster.node(other).run(All, SELECT).await, [0]);
+        }
     });
 }
 
