@@ -34,7 +34,7 @@ impl Paxos {
     /// replicas, by hints to those that are down. Returns how many there were.
     ///
     /// # Errors
-    /// Some may be left.
+    /// Some may be left, as they are while the clock of this node cannot be trusted.
     ///
     /// # Cancel safety
     /// Safe.
@@ -45,6 +45,12 @@ impl Paxos {
     ) -> Result<usize, CasError> {
         let mut count = 0;
         let settle = async |key, _| {
+            // That can last for hours, and somebody waits.
+            if !self.ballots.clock.is_checked() {
+                let why = "the other nodes have not confirmed the clock of this node; synchronize the clocks";
+                let cause = WriteCause::ReplayUndecided(why.into());
+                return Err(CasError::Refused(WriteError::Failed(cause)));
+            }
             count += 1;
             self.settle_partition(table, key).await
         };
