@@ -198,6 +198,27 @@ async fn abandon(members: &[Member], version: Version) -> ClientError {
     error
 }
 
+#[test]
+fn a_node_with_a_wrong_clock_says_why_it_cannot_settle() {
+    run(1, async {
+        let (_network, mut members) = cluster(1, &[TABLE]).await;
+        abandon(&members, Version::V4).await;
+        let member = members.remove(0);
+        member.machine.sim.clock.jump_wall_micros(3_600_000_000);
+        let member = member.crash_and_start(&mut SeededRng::new(1)).await;
+        sleep(3 * SECOND).await;
+        let state = member.node.shared.published.load();
+        let (table, mut errors) = (state.schema.table("k", "t").unwrap().id, String::new());
+        for shard in &member.node.shards {
+            let paxos = shard.service.executor.coordinator().paxos();
+            let settling = paxos.settle(table, Token::MIN..=Token::MAX);
+            let settled = tokio::time::timeout(SECOND, settling).await.unwrap();
+            errors.extend(settled.err().map(|error| error.to_string()));
+        }
+        assert!(errors.contains("synchronize the clocks"), "{errors}");
+    });
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Finisher {
     SerialRead,
