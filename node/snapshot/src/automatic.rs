@@ -130,10 +130,7 @@ impl AutoSnapshots {
         snapshots.register(&manifest);
         let (done, saved) = tokio::sync::oneshot::channel();
         let save = move || {
-            // It may have grown or been cleared while this job waited.
-            if let Some(newest) = snapshots.get(&manifest.tag)
-                && let Err(error) = snapshots.save(&newest)
-            {
+            if let Err(error) = snapshots.save_automatic(&manifest.tag) {
                 warn_unsaved(&manifest.tag, &error.into());
             }
             let _is_awaited = done.send(());
@@ -240,5 +237,5 @@ fn has_lost_spaces(before: &ClusterState, frame: &LocalFrame, table: TableId) ->
 
 /// The command is committed, so it cannot fail for its snapshot.
 fn warn_unsaved(tag: &str, error: &StepError) {
-    tracing::warn!(tag, %error, "failed to save an automatic snapshot; it lasts until the node stops");
+    tracing::warn!(tag, %error, "failed to save an automatic snapshot; it is lost if the node stops before a retry succeeds");
 }

@@ -58,6 +58,8 @@ pub struct Snapshots {
     open: Mutex<BTreeMap<String, OpenCheckpoint>>,
     /// Held while a manifest is written: two writers of one tag would share its temporary file.
     saving: Mutex<()>,
+    /// The tags of automatic snapshots whose newest manifest could not be written.
+    unsaved: Mutex<BTreeSet<String>>,
 }
 
 fn unless_missing<T: Default>(result: Result<T, FileError>) -> Result<T, FileError> {
@@ -89,6 +91,7 @@ impl Snapshots {
             kept: Published::new(BTreeSet::new()),
             open: Mutex::default(),
             saving: Mutex::default(),
+            unsaved: Mutex::default(),
         };
         let mut manifests = BTreeMap::new();
         let entries = unless_missing(env.files.list(&this.directory))?;
@@ -220,6 +223,32 @@ impl Snapshots {
         files.sync_dir(&self.directory, SYNC_SNAPSHOT)
     }
 
+    /// Saves the newest manifest of an automatic snapshot, which may have grown or been cleared. [`Self::run_expiry`] repeats
+    /// it after a failure. Blocks.
+    pub(crate) fn save_automatic(&self, tag: &str) -> Result<(), FileError> {
+        let saved = self.get(tag).map_or(Ok(()), |newest| self.save(&newest));
+        saved.inspect_err(|_| _ = self.unsaved.lock().insert(tag.to_owned()))
+    }
+
+    async fn save_unsaved(self: &Arc<Self>) {
+        if self.unsaved.lock().is_empty() {
+            return;
+        }
+        let (this, alone) = (
+            Arc::clone(self),
+            Arc::clone(&self.changing).lock_owned().await,
+        );
+        let save = move || {
+            let (_alone, tags) = (alone, std::mem::take(&mut *this.unsaved.lock()));
+            let saved = tags.iter().filter(|tag| this.save_automatic(tag).is_ok());
+            // Its statement may have met the same error.
+            if saved.count() > 0 {
+                this.journal.save();
+            }
+        };
+        let _is_repeated = offload(&self.env.spawn, "save a snapshot", save).await;
+    }
+
     /// Needs no free space. Blocks.
     pub(crate) fn remove(&self, tag: &str) -> Result<(), FileError> {
         unless_missing(self.env.files.remove(&self.path(tag, "manifest")))?;
@@ -316,7 +345,8 @@ impl Snapshots {
         offload(&self.env.spawn, "clear snapshots", clear).await?
     }
 
-    /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Never ends.
+    /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Saves those that could not
+    /// be saved. Never ends.
     ///
     /// # Cancel safety
     /// Safe.
@@ -327,6 +357,7 @@ impl Snapshots {
                 changes.changed().await;
             }
             tokio::time::sleep(EXPIRY_INTERVAL).await;
+            self.save_unsaved().await;
             if let Some(mut open) = self.open.try_lock() {
                 open.retain(|_, one| one.used_at + CHECKPOINT_IDLE > self.env.clock.monotonic());
             }

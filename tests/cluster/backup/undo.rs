@@ -1,7 +1,10 @@
 //! `--undo` takes the last destructive statement in its scope or none, and none twice.
 #![expect(clippy::disallowed_methods, reason = "it damages a real file")]
 
-use super::{count, cql, messina, refused, with_rows};
+use std::path::PathBuf;
+
+use super::{count, cql, files, messina, refused, with_rows};
+use crate::cluster::storage::until;
 
 #[tokio::test]
 async fn a_statement_without_a_snapshot_hides_an_earlier_truncate() {
@@ -105,4 +108,20 @@ async fn an_undo_says_what_it_merges_keeps_a_snapshot_and_happens_once() {
         (41, 40)
     );
     refused(&node, "restore --undo k", "already undone").await;
+}
+
+#[tokio::test]
+async fn a_snapshot_that_could_not_be_saved_at_first_outlasts_a_restart() {
+    let mut node = with_rows(&[]).await;
+    let directory = node.workdir().join("data/snapshots");
+    std::fs::write(&directory, "in the way").unwrap();
+    cql(&node, "DROP TABLE k.t").await;
+    until(async || node.log().contains("failed to save an automatic snapshot")).await;
+    std::fs::remove_file(&directory).unwrap();
+    let is_manifest = |path: &PathBuf| path.extension().is_some_and(|end| end == "manifest");
+    until(async || directory.is_dir() && files(&directory).iter().any(is_manifest)).await;
+    node.kill();
+    node.start_again(1).await;
+    messina(&node, "restore --undo k").await.unwrap();
+    assert_eq!(count(&node, "k.t").await, 40);
 }
