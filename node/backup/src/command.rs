@@ -13,7 +13,7 @@ use node_snapshot::Names;
 
 use crate::backup::{self, BackupOptions};
 use crate::cluster::Cluster;
-use crate::heartbeat;
+use crate::heartbeat::{self, IfUnwritable};
 use crate::location::Location;
 use crate::maintenance;
 use crate::repository::Repository;
@@ -59,6 +59,21 @@ fn with_common_arguments(command: Command) -> Command {
         ])
 }
 
+fn prune_command() -> Command {
+    Command::new("prune")
+        .about("Delete old backups, and the files that only they use")
+        .arg(location().required(true))
+        .arg(
+            option("keep", "COUNT", "How many of the newest stay")
+                .value_parser(value_parser!(u32).range(1..))
+                .required(true),
+        )
+        .arg(flag(
+            "despite-incomplete",
+            "Also after an interrupted backup, which can still be resumed",
+        ))
+}
+
 /// `backup` and `restore`.
 #[must_use]
 pub fn commands() -> [Command; 2] {
@@ -90,15 +105,7 @@ pub fn commands() -> [Command; 2] {
         .subcommands([
             on_location("list", "Print the backups in a location"),
             on_location("verify", "Read a backup through, and check every row").arg(id()),
-            on_location(
-                "prune",
-                "Delete old backups, and the files that only they use",
-            )
-            .arg(
-                option("keep", "COUNT", "How many of the newest stay")
-                    .value_parser(value_parser!(u32).range(1..))
-                    .required(true),
-            ),
+            prune_command(),
         ]);
     let restore = Command::new("restore")
         .about("Loads a backup or a snapshot into a running cluster, or undoes a DROP or TRUNCATE")
@@ -221,8 +228,12 @@ async fn run_command(
             "list" => maintenance::list(&repository).await,
             "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
             _ => {
-                let prune = maintenance::prune(&repository, number(given, "keep") as usize);
-                heartbeat::alone(&repository, &progress, prune).await
+                let prune = maintenance::prune(
+                    &repository,
+                    number(given, "keep") as usize,
+                    given.get_flag("despite-incomplete"),
+                );
+                heartbeat::alone(&repository, &progress, IfUnwritable::GoOn, prune).await
             }
         };
     }
@@ -253,7 +264,7 @@ async fn run_command(
     };
     let repository = repository(given, true)?;
     let backup = backup::run(&cluster, &repository, &options);
-    heartbeat::alone(&repository, &cluster.progress, backup).await
+    heartbeat::alone(&repository, &cluster.progress, IfUnwritable::Fail, backup).await
 }
 
 async fn run_restore(

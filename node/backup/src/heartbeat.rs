@@ -22,6 +22,14 @@ const SILENCE: Duration = Duration::from_secs(6);
 /// Of two commands that begin together, the one that has written last goes on.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// What a command does if it cannot write its first heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfUnwritable {
+    Fail,
+    /// It is the way to free a full location, where no backup can begin either.
+    GoOn,
+}
+
 struct Heartbeat<'h> {
     repository: &'h Repository,
     path: Path,
@@ -49,7 +57,7 @@ impl Heartbeat<'_> {
         )
     }
 
-    async fn acquire(&self, progress: &ProgressBar) -> Result<(), String> {
+    async fn await_silence(&self, progress: &ProgressBar) -> Result<(), String> {
         if let Some(first) = self.repository.read(&self.path).await? {
             progress
                 .note("checking whether the previous command on this location is still running");
@@ -62,11 +70,6 @@ impl Heartbeat<'_> {
                     None => break,
                 }
             }
-        }
-        self.write(0).await?;
-        sleep(LOOK_INTERVAL).await;
-        if self.is_taken_over().await? {
-            return Err(self.refusal());
         }
         Ok(())
     }
@@ -85,6 +88,7 @@ impl Heartbeat<'_> {
 pub(crate) async fn alone(
     repository: &Repository,
     progress: &ProgressBar,
+    if_unwritable: IfUnwritable,
     work: impl Future<Output = Result<String, String>>,
 ) -> Result<String, String> {
     let process = std::process::id();
@@ -96,7 +100,20 @@ pub(crate) async fn alone(
             RandomState::new().hash_one(process)
         ),
     };
-    heartbeat.acquire(progress).await?;
+    heartbeat.await_silence(progress).await?;
+    match heartbeat.write(0).await {
+        Err(why) if if_unwritable == IfUnwritable::GoOn => {
+            progress.note(&format!(
+                "warning: {why}; going on, so start no backup on this location meanwhile"
+            ));
+            return work.await;
+        }
+        written => written?,
+    }
+    sleep(LOOK_INTERVAL).await;
+    if heartbeat.is_taken_over().await? {
+        return Err(heartbeat.refusal());
+    }
     let (mut work, mut count) = (pin!(work), 0);
     let result = loop {
         tokio::select! {

@@ -54,14 +54,24 @@ pub(crate) async fn verify(
     ))
 }
 
-pub(crate) async fn prune(repository: &Repository, keep: usize) -> Result<String, String> {
+pub(crate) async fn prune(
+    repository: &Repository,
+    keep: usize,
+    despite_incomplete: bool,
+) -> Result<String, String> {
     // In this order, the files of a backup that begins or ends meanwhile are not among them.
     let mut unused = repository.stored_chunks().await?;
     if let Some(pending) = repository.pending().await? {
-        return Err(format!(
-            "backup {} is running or was interrupted; prune after the next complete one",
-            pending.id
-        ));
+        if !despite_incomplete {
+            return Err(format!(
+                "backup {} is running or was interrupted; prune after the next complete one, or with --despite-incomplete if that needs the space",
+                pending.id
+            ));
+        }
+        // Resuming it writes again what it has not listed yet.
+        for chunk in pending.catalog.chunks() {
+            unused.remove(&chunk.id);
+        }
     }
     let ids = repository.ids().await?;
     if ids.is_empty() {

@@ -73,3 +73,28 @@ async fn a_running_backup_keeps_others_from_its_location() {
         .unwrap();
     first.until_it_says("Saved backup").await;
 }
+
+#[tokio::test]
+async fn a_location_that_a_backup_has_filled_can_be_pruned() {
+    let node = with_rows(&[]).await;
+    let directory = location(&node);
+    let backup = format!("backup {directory}");
+    for key in [100, 101] {
+        messina(&node, &backup).await.unwrap();
+        cql(&node, &format!("INSERT INTO k.t (p) VALUES ({key})")).await;
+    }
+    inject(&node, "backup_before_export?one_shot=true&skip=1").await;
+    refused(&node, &format!("{backup} --retry-timeout 0"), "--resume").await;
+    // As on a full disk, no heartbeat can be written.
+    let heartbeat = format!("{directory}/pending/heartbeat");
+    std::fs::create_dir(&heartbeat).unwrap();
+    let prune = format!("backup prune {directory} --keep 1");
+    refused(&node, &prune, "--despite-incomplete").await;
+    let pruned = messina(&node, &format!("{prune} --despite-incomplete")).await;
+    assert!(pruned.unwrap().contains("Deleted 1 of 2"));
+    std::fs::remove_dir(&heartbeat).unwrap();
+    messina(&node, &format!("{backup} --resume")).await.unwrap();
+    let restore = format!("restore {directory} --as copy");
+    messina(&node, &restore).await.unwrap();
+    assert_eq!(count(&node, "copy.t").await, 42);
+}
