@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, SyncPoint};
+use node_storage::Storage;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -109,6 +110,7 @@ pub enum Phase {
 /// The journal of this node.
 pub(crate) struct JournalFile {
     env: Env,
+    storage: Storage,
     path: PathBuf,
     sync: SyncPoint,
     journal: Mutex<Journal>,
@@ -117,10 +119,11 @@ pub(crate) struct JournalFile {
 }
 
 impl JournalFile {
-    pub(crate) fn new(env: &Env, data_directory: &Path, sync: SyncPoint) -> Self {
+    pub(crate) fn new(env: &Env, storage: &Storage, sync: SyncPoint) -> Self {
         Self {
             env: env.clone(),
-            path: data_directory.join("restore.journal"),
+            storage: storage.clone(),
+            path: storage.data_directory().join("restore.journal"),
             sync,
             journal: Mutex::default(),
             saving: Mutex::default(),
@@ -222,6 +225,7 @@ impl JournalFile {
         );
         let write = || -> Result<(), FileError> {
             let _was_left = files.remove(&new);
+            self.storage.disk().make_room(bytes.len() as u64);
             let file = files.create(&new, 0, self.sync)?;
             file.write_at(0, &bytes)?;
             file.sync_data(self.sync)?;

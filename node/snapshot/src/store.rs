@@ -84,7 +84,7 @@ impl Snapshots {
             storage: storage.clone(),
             factory,
             changing: Arc::default(),
-            journal: JournalFile::new(env, storage.data_directory(), SYNC_SNAPSHOT),
+            journal: JournalFile::new(env, storage, SYNC_SNAPSHOT),
             held: Mutex::default(),
             directory: storage.data_directory().join("snapshots"),
             manifests: Mutex::default(),
