@@ -263,6 +263,23 @@ async fn a_majority_goes_on_without_a_full_replica() {
 }
 
 #[tokio::test]
+async fn a_full_node_coordinates_writes_and_is_read_without_its_repair() {
+    let Some(disk) = SmallDisk::mount(512) else {
+        return;
+    };
+    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    create(&nodes[0], "k", 2, "", &["t"]).await;
+    fill_until_full(&disk, &nodes[1]).await;
+    insert(&nodes[1], "k.t", 0).await.unwrap();
+    until(async || metric(&nodes[1], "messina_hints_dropped_total").await > 0).await;
+    for node in &nodes {
+        for select in ["SELECT p FROM k.t WHERE p = 0", "SELECT * FROM k.t"] {
+            assert_eq!(request(node, Consistency::Quorum, select).await.unwrap(), 1);
+        }
+    }
+}
+
+#[tokio::test]
 async fn commands_report_a_flush_that_cannot_succeed() {
     let Some(disk) = SmallDisk::mount(32) else {
         return;

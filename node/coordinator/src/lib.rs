@@ -32,6 +32,7 @@ mod clock_check;
 mod coordinator;
 mod counter_write;
 mod counters;
+mod full_disk;
 mod hints;
 mod injection_points;
 mod options;

@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 
 use super::backlog::{Queue, poll_until};
 use super::manager::{HintManager, HintReceipt, Retention, UnstoredHint, lifetime_s};
+use crate::full_disk::is_full_disk;
 use crate::injection_points::STORE_HINTS;
 use crate::remote_replicas::verb_supported;
 
@@ -180,7 +181,8 @@ impl HintManager {
                 continue;
             }
             let written = self.write_hints(&frame).await;
-            if let Err(error) = &written {
+            // The health check reports a full disk, and every write would repeat it.
+            if let Some(error) = written.as_ref().err().filter(|error| !is_full_disk(error)) {
                 tracing::warn!(%error,
                     hints = frame.len(),
                     "failed to store hints; their replicas miss these writes until they are repaired"
@@ -243,6 +245,8 @@ impl HintManager {
         let deadline = Deadline::after(DISK_TIMEOUT);
         loop {
             match self.tables.write(rows.clone()).await {
+                // Hints that waited for space would fill their memory, and stop writes that other replicas can take.
+                Err(error) if is_full_disk(&error) => return Err(error),
                 // No client waits, and the hints behind these are bounded.
                 Err(WriteError::Overloaded { .. }) if !deadline.has_passed() => {
                     tokio::time::sleep(DISK_RETRY_INTERVAL).await

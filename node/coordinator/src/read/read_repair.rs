@@ -8,7 +8,8 @@
 //!
 //! The client gets its response when the replicas that were contacted have what it sees: whoever reads later at such a level sees it,
 //! too. A replica that does not take its repair is left out, and the comparison begins anew with another one.
-//! Tables with `read_repair = 'NONE'` do not wait for that, and repair nothing.
+//! Tables with `read_repair = 'NONE'` do not wait for that, and repair nothing. Nor does a read that cannot do without a replica
+//! whose disk is full.
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ use node_replica::truncation::fence_of;
 use node_replica::{Fence, PART_BYTES_MAX, ReadCause, ReadError, ReadMode, WriteCause, WriteError};
 
 use super::executor::{ReplicatedRead, ReplicatedReader};
+use crate::full_disk::is_full_disk;
 
 /// Nodes with this feature understand a command with a [`Narrowing`].
 const FEATURE: &str = "narrowed_comparisons";
@@ -155,6 +157,12 @@ impl ReplicatedReader {
         }
         drop((responses, merged));
         let mut failures = self.send_repairs(read, repairs, fence).await;
+        if failures
+            .iter()
+            .all(|(host, error)| is_full_disk(error) && !read.can_exclude(*host))
+        {
+            failures.clear();
+        }
         let Some((host, error)) = failures.pop() else {
             return Ok(next.map_or(Round::Done(result), Round::Undecided));
         };
