@@ -277,6 +277,8 @@ async fn a_full_node_coordinates_writes_and_is_read_without_its_repair() {
             assert_eq!(request(node, Consistency::Quorum, select).await.unwrap(), 1);
         }
     }
+    let error = nodes[0].nodetool(&["repair", "k"]).await.unwrap_err();
+    assert!(error.contains("is full"), "{error}");
 }
 
 #[tokio::test]

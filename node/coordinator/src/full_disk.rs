@@ -7,6 +7,7 @@ const TEXT: &str = " is full; writes resume when there is space again";
 
 /// Whether a node has refused a write because its disk is full.
 #[cold]
-pub(crate) fn is_full_disk(error: &WriteError) -> bool {
+#[must_use]
+pub fn is_full_disk(error: &WriteError) -> bool {
     matches!(error, WriteError::Overloaded(cause) if cause.to_string().contains(TEXT))
 }

@@ -61,6 +61,7 @@ pub use clock_check::ClockOutvoted;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counter_write::CounterCoordinator;
 pub use counters::CoordinatorCounters;
+pub use full_disk::is_full_disk;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
 pub use node_replica::{
     Counts, LargeResponses, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause, ReadError, ReadMemory,
