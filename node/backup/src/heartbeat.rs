@@ -22,12 +22,12 @@ const SILENCE: Duration = Duration::from_secs(6);
 /// Of two commands that begin together, the one that has written last goes on.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a command does to a location.
-#[derive(Clone, Copy)]
-pub(crate) enum Purpose {
-    Backup,
-    /// It only deletes, and must work on a location that is too full for the file.
-    Prune,
+/// What a command does if it cannot write its first heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum IfUnwritable {
+    Fail,
+    /// It is the way to free a full location, where no backup can begin either.
+    GoOn,
 }
 
 struct Heartbeat<'h> {
@@ -57,8 +57,7 @@ impl Heartbeat<'_> {
         )
     }
 
-    /// Fails if another command is running.
-    async fn check_silence(&self, progress: &ProgressBar) -> Result<(), String> {
+    async fn await_silence(&self, progress: &ProgressBar) -> Result<(), String> {
         if let Some(first) = self.repository.read(&self.path).await? {
             progress
                 .note("checking whether the previous command on this location is still running");
@@ -89,7 +88,7 @@ impl Heartbeat<'_> {
 pub(crate) async fn alone(
     repository: &Repository,
     progress: &ProgressBar,
-    purpose: Purpose,
+    if_unwritable: IfUnwritable,
     work: impl Future<Output = Result<String, String>>,
 ) -> Result<String, String> {
     let process = std::process::id();
@@ -101,17 +100,17 @@ pub(crate) async fn alone(
             RandomState::new().hash_one(process)
         ),
     };
-    heartbeat.check_silence(progress).await?;
-    match (heartbeat.write(0).await, purpose) {
-        (Ok(()), _) => sleep(LOOK_INTERVAL).await,
-        (Err(why), Purpose::Backup) => return Err(why),
-        (Err(why), Purpose::Prune) => {
+    heartbeat.await_silence(progress).await?;
+    match heartbeat.write(0).await {
+        Err(why) if if_unwritable == IfUnwritable::GoOn => {
             progress.note(&format!(
-                "warning: {why}; pruning all the same, so start no backup until it has ended"
+                "warning: {why}; going on, so start no backup on this location meanwhile"
             ));
             return work.await;
         }
+        written => written?,
     }
+    sleep(LOOK_INTERVAL).await;
     if heartbeat.is_taken_over().await? {
         return Err(heartbeat.refusal());
     }

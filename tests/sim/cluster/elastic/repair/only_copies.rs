@@ -4,9 +4,9 @@ use cql_types::Consistency::{All, Any, One};
 use node_env::InjectedBugs;
 use node_env::injection::Action;
 use rstest::rstest;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::super::super::isolate;
+use super::super::super::{Member, address, isolate};
 use super::super::{Cluster, SECOND, TABLE};
 use crate::machine::run;
 
@@ -88,6 +88,76 @@ fn a_late_write_at_any_undoes_no_purged_delete_and_still_deletes() {
         holder.end_injections();
         sleep(20 * SECOND).await;
         assert_eq!(replica.run(All, SELECT).await, [0; 0]);
+    });
+}
+
+/// The replicas are back, but their hints are slow to come.
+#[rstest]
+fn no_repair_covers_a_write_at_any_that_is_still_being_delivered(
+    #[values(false, true)] restarts: bool,
+) {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let mut cluster = with_spare_node(2, options).await;
+        let (replicas, others) = cluster.replicas(0);
+        let (replica, holder) = (replicas[0].number, others[0].number);
+        for replica in replicas {
+            replica.inject("rpc_receive_hints", Action::Fail);
+        }
+        cluster.node(holder).inject("rpc_send_write", Action::Fail);
+        cluster.node(holder).run(Any, INSERT).await;
+        if restarts {
+            let machine = cluster.kill(holder).await;
+            cluster.start(holder, machine).await;
+        }
+        sleep(15 * SECOND).await;
+        let replica = cluster.node(replica);
+        replica.repair_all().await;
+        assert_eq!(replica.run(All, SELECT).await, [0; 0]);
+        sleep(15 * SECOND).await;
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(15 * SECOND).await;
+        assert_eq!(replica.run(All, SELECT).await, [0]);
+        let held = replica.repair_times().into_iter().max();
+        replica.repair_all().await;
+        assert!(replica.repair_times().into_iter().min() > held);
+    });
+}
+
+#[rstest]
+fn a_decommission_names_the_node_for_which_it_has_the_only_copy(
+    #[values("start", "remove", "force")] remedy: &str,
+) {
+    run(1, async {
+        let mut cluster = with_spare_node(1, "gc_grace_seconds = 900").await;
+        // It gets no replica, so no move delays its last step.
+        cluster.join(4).await;
+        cluster.set_hint_window(900);
+        sleep(2 * SECOND).await;
+        let target = cluster.replicas(0).0[0].number;
+        let (host, machine) = cluster.lose(target).await;
+        cluster.node(4).run(Any, INSERT).await;
+        let holder = cluster.node(4).node.shared.clone();
+        let mut leaving = Box::pin(messina::decommission(&holder, true));
+        timeout(330 * SECOND, &mut leaving).await.unwrap_err();
+        let obstacle = holder.handover.obstacle().unwrap();
+        assert!(
+            obstacle.contains(&format!("at ANY for node {}", address(target))),
+            "{obstacle}"
+        );
+        let other = target % 3 + 1;
+        match remedy {
+            "start" => cluster.start(target, machine).await,
+            "remove" => {
+                let other = cluster.node(other);
+                other.complete(other.removal(host, true)).await.unwrap();
+            }
+            _ => leaving = Box::pin(messina::decommission(&holder, true)),
+        }
+        timeout(60 * SECOND, leaving).await.unwrap().unwrap();
+        if remedy != "force" {
+            assert_eq!(cluster.node(other).run(All, SELECT).await, [0]);
+        }
     });
 }
 
