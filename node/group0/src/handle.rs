@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Change, SchemaError};
-use cql_types::{HostId, TableId, Uuid};
+use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::{ClusterState, Drain, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
@@ -304,6 +304,24 @@ impl Group0Handle {
         self.request(ChangeKind::Repair(record), &description, timeout)
             .await
             .map(drop)
+    }
+
+    /// Puts the later ballots of a table above `floor`. This node has applied that when it returns.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::report_view_build`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn raise_ballot_floor(
+        &self,
+        table: TableId,
+        floor: WriteTime,
+    ) -> Result<(), Group0Error> {
+        let description = format!("raise the ballot floor of table {table}");
+        let kind = ChangeKind::RaiseBallotFloor(table, floor);
+        let timeout = self.timeouts.load().change;
+        self.request(kind, &description, timeout).await.map(drop)
     }
 
     /// Gives a tablet to another shard of this node, which owns it when this returns; or begins its transition to another node.

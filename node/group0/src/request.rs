@@ -54,6 +54,8 @@ pub(crate) enum ChangeKind {
     ViewBuild(TableId, TokenRanges),
     /// Records a repair.
     Repair(RepairRecord),
+    /// Puts the later ballots of a table above a time.
+    RaiseBallotFloor(TableId, WriteTime),
     /// Updates the addresses, shard count and features of this node in the topology.
     UpdateNode(Versions),
     /// Balances the tablets of this node over its current shards.

@@ -4,6 +4,7 @@
 //! placement by which they were routed. So a move that begins later streams the rows, and any other has got them directly.
 //!
 //! Rows of a strongly consistent table bypass the Raft logs, so their newest write time goes through these first.
+//! Other rows come without their Paxos state, so a time that some clock may not have reached becomes the table's ballot floor.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use cql_types::{HostId, TableId, Token, WriteTime};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, NodeClock, Published, offload};
+use node_group0::Group0Handle;
 use node_storage::{ExportChunk, ImportBatch};
 use node_strong::{Origin, StrongHandle};
 
@@ -27,6 +29,9 @@ use crate::take::check_disk;
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
 
+/// No clock that is in sync is behind another by so many microseconds.
+const RECENT_MICROS: i64 = 30_000_000;
+
 /// The table of an import, as the restore has found it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Target {
@@ -35,20 +40,33 @@ pub(crate) struct Target {
     pub(crate) restore: Id,
 }
 
+/// The newest write time of each mutation, and that of the stored rows.
+fn write_times(rows: &ExportChunk) -> impl Iterator<Item = WriteTime> {
+    let times = rows.mutations.iter().map(|one| one.update.max_timestamp());
+    times.chain([rows.rows.max_timestamp()]).flatten()
+}
+
+fn is_in_the_future(time: WriteTime, now: WriteTime) -> bool {
+    time > now && !NodeClock::is_tolerable(time.0.saturating_sub(now.0))
+}
+
+/// The time that later ballots must be above, unless the clocks see to that. A time in the future is a client's own, which
+/// conditional updates do not follow in any table.
+fn ballot_floor(rows: &ExportChunk, now: WriteTime) -> Option<WriteTime> {
+    let is_recent = |time: &WriteTime| time.0 > now.0.saturating_sub(RECENT_MICROS);
+    let times = write_times(rows).filter(|time| !is_in_the_future(*time, now));
+    times.max().filter(is_recent)
+}
+
 /// The newest write time of some rows. All later writes to a strongly consistent tablet get a time above it, so it must not be
 /// further ahead than a clock may be: DROP of a column goes by the clock, and would leave their values.
 fn check_write_times(rows: &ExportChunk, now: WriteTime) -> Result<Option<WriteTime>, StepError> {
-    let times = rows.mutations.iter().map(|one| one.update.max_timestamp());
-    match times.fold(rows.rows.max_timestamp(), Ord::max) {
-        Some(newest)
-            if newest > now && !NodeClock::is_tolerable(newest.0.saturating_sub(now.0)) =>
-        {
-            Err(StepError::Permanent(format!(
-                "a row has a write time {} s in the future, which all later writes to a strongly consistent table would have to follow; \
+    match write_times(rows).max() {
+        Some(newest) if is_in_the_future(newest, now) => Err(StepError::Permanent(format!(
+            "a row has a write time {} s in the future, which all later writes to a strongly consistent table would have to follow; \
              repeat the restore after that time, or restore into an eventually consistent table and copy the rows with INSERT",
-                newest.0.abs_diff(now.0).div_ceil(1_000_000)
-            )))
-        }
+            newest.0.abs_diff(now.0).div_ceil(1_000_000)
+        ))),
         newest => Ok(newest),
     }
 }
@@ -108,7 +126,7 @@ impl Target {
     pub(crate) async fn import(
         self,
         snapshots: &Arc<Snapshots>,
-        (states, strong): (&Published<ClusterState>, &StrongHandle),
+        (states, strong, group0): (&Published<ClusterState>, &StrongHandle, &Group0Handle),
         placement: Id,
         columns: ColumnMap,
         chunks: &[Chunk],
@@ -135,27 +153,22 @@ impl Target {
                 chunk.clone(),
             );
             let add = move || {
-                let mut now = node.env.clock.newest_time();
-                if node.env.clock.is_outvoted() {
+                let now = if node.env.clock.is_outvoted() {
                     // The restore has begun with a change of the schema.
-                    now = now.max(state.newest_change_time());
-                }
+                    state.newest_change_time()
+                } else {
+                    node.env.clock.newest_time()
+                };
                 let time = self.add(&mut batch, &state, &columns, &chunk, now)?;
                 check_disk(&node, batch.bytes() as u64).map(|()| (batch, newest.max(time)))
             };
             (batch, newest) = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
         }
         if let Some(newest) = newest {
-            let (state, ranges) = (
-                Arc::clone(states.load()),
-                chunks.iter().map(|one| (one.first, one.last)).collect(),
-            );
-            let covered = strong.cover(&state, self.table, &ranges, (newest, Origin::Import));
-            Box::pin(covered).await.map_err(|error| {
-                StepError::Transient(format!(
-                    "a strongly consistent tablet cannot take the rows; see `messina nodetool health`: {error}"
-                ))
-            })?;
+            let state = Arc::clone(states.load());
+            // The leader would drop the command of an outvoted node. Another replica sends the same.
+            let group0 = Some(group0).filter(|_| !snapshots.env.clock.is_outvoted());
+            Box::pin(self.cover(&state, strong, group0, chunks, newest)).await?;
         }
         if !agrees(states.load()) {
             return Err(moved());
@@ -168,7 +181,43 @@ impl Target {
         }
     }
 
-    /// Adds the rows that belong on this node. For a strongly consistent table, returns their newest write time.
+    /// Puts the times that the table's leaders or proposers assign from now on above `newest`.
+    async fn cover(
+        self,
+        state: &ClusterState,
+        strong: &StrongHandle,
+        group0: Option<&Group0Handle>,
+        chunks: &[Chunk],
+        newest: WriteTime,
+    ) -> Result<(), StepError> {
+        let (table, map) = (
+            state.schema.table_by_id(self.table),
+            state.tablets.get(self.table),
+        );
+        if table.is_some_and(|table| table.is_strongly_consistent) {
+            let ranges = chunks.iter().map(|one| (one.first, one.last)).collect();
+            let covered = strong.cover(state, self.table, &ranges, (newest, Origin::Import));
+            covered.await.map_err(|error| {
+                StepError::Transient(format!(
+                    "a strongly consistent tablet cannot take the rows; see `messina nodetool health`: {error}"
+                ))
+            })?;
+        } else if map.is_some_and(|map| map.ballot_floor() < newest) {
+            let group0 = group0.ok_or_else(|| {
+                let why = "the clock of a replica is out of sync; correct it, or repeat the restore in a minute";
+                StepError::Transient(why.to_owned())
+            })?;
+            let raised = group0.raise_ballot_floor(self.table, newest).await;
+            raised.map_err(|error| {
+                StepError::Transient(format!(
+                    "the write times of the rows cannot be recorded; see `messina nodetool health`: {error}"
+                ))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Adds the rows that belong on this node. Returns the write time that must be covered before they are stored.
     fn add(
         self,
         batch: &mut ImportBatch,
@@ -193,12 +242,11 @@ impl Target {
         };
         let mut rows = chunk.decode()?;
         columns.apply(&mut rows);
-        let table = state.schema.table_by_id(self.table);
-        let is_strong = table.is_some_and(|table| table.is_strongly_consistent);
-        let newest = if is_strong {
-            check_write_times(&rows, now)?
-        } else {
-            None
+        let newest = match state.schema.table_by_id(self.table) {
+            Some(table) if table.is_strongly_consistent => check_write_times(&rows, now)?,
+            // A leader puts a total above those that it reads.
+            Some(table) if !table.is_counter() => ballot_floor(&rows, now),
+            Some(_) | None => None,
         };
         for mutation in rows.mutations {
             if let (Some(space), _) = place(mutation.token)? {

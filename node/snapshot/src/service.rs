@@ -250,7 +250,7 @@ impl BackupService {
         let _permit = self.permits.acquire().await;
         let import = target.import(
             snapshots,
-            (&self.states, &self.strong),
+            (&self.states, &self.strong, &self.group0),
             placement,
             columns,
             chunks,

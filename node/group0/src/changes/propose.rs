@@ -31,7 +31,7 @@ use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, Migration
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
 use crate::rows::raft_groups::new_table_rows;
-use crate::rows::repair::{mode_change_rows, repair_rows};
+use crate::rows::repair::{ballot_floor_rows, mode_change_rows, repair_rows};
 use crate::rows::requests;
 use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
@@ -164,6 +164,10 @@ pub(super) fn propose(
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::Repair(record) => Draft {
             rows: repair_rows(state, record, write_time(state_id)),
+            ..Draft::default()
+        },
+        ChangeKind::RaiseBallotFloor(table, floor) => Draft {
+            rows: ballot_floor_rows(state, *table, *floor, write_time(state_id)),
             ..Draft::default()
         },
         ChangeKind::UpdateNode(versions) => Draft {

@@ -41,14 +41,25 @@ pub(crate) fn repair_rows(
         .times
         .repaired
         .map(|time| time.before(age_s).0.saturating_mul(1_000_000));
-    if let Some(floor) = floor.filter(|floor| *floor > map.ballot_floor().0 && !rows.is_empty()) {
-        rows.add(tablets::set_ballot_floor(
-            &tablets::Key { table_id: id.0 },
-            floor,
-            at,
-        ));
+    if let Some(floor) = floor.filter(|_| !rows.is_empty()) {
+        rows.add(ballot_floor_rows(state, id, WriteTime(floor), at));
     }
     rows
+}
+
+/// Raises the ballot floor of a table, and never lowers it.
+pub(crate) fn ballot_floor_rows(
+    state: &ClusterState,
+    table: TableId,
+    floor: WriteTime,
+    at: WriteTime,
+) -> Change<Group0> {
+    match state.tablets.get(table) {
+        Some(map) if floor > map.ballot_floor() => {
+            tablets::set_ballot_floor(&tablets::Key { table_id: table.0 }, floor.0, at)
+        }
+        Some(_) | None => Change::new(),
+    }
 }
 
 fn needs_flush(table: &Table) -> bool {

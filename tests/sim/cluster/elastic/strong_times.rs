@@ -21,7 +21,7 @@ use crate::machine::run;
 const HOUR: i64 = 3_600_000_000;
 
 /// A difference that the cluster tolerates.
-const SKEW: i64 = 8_000_000;
+pub(super) const SKEW: i64 = 8_000_000;
 
 /// The encoded response to a step of a backup or restore.
 async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::Bytes {
@@ -40,7 +40,7 @@ macro_rules! decode {
 }
 
 /// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
-async fn restore_rows(cluster: &Cluster, ahead: i64) {
+pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
     let (node, id) = (cluster.node(1), Id::checksum(b""));
     let marker = RestoreMarker { id, done: 0 };
     for statement in [

@@ -7,7 +7,8 @@ use tokio::time::sleep;
 
 use super::super::super::Member;
 use super::super::injected_bugs::assert_needed;
-use super::super::{Cluster, SECOND, TABLE, replication};
+use super::super::strong_times::{SKEW, restore_rows};
+use super::super::{Cluster, SECOND, TABLE, all_keys, replication};
 use crate::machine::run;
 
 const HOURS: i64 = 8 * 3_600_000_000;
@@ -93,5 +94,32 @@ fn a_time_that_was_used_stays_below_later_transactions(#[values(false, true)] re
         let node = cluster.node(1);
         apply(node, "UPDATE k.t SET v = 2 WHERE p = 1 IF v = 1").await;
         assert_eq!(node.run(One, "SELECT v FROM k.t WHERE p = 1").await, [2]);
+    });
+}
+
+#[rstest]
+fn transactions_follow_restored_rows_that_are_ahead_of_the_clocks(#[values(1, 3)] factor: usize) {
+    run(1, async {
+        let cluster = Cluster::with_bugs(InjectedBugs::NONE, 3, factor, TABLE).await;
+        restore_rows(&cluster, SKEW).await;
+        let node = cluster.node(2);
+        for key in all_keys() {
+            let update = format!("UPDATE k.t SET v = 1 WHERE p = {key} IF v = 0");
+            apply(node, &update).await;
+        }
+        let values = node.run(All, "SELECT v FROM k.t").await;
+        assert_eq!(values, vec![1; all_keys().len()]);
+    });
+}
+
+#[test]
+fn a_restored_timestamp_of_a_client_puts_no_transaction_ahead() {
+    run(1, async {
+        let cluster = Cluster::with_bugs(InjectedBugs::NONE, 3, 3, TABLE).await;
+        restore_rows(&cluster, HOURS).await;
+        let node = cluster.node(2);
+        apply(node, "INSERT INTO k.t (p, v) VALUES (-1, 1) IF NOT EXISTS").await;
+        node.run(All, "DELETE FROM k.t WHERE p = -1").await;
+        assert_eq!(node.run(All, "SELECT v FROM k.t WHERE p = -1").await, []);
     });
 }

@@ -7,10 +7,8 @@ use std::cell::Cell;
 use cql_types::Consistency::One;
 use node_env::{Rng as _, SeededRng};
 use node_snapshot::{KeptTable, Manifest, SavedTable, Step, Take, covers};
-use tokio::time::sleep;
 
-use super::cluster::{Cluster, SECOND};
-use super::plan::Feature;
+use super::cluster::Cluster;
 use super::steps::{self, Saved, describe, names, on_all, repeat};
 
 /// Saves the keyspace while clients write and tablets move. Then destroys and restores it, or merges the backup into it.
@@ -174,12 +172,6 @@ async fn load(cluster: &Cluster<'_>, saved: &[Saved], is_dropped: bool, rng: &mu
     beside_moves(cluster, rng, importing).await;
     cluster.create_dependents().await;
     cluster.catch_up().await;
-    let plan = cluster.plan;
-    if plan.has(Feature::Conditional) && !plan.has(Feature::Strong) {
-        // Paxos state is not saved, so only the clocks put new ballots above the restored write times.
-        let skew = if plan.has(Feature::Skew) { 8 } else { 2 };
-        sleep(skew * SECOND).await;
-    }
     // Imports derive no view updates.
     cluster.clients.are_views_exact.set(is_dropped);
     cluster.clients.resume();
