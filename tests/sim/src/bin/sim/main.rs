@@ -39,6 +39,7 @@ mod update;
 mod voters;
 mod world;
 
+use std::convert::identity;
 use std::process::ExitCode;
 
 use clap::{Command, arg, value_parser};
@@ -327,19 +328,24 @@ impl Rule {
         }
     }
 
-    /// How many seeds it takes until one fails with the bug and passes without it, and that seed.
-    fn first_failing_seed(&self, count: u64) -> Option<(u64, u64)> {
-        let fails = |seed, bugs| {
+    /// How many seeds it takes until one fails with the bug, and its violation, which names it. It must pass without the bug.
+    fn first_failing_seed(&self, count: u64) -> Result<(u64, String), String> {
+        let violation = |seed, bugs| {
             let config = ScenarioConfig {
                 bugs,
                 ..config_of(self.workload, seed)
             };
-            run(self.workload, &config).is_err()
+            run(self.workload, &config).err()
         };
-        (1..)
+        let bugs = InjectedBugs::only(self.bug);
+        let (tried, seed, why) = (1..)
             .zip(seeds_of(self.workload, self.first_seed, count, self.words))
-            .find(|(_, seed)| fails(*seed, InjectedBugs::only(self.bug)))
-            .filter(|(_, seed)| !fails(*seed, InjectedBugs::NONE))
+            .find_map(|(tried, seed)| Some((tried, seed, violation(seed, bugs)?)))
+            .ok_or_else(|| format!("not detected in {count} seeds"))?;
+        match violation(seed, InjectedBugs::NONE) {
+            Some(why) => Err(format!("a seed fails without the bug: {why}")),
+            None => Ok((tried, why)),
+        }
     }
 }
 
@@ -409,15 +415,11 @@ fn main() -> ExitCode {
         };
         for rule in rules().filter(is_wanted) {
             let found = rule.first_failing_seed(seeds.unwrap_or(RULE_SEEDS));
-            violations += u64::from(found.is_none());
-            println!(
-                "| `{:?}` | {} | {} |",
-                rule.bug,
-                rule.workload,
-                found.map_or("not detected".to_owned(), |(tried, seed)| format!(
-                    "{tried} | seed {seed}"
-                ))
-            );
+            violations += u64::from(found.is_err());
+            let found = found.map_or_else(identity, |(tried, why)| {
+                format!("{tried} | {}", why.lines().next().unwrap())
+            });
+            println!("| `{:?}` | {} | {found} |", rule.bug, rule.workload);
         }
     } else {
         let (first, count) = (
@@ -457,6 +459,9 @@ mod tests {
 
     /// With seven workloads, some 240 scenarios.
     const SEEDS: u64 = 34;
+
+    /// Any change of the product shifts what a seed does, so a search may have to go far beyond its recorded seed.
+    const OPERATIONS_RULE_SEEDS: u64 = 300;
 
     #[rstest]
     fn no_invariant_is_violated(
@@ -596,18 +601,16 @@ mod tests {
     #[test]
     fn every_injected_bug_is_detected() {
         for rule in RULES.into_iter().chain(STRONG_RULES).map(Rule::anywhere) {
-            assert!(
-                rule.first_failing_seed(RULE_SEEDS).is_some(),
-                "{:?}",
-                rule.bug
-            );
+            rule.first_failing_seed(RULE_SEEDS)
+                .unwrap_or_else(|why| panic!("{:?}: {why}", rule.bug));
         }
     }
 
     #[test]
     fn every_injected_bug_of_a_procedure_is_detected() {
         for rule in rules().filter(|rule| rule.workload == OPERATIONS) {
-            assert!(rule.first_failing_seed(100).is_some(), "{:?}", rule.bug);
+            rule.first_failing_seed(OPERATIONS_RULE_SEEDS)
+                .unwrap_or_else(|why| panic!("{:?}: {why}", rule.bug));
         }
     }
 

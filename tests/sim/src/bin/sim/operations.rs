@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use messina_sim::machine::Machine;
 use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use node_storage::Reserve;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -53,6 +54,9 @@ pub(crate) fn run(plan: &Plan, bugs: InjectedBugs) -> Result<Counts, String> {
         let options = &mut machine.options.config.options;
         options.auto_snapshot = plan.plays(Procedure::Undo);
         options.auto_repair_enabled = plan.has(Feature::AutoRepair);
+        if plan.faults.contains(&"full-disk") {
+            machine.options.storage.reserve = Reserve::Fixed(256 << 10);
+        }
         if plan.has(Feature::Strong) {
             strong::set_up(&mut machine, plan.seed);
         }
@@ -208,7 +212,7 @@ async fn write_under_faults(cluster: &Cluster<'_>, rng: &mut SeededRng) {
     clients.burst(None).await;
 }
 
-/// One clock is hours wrong. The others are there to outvote it, since the manual promises nothing otherwise.
+/// One clock is hours wrong. The others are there to outvote it at first, since the manual promises nothing otherwise.
 async fn set_clock_wrong(cluster: &Cluster<'_>, rng: &mut SeededRng) -> Rc<Host> {
     let host = cluster.world.host(rng.index(cluster.world.hosts().len()));
     let hours = [8, 8, 1, -8][rng.index(4)];
@@ -231,9 +235,15 @@ async fn correct_clock(cluster: &Cluster<'_>, host: &Host) {
     let hours = (error + error.signum() * HOUR_MICROS / 2) / HOUR_MICROS;
     host.clock.jump_wall_micros(-hours * HOUR_MICROS);
     let is_right = async || {
-        host.shared().inspect(|node| node.env.clock.follow_wall());
-        host.shared()
-            .is_some_and(|node| node.env.clock.jump() == 0 && !node.env.clock.is_outvoted())
+        let Some(node) = host.shared() else {
+            return host.is_lost.get();
+        };
+        node.env.clock.follow_wall();
+        if cluster.world.hosts().len() == 1 {
+            // No peer is left to agree with it.
+            let _maybe_not_stored = node.clock_file.confirm().await;
+        }
+        node.env.clock.jump() == 0 && !node.env.clock.is_outvoted()
     };
     sleep(SECOND).await;
     until("a corrected clock is followed", SECOND, is_right).await;

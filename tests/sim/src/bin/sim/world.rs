@@ -55,8 +55,6 @@ pub(crate) struct Host {
     pub(crate) is_stale: Cell<bool>,
     /// Whether its commit logs were damaged. The operator then starts it without those that it names.
     pub(crate) has_damaged_logs: Cell<bool>,
-    /// Whether its disks are full, so that it may stop, or fail to start.
-    pub(crate) is_full: Cell<bool>,
     /// Whether its clock was ever hours wrong.
     pub(crate) had_wrong_clock: Cell<bool>,
     /// Whether it stays down until [`Host::start`].
@@ -300,7 +298,6 @@ impl World {
             revived: Notify::new(),
             is_stale: Cell::new(false),
             has_damaged_logs: Cell::new(false),
-            is_full: Cell::new(false),
             had_wrong_clock: Cell::new(false),
             is_stopped: Cell::new(false),
             machine: RefCell::default(),
@@ -441,7 +438,7 @@ impl World {
                         host.expect_crash();
                     } else {
                         let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
-                        assert!(host.expects_crash.get() || host.is_full.get() || gave_up, "node {address} exited unexpectedly: {why}");
+                        assert!(host.expects_crash.get() || gave_up, "node {address} exited unexpectedly: {why}");
                         host.expect_crash();
                     }
                 }

@@ -160,7 +160,6 @@ impl<'a> Cluster<'a> {
         let host = self.world.host(rng.index(self.world.hosts().len()));
         tracing::info!(node = %host.address, "a disk is full");
         let (files, disk) = (host.files.borrow().clone(), host.disk.borrow().clone());
-        host.is_full.set(true);
         files.set_quota(Some(files.used()));
         disk.set_capacity(Some(disk.used_bytes()));
         let (time, filler) = (
@@ -182,7 +181,6 @@ impl<'a> Cluster<'a> {
         disk.set_capacity(None);
         // The node looks for space only now and then.
         sleep(2 * SECOND).await;
-        host.is_full.set(false);
         self.world.count("full disks");
     }
 

@@ -96,6 +96,11 @@ impl Procedure {
         )
     }
 
+    /// Whether nodes die for good. A clock that they have outvoted stays so.
+    const fn loses_nodes(self) -> bool {
+        matches!(self, Self::Recovery | Self::TabletRecovery | Self::Removal)
+    }
+
     /// The factors at which it has most to decide.
     const fn factors(self) -> &'static [u8] {
         match self {
@@ -151,11 +156,13 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn of(seed: u64) -> Self {
         let mut rng = SeededRng::new(seed).fork("plan");
+        let mut of_losses = SeededRng::new(seed).fork("wrong clocks beside losses");
         let rounds = Vec::from_iter((0..ROUNDS).map(|_| {
             let procedure = Procedure::ALL[rng.index(Procedure::ALL.len())];
             Round {
                 procedure,
-                has_wrong_clock: procedure.keeps_nodes_up() && rng.one_in(2),
+                has_wrong_clock: procedure.keeps_nodes_up() && rng.one_in(2)
+                    || procedure.loses_nodes() && of_losses.one_in(5),
             }
         }));
         let chosen = FEATURES.iter().filter(|(.., share)| rng.below(12) < *share);
