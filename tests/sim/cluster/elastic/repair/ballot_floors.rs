@@ -120,6 +120,7 @@ fn a_restored_timestamp_of_a_client_puts_no_transaction_ahead() {
         let node = cluster.node(2);
         apply(node, "INSERT INTO k.t (p, v) VALUES (-1, 1) IF NOT EXISTS").await;
         node.run(All, "DELETE FROM k.t WHERE p = -1").await;
-        assert_eq!(node.run(All, "SELECT v FROM k.t WHERE p = -1").await, []);
+        let values = node.run(All, "SELECT v FROM k.t WHERE p = -1").await;
+        assert!(values.is_empty());
     });
 }
