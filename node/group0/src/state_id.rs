@@ -32,6 +32,35 @@ impl StateClock {
         self.last = now.max(WriteTime(self.last.0 + 1));
         self.last
     }
+
+    /// The id of the state after `last`, and the write time of the local rows that go with it. With `is_apart`, the id has a
+    /// millisecond of its own.
+    ///
+    /// A write time that is ahead of the `corrected` clock must not get into a state: a leader would reject it, or all later
+    /// states would have to follow it.
+    pub(crate) fn next_state(
+        &mut self,
+        last: Option<Uuid>,
+        (local, corrected): (WriteTime, Option<WriteTime>),
+        is_apart: bool,
+        rng: &mut SeededRng,
+    ) -> (Uuid, WriteTime) {
+        let mut separate = Self::after(last.map_or(WriteTime(0), write_time));
+        let (clock, time) = match corrected {
+            Some(time) => (&mut separate, time),
+            None => (&mut *self, local),
+        };
+        if is_apart {
+            clock.skip_millisecond();
+        }
+        let id = state_id(clock.next(time), rng);
+        if corrected.is_some() {
+            // This node's local rows must still win over its earlier ones.
+            self.next(local);
+            self.follow(id);
+        }
+        (id, self.last)
+    }
 }
 
 /// A fresh id of a state, a time-based uuid.

@@ -486,6 +486,7 @@ impl Group0Task {
     }
 
     async fn recovery_step(&mut self, step: RecoveryStep) -> Result<MemberReport, RecoveryError> {
+        self.correct_time();
         let now = self.runner.env.clock.write_time();
         if let Some(step) = self.group0.prepare_step(step, now)? {
             let capacity = self
@@ -554,11 +555,16 @@ impl Group0Task {
         }
     }
 
-    /// Takes an event and everything that follows from it at once.
-    async fn drive(&mut self, event: Event) {
+    fn correct_time(&mut self) {
         let clock = &self.runner.env.clock;
         self.group0
             .set_corrected_time(clock.is_write_time_ahead().then(|| clock.newest_time()));
+    }
+
+    /// Takes an event and everything that follows from it at once.
+    async fn drive(&mut self, event: Event) {
+        self.correct_time();
+        let clock = &self.runner.env.clock;
         let (now, used) = (clock.write_time(), clock.conditional_times());
         self.group0.set_ballot_floor(
             if injected_bug!(self.runner.env.bugs, BallotFloorFromClock) {

@@ -186,6 +186,28 @@ fn a_corrected_member_stays_so_and_changes_the_schema() {
 }
 
 #[test]
+fn a_recovery_on_a_corrected_member_leaves_the_time_of_group_0() {
+    run(1, async {
+        let (network, mut members) = corrected_cluster(&[]).await;
+        let mut dead = Vec::new();
+        for mut member in members.drain(..2) {
+            dead.push(address(member.number).to_string());
+            (member.machine.crash(Some(member.node), Crash::Process, 1)).await;
+        }
+        sleep(HEAL_TIMEOUT).await;
+        let (shared, wall) = (&members[0].node.shared, &members[0].machine.sim.clock);
+        assert!(shared.env.clock.is_write_time_ahead());
+        shared.recovery.recover(dead).await.unwrap();
+        let create = "CREATE TYPE k.u (v int)";
+        members[0].request(One, create).await.unwrap();
+        let newest = shared.published.load().newest_change_time();
+        assert!(newest.0 < wall.wall_micros() + DAY / 24, "{newest:?}");
+        let new = Machine::in_network(&network, 4, 4).joining([address(3)], wall.wall_micros());
+        assert!(Member::start(4, new).await.follows_wall());
+    });
+}
+
+#[test]
 fn a_corrected_sole_voter_shows_the_schema_version_of_its_changes() {
     run(1, async {
         let (_network, mut members) = cluster_of(2, 1, &[]).await;

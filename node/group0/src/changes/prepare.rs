@@ -13,7 +13,6 @@ use crate::command::{COMMAND_MAX, Command, Format};
 use crate::error::{ApplyError, Group0Error};
 use crate::features::{COMMAND_FORMAT_2, require_tables};
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest};
-use crate::state_id::{StateClock, state_id, write_time};
 use crate::state_machine::StateMachine;
 use crate::state_machine::apply::{Applied, apply};
 use crate::time::Now;
@@ -101,27 +100,15 @@ impl CommandBuilder {
         machine: &mut StateMachine,
         now: Now,
     ) -> (Uuid, WriteTime) {
-        let has_peers = machine.has_peers();
-        // A write time that is ahead of the clock must not get into a state: the leader would reject it.
-        let corrected = now.corrected.filter(|_| has_peers);
         let truncates = matches!(kind, ChangeKind::Truncate(_))
             || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id());
-        let mut separate = StateClock::after(machine.state_id().map_or(WriteTime(0), write_time));
-        let (clock, time) = match corrected {
-            Some(time) => (&mut separate, time),
-            None => (&mut machine.clock, now.local),
-        };
-        if truncates && has_peers {
-            // A node that installs a snapshot tells by the millisecond whether it has missed this truncation.
-            clock.skip_millisecond();
-        }
-        let id = state_id(clock.next(time), &mut self.rng);
-        // This node's local rows must still win over its earlier ones.
-        let local_time = match corrected {
-            Some(_) => machine.clock.next(now.local).max(write_time(id)),
-            None => write_time(id),
-        };
-        (id, local_time)
+        let has_peers = machine.has_peers();
+        let times = (now.local, now.corrected.filter(|_| has_peers));
+        // A node that installs a snapshot tells by the millisecond whether it has missed this truncation.
+        let (last, is_apart) = (machine.state_id(), truncates && has_peers);
+        machine
+            .clock
+            .next_state(last, times, is_apart, &mut self.rng)
     }
 
     /// Encodes and applies a command, and checks all its sizes.

@@ -175,7 +175,7 @@ impl Group0 {
             ),
             RecoveryStep::Follow(new) => return self.prepare_group(new, false).map(Some),
             RecoveryStep::Found(mut new) => {
-                new.group = Id(state_id(at, self.changes.rng()).as_u128());
+                new.group = Id(state_id(self.now.for_peers(), self.changes.rng()).as_u128());
                 return self.prepare_group(new, true).map(Some);
             }
         };
@@ -263,8 +263,9 @@ impl Group0 {
             .partition(|host| topology.is_member(*host));
         let mut commit = |description: String, rows: &dyn Fn(&ClusterState, Uuid) -> Rows| {
             // A collection is overwritten by a deletion just before its time.
-            self.machine.clock.skip_millisecond();
-            let id = state_id(self.machine.clock.next(self.now.local), self.changes.rng());
+            let (times, rng) = ((self.now.local, self.now.corrected), self.changes.rng());
+            let (id, local_time) =
+                (self.machine.clock).next_state(update.state_id, times, true, rng);
             let before = &update.applied.state;
             let command = Command {
                 format: Format::Two,
@@ -275,14 +276,7 @@ impl Group0 {
                 rows: rows(before, id)?.try_into()?,
                 spaces: Vec::new(),
             };
-            let applied = apply(
-                &command,
-                update.state_id,
-                before,
-                &[],
-                write_time(id),
-                frame,
-            )?;
+            let applied = apply(&command, update.state_id, before, &[], local_time, frame)?;
             (update.applied.state, update.state_id) = (applied.state, Some(id));
             update.applied.tables.extend(applied.tables);
             update.applied.dead.extend(applied.dead);
