@@ -116,6 +116,7 @@ impl Group0 {
                 tick: 0,
                 local: now,
                 corrected: None,
+                is_outvoted: false,
             },
         };
         group0.poll_raft()?;
@@ -135,6 +136,11 @@ impl Group0 {
     /// See [`Now::corrected`].
     pub(crate) fn set_corrected_time(&mut self, corrected: Option<WriteTime>) {
         self.now.corrected = corrected;
+    }
+
+    /// Sets whether the other nodes have outvoted the node's clock.
+    pub(crate) fn set_outvoted(&mut self, is_outvoted: bool) {
+        self.now.is_outvoted = is_outvoted;
     }
 
     /// Sets the bound on the conditional updates that this node has applied as the only replica.

@@ -559,6 +559,7 @@ impl Group0Task {
         let clock = &self.runner.env.clock;
         self.group0
             .set_corrected_time(clock.is_write_time_ahead().then(|| clock.newest_time()));
+        self.group0.set_outvoted(clock.is_outvoted());
     }
 
     /// Takes an event and everything that follows from it at once.

@@ -17,12 +17,20 @@ pub(crate) struct Now {
     pub(crate) local: WriteTime,
     /// The node's clock, while `local` is ahead of it.
     pub(crate) corrected: Option<WriteTime>,
+    /// Whether the other nodes have outvoted the node's clock.
+    pub(crate) is_outvoted: bool,
 }
 
 impl Now {
     /// The time to compare with those of other nodes.
     pub(crate) fn for_peers(self) -> WriteTime {
         self.corrected.unwrap_or(self.local)
+    }
+
+    /// The time of a new state, unless it is `local`. An outvoted node has none, so its states just follow the last one:
+    /// all later states, and the writes of outvoted leaders of tablets, would have to follow a time that is ahead.
+    pub(crate) fn for_states(self) -> Option<WriteTime> {
+        self.is_outvoted.then_some(WriteTime(0)).or(self.corrected)
     }
 }
 

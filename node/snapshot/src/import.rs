@@ -166,8 +166,6 @@ impl Target {
         }
         if let Some(newest) = newest {
             let state = Arc::clone(states.load());
-            // The leader would drop the command of an outvoted node. Another replica sends the same.
-            let group0 = Some(group0).filter(|_| !snapshots.env.clock.is_outvoted());
             Box::pin(self.cover(&state, strong, group0, chunks, newest)).await?;
         }
         if !agrees(states.load()) {
@@ -186,7 +184,7 @@ impl Target {
         self,
         state: &ClusterState,
         strong: &StrongHandle,
-        group0: Option<&Group0Handle>,
+        group0: &Group0Handle,
         chunks: &[Chunk],
         newest: WriteTime,
     ) -> Result<(), StepError> {
@@ -203,10 +201,6 @@ impl Target {
                 ))
             })?;
         } else if map.is_some_and(|map| map.ballot_floor() < newest) {
-            let group0 = group0.ok_or_else(|| {
-                let why = "the clock of a replica is out of sync; correct it, or repeat the restore in a minute";
-                StepError::Transient(why.to_owned())
-            })?;
             let raised = group0.raise_ballot_floor(self.table, newest).await;
             raised.map_err(|error| {
                 StepError::Transient(format!(

@@ -208,6 +208,36 @@ fn a_recovery_on_a_corrected_member_leaves_the_time_of_group_0() {
 }
 
 #[test]
+fn an_outvoted_member_leaves_the_time_of_group_0() {
+    run(1, async {
+        let (_network, mut members) = cluster(1, &[TABLE]).await;
+        let wrong = members.remove(2).start_after_jump(DAY).await;
+        sleep(HEAL_TIMEOUT).await;
+        let (shared, wall) = (&wrong.node.shared, &wrong.machine.sim.clock);
+        let assert_is_not_ahead = || {
+            let newest = shared.published.load().newest_change_time();
+            assert!(newest.0 < wall.wall_micros() - DAY / 2, "{newest:?}");
+        };
+        let state = shared.published.load();
+        let table = state.schema.table("k", "t").unwrap().id;
+        let floor = state.newest_change_time();
+        let raised = shared.group0.raise_ballot_floor(table, floor).await;
+        raised.unwrap();
+        drop(state);
+        assert_is_not_ahead();
+
+        let mut dead = Vec::new();
+        for mut member in members {
+            dead.push(address(member.number).to_string());
+            (member.machine.crash(Some(member.node), Crash::Process, 1)).await;
+        }
+        sleep(HEAL_TIMEOUT).await;
+        shared.recovery.recover(dead).await.unwrap();
+        assert_is_not_ahead();
+    });
+}
+
+#[test]
 fn a_corrected_sole_voter_shows_the_schema_version_of_its_changes() {
     run(1, async {
         let (_network, mut members) = cluster_of(2, 1, &[]).await;

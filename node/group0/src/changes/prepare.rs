@@ -103,7 +103,7 @@ impl CommandBuilder {
         let truncates = matches!(kind, ChangeKind::Truncate(_))
             || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id());
         let has_peers = machine.has_peers();
-        let times = (now.local, now.corrected.filter(|_| has_peers));
+        let times = (now.local, now.for_states().filter(|_| has_peers));
         // A node that installs a snapshot tells by the millisecond whether it has missed this truncation.
         let (last, is_apart) = (machine.state_id(), truncates && has_peers);
         machine

@@ -263,7 +263,7 @@ impl Group0 {
             .partition(|host| topology.is_member(*host));
         let mut commit = |description: String, rows: &dyn Fn(&ClusterState, Uuid) -> Rows| {
             // A collection is overwritten by a deletion just before its time.
-            let (times, rng) = ((self.now.local, self.now.corrected), self.changes.rng());
+            let (times, rng) = ((self.now.local, self.now.for_states()), self.changes.rng());
             let (id, local_time) =
                 (self.machine.clock).next_state(update.state_id, times, true, rng);
             let before = &update.applied.state;

@@ -151,7 +151,13 @@ async fn play(cluster: &Cluster<'_>, round: Round, mut rng: SeededRng) {
     };
     let correction = async {
         if let Some(host) = wrong {
-            let _in_time = timeout(WRONG_CLOCK_TIME_MAX, has_ended.notified()).await;
+            // A single node goes by its own clock.
+            let is_alone = async || world.hosts().len() == 1;
+            tokio::select! {
+                biased;
+                _ = timeout(WRONG_CLOCK_TIME_MAX, has_ended.notified()) => {}
+                () = until("a node is alone", SECOND, is_alone) => {}
+            }
             correct_clock(cluster, &host).await;
         }
     };
