@@ -29,7 +29,7 @@ pub(crate) fn deletion_warning(
         format!(
             "this change of keyspace {} deletes {}. If that is a mistake, alter the keyspace again, which copies them back. \
              Unless auto_snapshot is off, {keepers} keeps what it deletes as the snapshot {tag}; \
-             `nodetool clearsnapshot -t {tag}` frees that disk space",
+             `nodetool cluster clearsnapshot -t {tag}` frees that disk space",
             keyspace.name,
             deletions.join(", and ")
         )
