@@ -101,16 +101,12 @@ impl<'s> Session<'s> {
             Ok(None)
         };
         // Before the comparison, which may miss what is delivered while it runs.
-        let only_copy = if is_complete {
-            self.oldest_only_copy().await
-        } else {
-            None
+        let (only_copy, opened) =
+            tokio::join!(biased; self.oldest_only_copy(is_complete), self.open(hosts));
+        let compared = match opened {
+            Ok(()) => self.compare(is_complete).await,
+            Err(error) => Err(error),
         };
-        let comparing = async {
-            self.open(hosts).await?;
-            self.compare(is_complete).await
-        };
-        let compared = comparing.await;
         let closed = self.close().await;
         if is_complete && !self.repaired.is_empty() {
             let flushed = match flushed {
@@ -173,21 +169,28 @@ impl<'s> Session<'s> {
 
     /// A second before which no write at ANY began that a live node still has to deliver to the replicas. Such a write is given up
     /// once a repair has covered it. Nodes that do not respond are passed by, or any of them could keep all tombstones.
-    async fn oldest_only_copy(&self) -> Option<i64> {
-        if self.table.options.tombstone_gc.mode != TombstoneGcMode::TimeoutAndRepair
-            || !self.state.feature_enabled(ONLY_COPIES_FEATURE)
-        {
-            return None;
-        }
+    fn oldest_only_copy(&self, is_complete: bool) -> impl Future<Output = Option<i64>> + use<'s> {
+        let is_needed = is_complete
+            && self.table.options.tombstone_gc.mode == TombstoneGcMode::TimeoutAndRepair
+            && self.state.feature_enabled(ONLY_COPIES_FEATURE);
         let topology = &self.state.topology;
-        let live = topology.nodes.keys().filter(|host| {
-            topology.is_member(**host) && !topology.is_excluded(**host) && self.node.is_up(**host)
-        });
-        let responses = join_all(live.map(|host| {
-            let step = Step::OldestOnlyCopy(self.request.replicas.clone());
-            self.client.call::<Option<i64>>(*host, step)
+        let live = Vec::from_iter(topology.nodes.keys().copied().filter(|host| {
+            is_needed
+                && topology.is_member(*host)
+                && !topology.is_excluded(*host)
+                && self.node.is_up(*host)
         }));
-        responses.await.into_iter().flatten().flatten().min()
+        let step = Step::OldestOnlyCopy(self.request.replicas.clone());
+        let client = SessionClient {
+            network_bytes: 0.into(),
+            ..self.client
+        };
+        async move {
+            let calls = live
+                .iter()
+                .map(|host| client.call::<Option<i64>>(*host, step.clone()));
+            join_all(calls).await.into_iter().flatten().flatten().min()
+        }
     }
 
     /// The latest repair time of the repaired tablets. Tombstones before it may be purged, so an old hint must not take it back.
