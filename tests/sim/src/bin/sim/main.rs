@@ -218,7 +218,7 @@ const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
     ),
     (
         InjectedBug::BatchTimeOutsideTabletLog,
-        197,
+        841,
         &["writes", "strong", "batches", "skew"],
     ),
 ];
