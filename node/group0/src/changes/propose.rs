@@ -125,15 +125,14 @@ pub(super) fn propose(
     schema_max: usize,
     rng: &mut SeededRng,
 ) -> Result<Proposal, Group0Error> {
+    let only = |rows| Draft {
+        rows,
+        ..Draft::default()
+    };
+    let at = write_time(state_id);
     let draft = match &request.kind {
         ChangeKind::Access(change, login) => {
-            return access_change(
-                change,
-                login.as_ref(),
-                state,
-                write_time(state_id),
-                frame_max,
-            );
+            return access_change(change, login.as_ref(), state, at, frame_max);
         }
         ChangeKind::Migration(step) => migration_draft(step, state, state_id, frame_max)?,
         ChangeKind::FoundAtVersion1(versions) => founding_draft(versions, state, state_id)?,
@@ -162,22 +161,12 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
-        ChangeKind::Repair(record) => Draft {
-            rows: repair_rows(state, record, write_time(state_id)),
-            ..Draft::default()
-        },
-        ChangeKind::RaiseBallotFloor(table, floor) => Draft {
-            rows: ballot_floor_rows(state, *table, *floor, write_time(state_id)),
-            ..Draft::default()
-        },
-        ChangeKind::UpdateNode(versions) => Draft {
-            rows: topology_rows(state, versions, write_time(state_id))?,
-            ..Draft::default()
-        },
-        ChangeKind::BalanceShards => Draft {
-            rows: balanced_tablet_rows(state, frame_max, write_time(state_id)),
-            ..Draft::default()
-        },
+        ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
+        ChangeKind::RaiseBallotFloor(table, floor) => {
+            only(ballot_floor_rows(state, *table, *floor, at))
+        }
+        ChangeKind::UpdateNode(versions) => only(topology_rows(state, versions, at)?),
+        ChangeKind::BalanceShards => only(balanced_tablet_rows(state, frame_max, at)),
         ChangeKind::MoveTablet(tablet_move) => move_draft(tablet_move, state, state_id, frame_max)?,
         ChangeKind::Balance(actions) => tablet_draft(state, state_id, frame_max, |rows| {
             let may_split = left_for_tablets(state, schema_max) > 0;
@@ -198,7 +187,6 @@ pub(super) fn propose(
         | ChangeKind::Upgrade(_)
         | ChangeKind::StepDown => Draft::default(),
         ChangeKind::Join(host, join, down) => {
-            let at = write_time(state_id);
             match check_join(join, *host, state, down, request.at) {
                 JoinStatus::New => Draft {
                     rows: request_rows(state, *host, join, state_id, at)?,
@@ -210,10 +198,7 @@ pub(super) fn propose(
                 }
             }
         }
-        ChangeKind::Step(step) => Draft {
-            rows: step_rows(state, step, write_time(state_id)),
-            ..Draft::default()
-        },
+        ChangeKind::Step(step) => only(step_rows(state, step, at)),
     };
     if draft.rows.is_empty() && draft.spaces.is_empty() {
         Ok(Proposal::Nothing(ChangeOutcome::default()))
