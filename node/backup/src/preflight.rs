@@ -107,6 +107,15 @@ impl Plan {
             self.actions.push(format!(
                 "{name}: create the table{dependents}, and load its rows"
             ));
+            let keyspace = [live, &source.catalog]
+                .into_iter()
+                .find_map(|catalog| catalog.keyspaces.get(&saved.keyspace));
+            if !cluster.absent().is_empty() && keyspace.is_some_and(is_strongly_consistent) {
+                self.warnings.push(format!(
+                    "{name} is strongly consistent, so tablets that are placed on a node that is down give up that replica. \
+                     Stop no other node until new ones are built"
+                ));
+            }
             return Ok(());
         };
         ColumnMap::new(saved, target).map_err(|why| {

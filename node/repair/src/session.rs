@@ -113,8 +113,8 @@ impl<'s> Session<'s> {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
                 flushed => flushed.map_err(|error| RepairError::NotFlushed(Box::new(error)))?,
             };
-            let held = only_copy.map(|second| second.max(self.last_repair().0));
-            self.record(flushed.or(held)).await?;
+            let ranges = self.repaired_until(only_copy.map(Seconds));
+            self.record(flushed.or(only_copy), &ranges).await?;
         }
         compared.and(closed)
     }
@@ -193,15 +193,14 @@ impl<'s> Session<'s> {
         }
     }
 
-    /// The latest repair time of the repaired tablets. Tombstones before it may be purged, so an old hint must not take it back.
-    fn last_repair(&self) -> Seconds {
+    /// The repaired tablets, without those that already have a repair time after `held`. Tombstones before that time may be
+    /// purged, so an old hint must not take it back.
+    fn repaired_until(&self, held: Option<Seconds>) -> Vec<Tokens> {
         let state = self.node.states.load();
         let map = state.tablets.get(self.table.id);
-        let times = self
-            .repaired
-            .iter()
-            .filter_map(|(first, _)| map?.repair_times(Token(*first)).repaired);
-        times.max().unwrap_or(Seconds::MIN)
+        let last_repair = |first| map.and_then(|map| map.repair_times(Token(first)).repaired);
+        let all = self.repaired.iter().copied();
+        Vec::from_iter(all.filter(|(first, _)| held.is_none() || last_repair(*first) <= held))
     }
 
     /// In one order, so that two coordinators cannot keep each other out.
@@ -404,7 +403,7 @@ impl<'s> Session<'s> {
     }
 
     /// `hints_until` is the second from which hints may be missing from the replicas.
-    async fn record(&self, hints_until: Option<i64>) -> Result<(), RepairError> {
+    async fn record(&self, hints_until: Option<i64>, ranges: &[Tokens]) -> Result<(), RepairError> {
         // An undecided value is a write of its ballot's time that the replicas may still get.
         let mut began = hints_until
             .map(Seconds)
@@ -421,8 +420,7 @@ impl<'s> Session<'s> {
         let record = RepairRecord {
             table: self.table.id,
             truncation: WriteTime(self.request.truncation),
-            ranges: self
-                .repaired
+            ranges: ranges
                 .iter()
                 .map(|(first, last)| (Token(*first), Token(*last)))
                 .collect(),

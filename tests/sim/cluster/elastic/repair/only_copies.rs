@@ -1,6 +1,7 @@
 //! A write that no replica has, as a hint at ANY or a part of a logged batch, does not expire while it can do no harm.
 
 use cql_types::Consistency::{All, Any, One};
+use cql_types::Token;
 use node_env::InjectedBugs;
 use node_env::injection::Action;
 use rstest::rstest;
@@ -121,6 +122,41 @@ fn no_repair_covers_a_write_at_any_that_is_still_being_delivered(
         let held = replica.repair_times().into_iter().max();
         replica.repair_all().await;
         assert!(replica.repair_times().into_iter().min() > held);
+    });
+}
+
+#[test]
+fn a_tablet_does_not_get_the_repair_time_of_its_neighbour() {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let table = format!("{TABLE} WITH {options}");
+        // Both tablets have the same replicas, so one session repairs them.
+        let mut cluster = Cluster::with_bugs(InjectedBugs::NONE, 3, 3, &table).await;
+        cluster.stop_balancer().await;
+        cluster.join(4).await;
+        sleep(2 * SECOND).await;
+        for number in 1..=3 {
+            cluster
+                .node(number)
+                .inject("rpc_receive_hints", Action::Fail);
+        }
+        cluster.node(4).inject("rpc_send_write", Action::Fail);
+        cluster.node(4).run(Any, INSERT).await;
+        let machine = cluster.kill(4).await;
+        sleep(15 * SECOND).await;
+        let mut upper_tablet = super::whole();
+        upper_tablet.ranges = vec![(Token(-1), Token::MAX)];
+        cluster.node(1).try_repair(upper_tablet).await.unwrap();
+        let times = cluster.node(1).repair_times();
+        assert!(matches!(times[..], [None, Some(_)]), "{times:?}");
+        cluster.start(4, machine).await;
+        sleep(5 * SECOND).await;
+        cluster.node(1).repair_all().await;
+        let after = cluster.node(1).repair_times();
+        assert!(after[0] < after[1] && after[1] == times[1], "{after:?}");
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(15 * SECOND).await;
+        assert_eq!(cluster.node(1).run(All, SELECT).await, [0]);
     });
 }
 
