@@ -748,6 +748,9 @@ fn a_new_leader_evaluates_no_condition_before_it_has_applied_its_log() {
         tokio::time::timeout(SECOND / 10, write).await.unwrap_err();
         cluster.kill(leader.number).await;
         let members = &cluster.members;
+        for member in members {
+            member.inject("rpc_receive_tablet_raft", Action::Delay(SECOND / 200));
+        }
         // So many that one comes between the election and the first commit.
         let is_refused = async |number: u32| {
             sleep(number * SECOND / 2_000).await;

@@ -49,7 +49,7 @@ use tracing_subscriber::prelude::*;
 
 use operations::Plan;
 use recovery::Loss;
-use scenario::{ScenarioConfig, run_scenario};
+use scenario::{ScenarioConfig, on_large_stack, run_scenario};
 use world::Counts;
 
 #[global_allocator]
@@ -261,7 +261,8 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     };
     if workload == OPERATIONS {
         let plan = Plan::of(*seed);
-        return operations::run(&plan, config.bugs).map_err(|why| report(why, format!("# {plan}")));
+        let played = on_large_stack(|| operations::run(&plan, config.bugs));
+        return played.map_err(|why| report(why, format!("# {plan}")));
     }
     let scenario_result = match workload
         .trim_start_matches("churn-")

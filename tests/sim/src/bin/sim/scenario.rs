@@ -128,6 +128,14 @@ pub(crate) fn catch_violation(scenario: impl FnOnce() -> Counts) -> Result<Count
         .map_or_else(|| Ok(scenario_result.unwrap()), Err)
 }
 
+/// Unoptimised, the nested futures of an operator's procedures need more than the 2 MiB of a test's thread.
+pub(crate) fn on_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(16 << 20);
+        thread.spawn_scoped(scope, work).unwrap().join().unwrap()
+    })
+}
+
 pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Counts, String> {
     catch_violation(|| {
         node_env::simulation::runtime(config.seed).block_on(async {
