@@ -6,6 +6,8 @@
 //!
 //! It remembers nothing. Each step asks the cluster whether it is due, so the command can be repeated at any point, on any node.
 
+use std::time::Duration;
+
 use axum::http::Method;
 use clap::ArgMatches;
 use serde_json::json;
@@ -16,9 +18,14 @@ use super::output::Output;
 use super::progress::Console;
 use super::recover::{RECOVERED, Situation};
 use super::{data_at_risk, recover_tablets, repair};
-use crate::recovery::DeadNode;
+use crate::recovery::{DataAtRisk, DeadNode};
 
 const AGAIN: &str = "messina nodetool recover --all";
+
+const POLL_PERIOD: Duration = Duration::from_millis(250);
+
+/// So many polls without progress end a wait.
+const STALLED_POLLS: u32 = 60;
 
 /// One run of the command.
 struct Steps<'a> {
@@ -52,6 +59,17 @@ pub(super) async fn run(
         "The cluster is recovered: every tablet has its replicas, and is repaired.".to_owned(),
     );
     Ok(Output::new(lines, json!({ "emptied": risk.emptied })))
+}
+
+/// How many tokens of all tables have no surviving replica. Neighbouring tablets share a range, so ranges would not show progress.
+fn count_without_replica(risk: &DataAtRisk) -> u128 {
+    let ranges = risk
+        .tables
+        .iter()
+        .flat_map(|one| &one.ranges_without_replica);
+    ranges
+        .map(|(first, last)| u128::from(last.abs_diff(*first)) + 1)
+        .sum()
 }
 
 /// What the operator must do to replace a dead node.
@@ -165,15 +183,44 @@ impl Steps<'_> {
         Ok(())
     }
 
+    /// Waits while tablets without a surviving replica begin again empty, since no node can replace their last one before.
+    async fn await_empty_tablets(&self) -> Result<DataAtRisk, String> {
+        let (mut fewest, mut polls_left) = (u128::MAX, 0);
+        loop {
+            let mut risk = data_at_risk::fetch(self.node, &[]).await?;
+            if risk.nodes.iter().any(|one| !one.is_excluded) {
+                // A node that is only down keeps its tablets.
+                risk.tables.clear();
+            }
+            let left = count_without_replica(&risk);
+            if left < fewest {
+                (fewest, polls_left) = (left, STALLED_POLLS);
+            }
+            if left == 0 || polls_left == 0 {
+                return Ok(risk);
+            }
+            polls_left -= 1;
+            tokio::time::sleep(POLL_PERIOD).await;
+        }
+    }
+
     async fn remove_the_dead(&self) -> Result<(), String> {
         self.begin(3, "replacing or removing the dead nodes");
-        let mut dead = data_at_risk::fetch(self.node, &[]).await?.nodes;
+        let risk = self.await_empty_tablets().await?;
+        let lacks_last_replicas = count_without_replica(&risk) > 0;
+        let mut dead = risk.nodes;
         dead.retain(|one| one.is_excluded);
         let removes = |one: &&DeadNode| {
             one.is_being_removed || one.successor.is_none() && self.given.get_flag("remove-dead")
         };
         // Before any removal, which may wait for the replicas that a replacement is to take.
         let open = Vec::from_iter(dead.iter().filter(|one| !removes(one)).map(replacement));
+        if !open.is_empty() && lacks_last_replicas {
+            return Err(format!(
+                "Next: some tablets have no surviving replica and have not begun again, so a replacement would be refused. \
+                 Add a node to each data center that has none left, and run: {AGAIN} --remove-dead"
+            ));
+        }
         if !open.is_empty() {
             return Err(format!(
                 "Next: replace the dead nodes:\n{}\nThen run: {AGAIN}\nTo go on with the other nodes, or with new ones that you add, run: {AGAIN} --remove-dead",

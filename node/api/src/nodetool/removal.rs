@@ -78,26 +78,22 @@ async fn remove(
             query.push_str(parameter);
         }
     }
-    let mut stakes: Result<Stakes, _> = node
+    let stakes: Result<Stakes, _> = node
         .get(&format!("/messina/dry_run/remove_node?{query}"))
         .await;
     let dead = Vec::from_iter(text(given, "nodes").split_terminator(',').chain([host]));
     // A node of release 0.4 cannot tell, and an unknown name fails the command itself.
-    if let (Ok(stakes), Ok(risk)) = (&mut stakes, data_at_risk::fetch(node, &dead).await) {
-        stakes.effects.extend(data_at_risk::describe(&risk));
-    }
+    let risk = data_at_risk::fetch(node, &dead).await;
+    let risk = Vec::from_iter(risk.iter().flat_map(data_at_risk::describe));
     if given.get_flag("dry-run") {
-        return stakes.map(dry_run);
+        let mut stakes = stakes?;
+        stakes.effects.extend(risk);
+        return Ok(dry_run(stakes));
     }
-    // The request itself decides, and says why it is refused.
-    if let Ok(Stakes {
-        effects,
-        refusal: None,
-    }) = stakes
-    {
-        for line in effects {
-            (console.write)(&format!("{line}\n"));
-        }
+    // The request itself decides, and says why it is refused. The data at risk comes first, since the next try may be forced.
+    let accepted = stakes.ok().filter(|stakes| stakes.refusal.is_none());
+    for line in accepted.into_iter().flat_map(|one| one.effects).chain(risk) {
+        (console.write)(&format!("{line}\n"));
     }
     let path = format!("/storage_service/remove_node?{query}");
     let watched = Watched::Request("remove node", host);
