@@ -751,14 +751,15 @@ fn a_new_leader_evaluates_no_condition_before_it_has_applied_its_log() {
         for member in members {
             member.inject("rpc_receive_tablet_raft", Action::Delay(SECOND / 200));
         }
-        // So many that one comes between the election and the first commit.
-        let is_refused = async |number: u32| {
-            sleep(number * SECOND / 2_000).await;
+        // So many that one comes between the election and the first commit, however long the election takes.
+        let is_applied = async |number: u32| {
+            sleep(number * SECOND / 130).await;
             let update = "UPDATE k.t SET v = 2 WHERE p = 0 IF v = null";
             let rows = answer(&members[number as usize % 2], update).await;
-            !rows.is_ok_and(|rows| rows[0][0] == Some(vec![1]))
+            rows.map(|rows| rows[0][0] == Some(vec![1]))
         };
-        let all = join_all((0..100).map(is_refused)).await;
-        !all.contains(&false)
+        let all = join_all((0..400).map(is_applied)).await;
+        assert!(all.contains(&Ok(false)), "no leader has answered: {all:?}");
+        !all.contains(&Ok(true))
     });
 }
