@@ -100,6 +100,7 @@ pub(crate) async fn alone(
             RandomState::new().hash_one(process)
         ),
     };
+    repository.check_exists().await?;
     heartbeat.await_silence(progress).await?;
     match heartbeat.write(0).await {
         Err(why) if if_unwritable == IfUnwritable::GoOn => {

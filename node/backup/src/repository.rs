@@ -159,6 +159,11 @@ impl Repository {
         Ok(found)
     }
 
+    /// Fails if the bucket is missing. Some S3 servers create one with the first write, which would hide a mistyped name.
+    pub(crate) async fn check_exists(&self) -> Result<(), String> {
+        self.list("backups", |_| None::<()>).await.map(drop)
+    }
+
     /// The length of each chunk file.
     pub(crate) async fn stored_chunks(&self) -> Result<BTreeMap<Id, u64>, String> {
         self.list("chunks", |path| {
