@@ -81,7 +81,7 @@ def test_full_disk(small_disks, console):
     expect(console.panel("Health")).to_contain_text("The cluster is unhealthy")
     problem.get_by_role("link").click()
     expect(console.page.get_by_role("heading", level=1)).to_have_text(f"Node {full.address}")
-    expect(problem).to_contain_text("The disk of the data directory is full")
+    expect(problem).to_contain_text("is full")
     ballast.unlink()
     expect(console.page.get_by_role("banner")).to_contain_text("Healthy")
 

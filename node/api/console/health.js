@@ -45,6 +45,11 @@ const CAUSES = [
     remedy: "Check the disk and restart the node. Acknowledged writes are replayed.",
   },
   {
+    pattern: /is almost full/,
+    label: "Disk almost full",
+    remedy: "Clear snapshots, enlarge the volume or add a node, before writes are rejected.",
+  },
+  {
     pattern: /disk.* full|no space/i,
     label: "Disk full",
     remedy: "Free space or enlarge the volume. Writes resume without a restart.",
