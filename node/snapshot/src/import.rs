@@ -2,6 +2,7 @@
 //!
 //! Chunks go to the old and the new replicas of their tablets. Each checks, before and after its import, that it sees the
 //! placement by which they were routed. So a move that begins later streams the rows, and any other has got them directly.
+//! The routing node also watches for a move and its reverse; see [`crate::placement`].
 //!
 //! Rows of a strongly consistent table bypass the Raft logs, so their newest write time goes through these first.
 //! Other rows come without their Paxos state, so a time that some clock may not have reached becomes the table's ballot floor.
@@ -22,6 +23,7 @@ use crate::columns::ColumnMap;
 use crate::error::StepError;
 use crate::format::Id;
 use crate::marker::RestoreMarker;
+use crate::placement::moved;
 use crate::store::Snapshots;
 use crate::take::check_disk;
 
@@ -134,7 +136,6 @@ impl Target {
         while snapshots.storage.is_compaction_behind() {
             tokio::time::sleep(BACKLOG_INTERVAL).await;
         }
-        let moved = || StepError::Transient("the tablets or the table have changed".to_owned());
         let agrees = |state: &ClusterState| {
             self.is_open(state) && self.placement(state, chunks) == placement
         };

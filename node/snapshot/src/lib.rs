@@ -28,6 +28,7 @@ mod losses;
 mod manifest;
 mod marker;
 mod patience;
+mod placement;
 mod plan;
 mod reader;
 mod router;

@@ -18,6 +18,7 @@ use crate::format::Id;
 use crate::import::Target;
 use crate::journal::JOURNAL_FEATURE;
 use crate::patience::Patience;
+use crate::placement::unless_moved;
 use crate::service::{BackupService, fail, respond};
 use crate::step::{BACKUP_FEATURE, LimitedRequest, Limits, Message, Step};
 
@@ -193,11 +194,11 @@ impl Router<'_> {
             }
             self.call(host, step, &chunks).await.map(drop)
         };
-        stream::iter(by_host)
+        let imports = stream::iter(by_host)
             .map(import)
             .buffer_unordered(REPLICAS_AT_ONCE)
-            .try_collect()
-            .await
+            .try_collect();
+        unless_moved(self.service, &state, (target, chunks), imports).await
     }
 
     const fn patience(&self) -> Patience {

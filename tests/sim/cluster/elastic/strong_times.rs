@@ -15,7 +15,7 @@ use tokio::time::sleep;
 use super::super::Member;
 use super::injected_bugs::assert_needed;
 use super::strong::strong_with;
-use super::{Cluster, SECOND, all_keys, replication};
+use super::{Cluster, HOLD, SECOND, all_keys, move_tablet, replication};
 use crate::machine::run;
 
 const HOUR: i64 = 3_600_000_000;
@@ -53,8 +53,8 @@ macro_rules! decode {
     }};
 }
 
-/// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
-pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
+/// Opens `k.t` for a restore of all keys with the value 0, at a time that is so many microseconds ahead. Returns the imports.
+async fn begin_restore(cluster: &Cluster, ahead: i64) -> Vec<(Step, Vec<Chunk>)> {
     let (node, id) = (cluster.node(1), Id::checksum(b""));
     let marker = RestoreMarker { id, done: 0 };
     for statement in [
@@ -79,6 +79,7 @@ pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
     let (manifest, _) = decode!(Manifest, backup_step(node, take, &[]).await);
     let (saved, state) = (&manifest.catalog.tables[0], node.state());
     let table = state.schema.table("k", "t").unwrap().id;
+    let mut imports = Vec::new();
     for range in &saved.ranges {
         let export = Step::Export {
             host: range.host,
@@ -96,6 +97,15 @@ pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
             columns: ColumnMap::new(saved, saved).unwrap(),
             placement: None,
         };
+        imports.push((import, chunks));
+    }
+    imports
+}
+
+/// Restores all keys with the value 0 into `k.t`, at a time that is so many microseconds ahead.
+pub(super) async fn restore_rows(cluster: &Cluster, ahead: i64) {
+    let node = cluster.node(1);
+    for (import, chunks) in begin_restore(cluster, ahead).await {
         decode!((), backup_step(node, import, &chunks).await);
     }
     node.run(One, "ALTER TABLE k.t WITH comment = ''").await;
@@ -229,5 +239,38 @@ fn the_replay_of_a_batch_overwrites_no_later_write() {
             }
         }
         panic!("the batch was not replayed");
+    });
+}
+
+#[test]
+fn a_replica_that_moves_away_and_back_during_an_import_has_the_rows() {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 3, 2, 1).await;
+        cluster.stop_balancer().await;
+        let (replicas, others) = cluster.replicas(0);
+        let (early, late, router) = (replicas[0], replicas[1], others[0]);
+        let imports = begin_restore(&cluster, 0).await;
+        let step = imports[0].0.clone();
+        let chunks = Vec::from_iter(imports.into_iter().flat_map(|(_, chunks)| chunks));
+        let import = async || {
+            let response = backup_step(router, step.clone(), &chunks).await;
+            let message = Message::<Result<(), StepError>>::decode(response).unwrap();
+            message.value
+        };
+        late.inject("rpc_receive_backup", HOLD);
+        let moves = async {
+            sleep(SECOND).await;
+            move_tablet(0, early, router).await;
+            move_tablet(0, router, early).await;
+            let injections = &late.node.shared.env.injections;
+            injections.disable("rpc_receive_backup").unwrap();
+        };
+        // The command repeats a step that fails.
+        if tokio::join!(import(), moves).0.is_err() {
+            import().await.unwrap();
+        }
+        for replica in replicas {
+            assert_eq!(replica.run(Quorum, "SELECT p FROM k.t").await, all_keys());
+        }
     });
 }
