@@ -14,6 +14,7 @@
 
 mod pool;
 mod real;
+mod share;
 mod sim;
 mod step;
 mod wake;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use crate::fail_stop::FailStop;
 
 pub use real::{RealSpawn, RealSpawnOptions, local_runtime};
+pub(crate) use share::MinimumShare;
 pub use sim::{SimSpawn, SimSpawnOptions};
 pub use step::StepSpawn;
 pub use wake::{LoopEnd, LoopHandle, Waker};

@@ -11,6 +11,7 @@ use super::{
     Access, Entry, EntryKind, File, FileError, FileErrorKind, FileLock, FileOperation, Files,
     SyncPoint,
 };
+use crate::spawn::MinimumShare;
 
 /// Zero bytes written at once when a file is made; a shard on the same CPU waits for so many.
 const FILL: usize = 32 << 10;
@@ -117,10 +118,11 @@ impl RealFile {
             return Ok(()); // Nothing is there that could be lost.
         }
         let zeros = vec![0; FILL.min(usize::try_from(len).unwrap_or(FILL))];
-        let mut at = 0;
+        // Writes wait for a segment of the commit log.
+        let (mut at, mut share) = (0, MinimumShare::new());
         while at < len {
             if at > 0 {
-                crate::spawn::yield_cpu();
+                share.yield_cpu();
             }
             let rest = usize::try_from(len - at).unwrap_or(FILL);
             let chunk = zeros.get(..rest).unwrap_or(&zeros);
