@@ -9,9 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{
-    ClusteringKey, PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats,
-};
+use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::Table;
 use futures_util::future::join_all;
 use node_env::Deadline;
@@ -94,21 +92,6 @@ impl ReadPage {
         if part.row_count() > 0 {
             self.parts.push(part);
         }
-    }
-
-    /// The position behind its last row, so that a row that is added to that partition is in the next page.
-    fn behind_last_row(
-        &self,
-        command: &ReadCommand,
-        remaining_rows: Option<u64>,
-    ) -> Option<Box<Position>> {
-        let mut position = self.behind_last_partition(remaining_rows)?;
-        // What a limit has left of the partition is not known here.
-        if command.per_partition_limit.is_none() && !command.distinct {
-            let last = self.parts.last()?.iter().last()?.clustering;
-            position.clustering = last.filter(|key| !key.is_empty()).map(ClusteringKey::new);
-        }
-        Some(position)
     }
 
     /// The position behind the last partition that has a row in the page.
@@ -281,23 +264,8 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                 break;
             }
         }
-        self.keep_full_scan_open(&mut page, &command, limit.rows, rows_left);
         page.permit = Some(permit);
         Ok(page)
-    }
-
-    /// As in Cassandra, and wherever the tablets are: applications take a scan's full page to have a next one.
-    fn keep_full_scan_open(
-        &self,
-        page: &mut ReadPage,
-        command: &ReadCommand,
-        page_rows: u64,
-        rows_left: u64,
-    ) {
-        let is_scan = matches!(command.partitions, Partitions::Range { .. });
-        if is_scan && self.scope != Scope::Node && rows_left > 0 && page.row_count() >= page_rows {
-            page.more = page.behind_last_row(command, command.row_limit.map(|_| rows_left));
-        }
     }
 
     /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.

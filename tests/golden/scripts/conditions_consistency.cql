@@ -98,6 +98,7 @@ CREATE TABLE t (k int, c int, s int static, v int, PRIMARY KEY (k, c));
 -- (more)
 -- 1     | 3
 -- 2     | 1
+-- (more)
 @consistency SERIAL SELECT k, c FROM t;
 -- k int | c int
 -- 1     | 1

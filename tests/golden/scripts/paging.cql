@@ -39,6 +39,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 4
 -- (more)
 -- 5
+-- (more)
 @page 5 SELECT ck FROM t WHERE pk = 1;
 -- ck int
 -- 1
@@ -46,6 +47,7 @@ INSERT INTO t (pk, ck, v, s) VALUES (3, 3, 33, 'three');
 -- 3
 -- 4
 -- 5
+-- (more)
 @page 100 SELECT ck FROM t WHERE pk = 1;
 -- ck int
 -- 1
@@ -266,6 +268,7 @@ DELETE FROM t WHERE pk = 1 AND ck > 1 AND ck < 5;
 -- 1
 -- (more)
 -- 5
+-- (more)
 @page 2 SELECT pk, ck FROM t;
 -- pk int | ck int
 -- 1      | 1

@@ -11,6 +11,7 @@ use node_coordinator::{Coordinator, ReadError, ReadOutcome, ReadPage, ShardView}
 
 use crate::exec::aggregate::Aggregation;
 use crate::exec::execution::Execution;
+use crate::exec::full_page::FullPage;
 use crate::exec::offload::OffloadQueue;
 use crate::exec::outcome::{Outcome, Reply};
 use crate::exec::read_reply::RowsReply;
@@ -91,6 +92,7 @@ pub(super) fn fetch(
         return Ok(Outcome::later(responder, pages.respond(state, groups)));
     }
     let table = reply.select.plan.table();
+    reply.full_page = FullPage::of(command);
     let read = match reply.select.plan.fragments_of() {
         None => coordinator.read(&state, table, command, reply.terms),
         Some(base) => Ok(ReadOutcome::Pending(coordinator.read_fragments(

@@ -13,6 +13,7 @@ use node_coordinator::{PART_BYTES_MAX, ReadPage, RequestOptions};
 use tokio::task::yield_now;
 
 use crate::exec::execution::Execution;
+use crate::exec::full_page::FullPage;
 use crate::exec::offload::OffloadQueue;
 use crate::failure;
 use crate::limits::QueryLimits;
@@ -42,6 +43,8 @@ pub(crate) struct RowsReply {
     across: Option<CrossPartitionOrder>,
     /// For the rows of an aggregate.
     pub(super) groups: Option<Box<Groups>>,
+    /// For a read whose page may end before its rows do.
+    pub(super) full_page: Option<FullPage>,
     described: Described,
     is_paged: bool,
     /// The most bytes of rows that a response without paging may hold.
@@ -98,6 +101,7 @@ impl RowsReply {
             },
             routing: None,
             unbuilt: None,
+            full_page: None,
             context: select.plan.row_context(values, context),
             across: select
                 .plan
@@ -140,11 +144,12 @@ impl RowsReply {
     }
 
     fn write_result(&self, result: &ReadResult, out: &mut BytesMut) -> Result<(), ErrorBody> {
+        let end = self.end_of_full_page(std::slice::from_ref(result), result.more.as_deref());
         let summary = Summary {
             rows: result.row_count(),
             bytes: result.byte_count() as u64,
             stats: result.stats,
-            more: result.more.as_deref(),
+            more: result.more.as_deref().or(end.as_ref()),
         };
         let mut writer = self.begin(&summary, out)?;
         let table = self.select.plan.table();
@@ -153,6 +158,12 @@ impl RowsReply {
             .map(|across| result.sort_across_partitions(table, across));
         self.write_rows(ordered.as_ref().unwrap_or(result), &mut writer)?;
         finish(writer)
+    }
+
+    #[inline]
+    fn end_of_full_page(&self, parts: &[ReadResult], more: Option<&Position>) -> Option<Position> {
+        let full_page = self.full_page.as_ref().filter(|_| more.is_none())?;
+        full_page.end(parts, parts.iter().map(ReadResult::row_count).sum())
     }
 
     /// The response that a page becomes. One that takes long to encode is written on another thread.
@@ -210,11 +221,12 @@ impl RowsReply {
         page: &mut ReadPage,
         out: &mut BytesMut,
     ) -> Result<(), ErrorBody> {
+        let end = self.end_of_full_page(&page.parts, page.more.as_deref());
         let summary = Summary {
             rows: page.parts.iter().map(ReadResult::row_count).sum(),
             bytes: page.byte_count(),
             stats: page.stats,
-            more: page.more.as_deref(),
+            more: page.more.as_deref().or(end.as_ref()),
         };
         let mut writer = self.begin(&summary, out)?;
         let mut parts = std::mem::take(&mut page.parts);

@@ -176,11 +176,19 @@ impl Groups {
                 .with_code(DiagnosticCode::Limit)
                 .help("query one partition at a time"));
         }
+        let is_cut = self.is_full;
+        if plan.projection.grouping.is_none() {
+            // Also no rows have a count.
+            self.open.get_or_insert_default();
+        }
+        self.close(plan, ctx)?;
+        // As in Cassandra, a full page has a paging state although no group follows it.
+        let is_full = plan.ordered_across.is_none() && self.closed.len() as u64 >= self.limits.page;
         let left = self.limits.all.saturating_sub(self.closed.len() as u64);
         let more = self
             .partition
             .take()
-            .filter(|_| self.is_full && left > 0)
+            .filter(|_| (is_cut || is_full) && left > 0)
             .map(|(token, key)| Position {
                 token,
                 key,
@@ -193,11 +201,6 @@ impl Groups {
                 remaining_rows: Some(left),
                 remaining_in_partition: Some(self.left_in_partition),
             });
-        if plan.projection.grouping.is_none() {
-            // Also no rows have a count.
-            self.open.get_or_insert_default();
-        }
-        self.close(plan, ctx)?;
         self.closed.sort_by(|a, b| match plan.order {
             Order::Forward => a.rank.cmp(&b.rank),
             Order::Reverse => b.rank.cmp(&a.rank),
