@@ -25,3 +25,4 @@ pub use project::{Groups, RowContext};
 pub use read::Paging;
 pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};
 pub use row_sink::RowSink;
+pub(crate) use timeout::literal_timeout;

@@ -55,7 +55,8 @@ pub enum StatementKind {
     Delete(Box<Delete>),
     Batch(Batch),
     Use(Name),
-    Truncate(QualifiedName),
+    /// Only `USING TIMEOUT` is accepted.
+    Truncate(QualifiedName, Using),
     CreateKeyspace(CreateKeyspace),
     AlterKeyspace(AlterKeyspace),
     DropKeyspace(DropKeyspace),
@@ -142,7 +143,7 @@ impl StatementKind {
             Self::Delete(_) => "DELETE",
             Self::Batch(_) => "BATCH",
             Self::Use(_) => "USE",
-            Self::Truncate(_) => "TRUNCATE",
+            Self::Truncate(..) => "TRUNCATE",
             Self::CreateKeyspace(_) => "CREATE KEYSPACE",
             Self::AlterKeyspace(_) => "ALTER KEYSPACE",
             Self::DropKeyspace(_) => "DROP KEYSPACE",

@@ -97,7 +97,7 @@ impl Display for StatementKind {
             Self::Delete(delete) => delete.fmt(f),
             Self::Batch(batch) => batch.fmt(f),
             Self::Use(keyspace) => write!(f, "USE {keyspace}"),
-            Self::Truncate(table) => write!(f, "TRUNCATE {table}"),
+            Self::Truncate(table, using) => write!(f, "TRUNCATE {table}{using}"),
             Self::CreateKeyspace(create) => create.fmt(f),
             Self::AlterKeyspace(alter) => alter.fmt(f),
             Self::DropKeyspace(drop) => {

@@ -237,7 +237,7 @@ impl Group0Handle {
         }
     }
 
-    /// Removes all rows of a table that were written before.
+    /// Removes all rows of a table that were written before. A `timeout` replaces the node's option.
     ///
     /// # Errors
     /// [`Group0Error`] if the truncation is invalid, is rejected or times out, or if the node stops.
@@ -248,6 +248,7 @@ impl Group0Handle {
     pub async fn truncate(
         &self,
         table: TableId,
+        timeout: Option<Duration>,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         if AccessVersion::One.tables().contains(&table) {
@@ -266,7 +267,7 @@ impl Group0Handle {
             let outcome = self.truncate_for_recovery(table).await;
             return outcome.map_err(|error| SchemaError::invalid(error.to_string()).into());
         }
-        let timeout = self.timeouts.load().truncate;
+        let timeout = timeout.unwrap_or_else(|| self.timeouts.load().truncate);
         self.request(ChangeKind::Truncate(table), description, timeout)
             .await
     }

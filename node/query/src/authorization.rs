@@ -209,7 +209,7 @@ impl Caller {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
                     self.check(|user| check_schema_change(user, change, &state.schema))
                 }
-                UtilityKind::Group0(Group0Statement::Truncate(table)) => {
+                UtilityKind::Group0(Group0Statement::Truncate(table, _)) => {
                     self.check_table(Permission::Modify, table)
                 }
                 UtilityKind::Group0(Group0Statement::Access(change)) => {

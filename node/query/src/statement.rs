@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use cql_plan::{
     BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, Prepared, PreparedKind, ReadPlan,
@@ -143,8 +144,8 @@ pub(crate) enum UtilityKind {
 pub(crate) enum Group0Statement {
     /// CREATE, ALTER or DROP.
     Schema(Change),
-    /// TRUNCATE.
-    Truncate(Arc<Table>),
+    /// TRUNCATE, with its `USING TIMEOUT`.
+    Truncate(Arc<Table>, Option<Duration>),
     /// Of roles, permissions or service levels.
     Access(AccessChange),
 }
@@ -325,7 +326,9 @@ impl StatementKind {
             PreparedKind::Batch(plan) => return Self::Write(WriteStatement::Batch(plan)),
             PreparedKind::Use(keyspace) => return Self::Use(keyspace),
             PreparedKind::Schema(change) => UtilityKind::Group0(Group0Statement::Schema(change)),
-            PreparedKind::Truncate(table) => UtilityKind::Group0(Group0Statement::Truncate(table)),
+            PreparedKind::Truncate(table, timeout) => {
+                UtilityKind::Group0(Group0Statement::Truncate(table, timeout))
+            }
             PreparedKind::Access => match access {
                 Some(AccessStatement::Change(change)) => {
                     UtilityKind::Group0(Group0Statement::Access(change))
@@ -413,7 +416,7 @@ impl StatementKind {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
                     (Some(change.subject().0), change.subject().1)
                 }
-                UtilityKind::Group0(Group0Statement::Truncate(table)) => of(table),
+                UtilityKind::Group0(Group0Statement::Truncate(table, _)) => of(table),
                 UtilityKind::PruneView(plan) => of(plan.table()),
                 _ => (None, None),
             },

@@ -109,7 +109,10 @@ SELECT p, q, c, d FROM t WHERE d > 1;
 -- 2     | 1     | 3     | 3
 -- 1     | 1     | 1     | 2
 SELECT p, q, c, d FROM t WHERE (c, d) = (1, 1);
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:23 't'); or restrict p, q too [errors#filtering]
+-- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
+-- p int | q int | c int | d int
+-- 1     | 2     | 1     | 1
+-- 1     | 1     | 1     | 1
 SELECT p, q, c, d FROM t WHERE (d) = (1);
 -- p int | q int | c int | d int
 -- 1     | 2     | 1     | 1
@@ -339,6 +342,7 @@ SELECT p, q, count(*) FROM t WHERE a = 10 GROUP BY p, q;
 -- (more)
 -- 1     | 1     | 1     | 2
 -- 1     | 1     | 1     | 1
+-- (more)
 UPDATE t SET n = 1 WHERE a = 10;
 -- error INVALID: Non PRIMARY KEY columns found in where clause: a (line 1:25 'a = 10') [errors#write]
 DELETE FROM t WHERE p = 1 AND q = 1 AND d = 1;

@@ -41,3 +41,10 @@ SELECT ttl(v) FROM t WHERE pk = 1 AND ck = 2;
 -- null
 TRUNCATE nosuchtable;
 -- error INVALID: unconfigured table nosuchtable (line 1:9 'nosuchtable') [errors#unknown-table]
+TRUNCATE t USING TIMEOUT 30s;
+-- differs from Cassandra: [`EXPLAIN`, `BYPASS CACHE`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- ok
+SELECT pk FROM t;
+-- differs from Cassandra: [`EXPLAIN`, `BYPASS CACHE`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- pk int
+-- (no rows)

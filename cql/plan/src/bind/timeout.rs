@@ -34,20 +34,32 @@ pub(super) fn timeout<V: BindValues + ?Sized>(
     values: &V,
     ctx: &BindContext,
 ) -> Result<Option<Duration>, PlanError> {
-    let nanos = match term.evaluate(values, ctx)? {
-        Bound::Unset => return Ok(None),
-        Bound::Null => None,
-        Bound::Value(bytes) => match CqlDuration::from_bytes(&bytes) {
-            Ok(CqlDuration {
-                months: 0,
-                days: 0,
-                nanos,
-            }) if nanos % 1_000_000 == 0 => u64::try_from(nanos).ok(),
-            Ok(_) | Err(_) => None,
-        },
+    match term.evaluate(values, ctx)? {
+        Bound::Unset => Ok(None),
+        Bound::Null => decode(None).map(Some),
+        Bound::Value(bytes) => decode(Some(&bytes)).map(Some),
+    }
+}
+
+/// For a statement that takes no bound values.
+pub(crate) fn literal_timeout(term: &Term) -> Result<Duration, PlanError> {
+    match term {
+        Term::Constant(bytes) => decode(Some(bytes)),
+        _ => decode(None),
+    }
+}
+
+fn decode(bytes: Option<&[u8]>) -> Result<Duration, PlanError> {
+    let nanos = match bytes.map(CqlDuration::from_bytes) {
+        Some(Ok(CqlDuration {
+            months: 0,
+            days: 0,
+            nanos,
+        })) if nanos % 1_000_000 == 0 => u64::try_from(nanos).ok(),
+        Some(_) | None => None,
     };
     match nanos.map(Duration::from_nanos) {
-        Some(timeout) if timeout <= TIMEOUT_MAX => Ok(Some(timeout)),
+        Some(timeout) if timeout <= TIMEOUT_MAX => Ok(timeout),
         Some(_) | None => Err(PlanError::invalid("Invalid timeout value")
             .help("use a whole number of milliseconds up to one hour, such as 500ms or 30s")),
     }

@@ -37,9 +37,13 @@ fn indexed_clustering(restrictions: &Restrictions, table: &Table, span: Span) ->
     let clustering = &restrictions.clustering;
     let (mut tests, mut position) = (Vec::new(), 0);
     for part in &clustering.prefix {
-        if let PrefixPart::Single(values) = part {
-            tests.push((position, FilterTest::In(values.clone())));
-        }
+        let values = match part {
+            PrefixPart::Single(values) => vec![values.clone()],
+            PrefixPart::Tuple(width, tuples) => {
+                tuples.clone().by_column(*width).unwrap_or_default()
+            }
+        };
+        tests.extend((position..).zip(values.into_iter().map(FilterTest::In)));
         position += part.width();
     }
     for range in &clustering.ranges {
@@ -206,6 +210,21 @@ pub(crate) fn is_served(restrictions: &Restrictions, table: &Table) -> bool {
                 is_attached(&one) || (one.0.ty.is_multi_cell() && served.contains(&one.0))
             })
         }
+    }
+}
+
+/// What lets a vector search that [is not served](is_served) do without ALLOW FILTERING.
+pub(crate) fn search_advice(restrictions: &Restrictions, table: &Table) -> String {
+    let is_indexed = |column: &Column| {
+        let mut indexes = table.indexes().iter();
+        indexes.any(|index| index.column == column.id() && index.class == IndexClass::Sai)
+    };
+    let unserved = conditions(restrictions, table).find(|(column, lookup)| {
+        is_indexed(column) && serving(table, column, *lookup).next().is_none()
+    });
+    match unserved {
+        Some((column, _)) => format!("the index of {} does not serve this operator", column.name),
+        None => "or index the filtered columns USING 'sai'".to_owned(),
     }
 }
 

@@ -70,7 +70,7 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
             }
             lines
         }
-        PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
+        PreparedKind::Truncate(table, _) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::PruneView(plan) => vec![format!(
             "delete the rows of {} that have no base row",
             name(&plan.table)

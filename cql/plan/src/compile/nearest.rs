@@ -17,16 +17,20 @@ pub(super) fn nearest(
     variables: &mut Variables,
 ) -> Result<Option<NearestTerm>, PlanError> {
     let found = select.order_by.iter().find_map(|part| match &part.by {
-        OrderBy::Nearest(vector) => Some((&part.column, vector)),
+        OrderBy::Nearest(vector) => Some((&part.column, vector, false)),
+        OrderBy::NearestDescending(vector) => Some((&part.column, vector, true)),
         OrderBy::Ascending | OrderBy::Descending => None,
     });
-    let Some((name, vector)) = found else {
+    let Some((name, vector, is_descending)) = found else {
         return Ok(None);
     };
     let refuse = |why: &str| PlanError::invalid(why).at(name.span);
     let column = column(table, name)?;
     if select.order_by.len() > 1 {
         return Err(refuse("ANN ordering does not support any other ordering"));
+    }
+    if is_descending {
+        return Err(refuse("Descending ANN ordering is not supported").help("leave out DESC"));
     }
     if !matches!(&column.ty, CqlType::Vector { element, .. } if **element == CqlType::Float) {
         return Err(refuse(

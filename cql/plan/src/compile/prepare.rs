@@ -6,6 +6,7 @@ use cql_schema::{AlterTable, AlterTableAction, Change, Schema, Table};
 use cql_syntax::{Span, Statement, StatementKind};
 use cql_types::{CqlType, TableId, Uuid};
 
+use crate::bind::literal_timeout;
 use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
 use crate::compile::{ddl, describe, explain, modify, select};
@@ -35,6 +36,7 @@ pub fn prepare(
                 | StatementKind::CreateTable(_)
                 | StatementKind::AlterTable(_)
                 | StatementKind::PruneView(_)
+                | StatementKind::Truncate(..)
         )
     };
     let planned = match &statement.kind {
@@ -125,7 +127,11 @@ fn plan(
             }
             PreparedKind::Use(Arc::from(name.as_str()))
         }
-        StatementKind::Truncate(name) => PreparedKind::Truncate(Arc::clone(scope.writable(name)?)),
+        StatementKind::Truncate(name, using) => {
+            let table = Arc::clone(scope.writable(name)?);
+            let timeout = modify::UsingClause::compile(using, variables)?.timeout;
+            PreparedKind::Truncate(table, timeout.as_ref().map(literal_timeout).transpose()?)
+        }
         StatementKind::PruneView(rows) => {
             PreparedKind::PruneView(Box::new(select::pruned_rows(rows, scope, variables)?))
         }
@@ -150,7 +156,7 @@ fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
         PreparedKind::Read(plan) => vec![&plan.table],
         PreparedKind::PruneView(plan) => vec![&plan.table],
-        PreparedKind::Truncate(table) => vec![table],
+        PreparedKind::Truncate(table, _) => vec![table],
         PreparedKind::Schema(Change::CreateView(create)) => {
             Vec::from_iter(schema.table_by_id(create.base))
         }

@@ -325,7 +325,7 @@ fn check_restrictions(
             .iter()
             .any(|part| matches!(part.by, OrderBy::Nearest(_)))
         {
-            error.help("or index the filtered columns USING 'sai'")
+            error.help(access::search_advice(restrictions, table))
         } else if let Some(key) = restrictions.suggested_key(table) {
             error.help(format!("or store the rows in a table with {key}"))
         } else {
@@ -358,7 +358,9 @@ fn order(
         let wanted = match &part.by {
             OrderBy::Ascending => ComponentOrder::Asc,
             OrderBy::Descending => ComponentOrder::Desc,
-            OrderBy::Nearest(_) => unreachable!("ANN OF stands alone, and is planned apart"),
+            OrderBy::Nearest(_) | OrderBy::NearestDescending(_) => {
+                unreachable!("ANN OF stands alone, and is planned apart")
+            }
         };
         let position = usize::from(column.position);
         // Columns with one value do not matter for the order.

@@ -1,6 +1,7 @@
 //! A prepared statement: what the client learns when it prepares, and the plan.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_schema::{Change, Table};
 use cql_syntax::DescribeTarget;
@@ -44,8 +45,8 @@ pub enum PreparedKind {
     Schema(Change),
     /// USE.
     Use(Arc<str>),
-    /// TRUNCATE.
-    Truncate(Arc<Table>),
+    /// TRUNCATE, with its `USING TIMEOUT`.
+    Truncate(Arc<Table>, Option<Duration>),
     /// PRUNE MATERIALIZED VIEW, of the partitions that this plan reads.
     PruneView(Box<ReadPlan>),
     /// DROP IF EXISTS of what does not exist.

@@ -241,7 +241,7 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
             writeln!(out, "use {keyspace}").unwrap();
             Ok(())
         }
-        PreparedKind::Truncate(table) => {
+        PreparedKind::Truncate(table, _) => {
             writeln!(out, "truncate {}.{}", table.keyspace, table.name).unwrap();
             Ok(())
         }

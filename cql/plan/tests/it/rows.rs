@@ -139,7 +139,7 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
         PreparedKind::Schema(_)
         | PreparedKind::PruneView(_)
         | PreparedKind::Use(_)
-        | PreparedKind::Truncate(_)
+        | PreparedKind::Truncate(..)
         | PreparedKind::Nothing
         | PreparedKind::Access
         | PreparedKind::Describe(_)

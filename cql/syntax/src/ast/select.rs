@@ -72,6 +72,8 @@ pub enum OrderBy {
     Descending,
     /// `ANN OF v`: nearest to the vector `v` first.
     Nearest(Expr),
+    /// `ANN OF v DESC`, which is valid syntax that no index serves.
+    NearestDescending(Expr),
 }
 
 /// `left test`, such as `a = 1`, `(a, b) IN ?`, `token(pk) > 7`.

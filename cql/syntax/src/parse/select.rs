@@ -147,5 +147,9 @@ fn ordering(input: Tokens<'_>) -> Parsed<'_, OrderByColumn> {
 fn nearest(input: Tokens<'_>) -> Parsed<'_, OrderBy> {
     let (input, _) = phrase([Keyword::Ann, Keyword::Of])(input)?;
     let (input, vector) = term(input)?;
+    if let Ok((input, _)) = keyword(Keyword::Desc)(input) {
+        return Ok((input, OrderBy::NearestDescending(vector)));
+    }
+    let (input, _) = opt(keyword(Keyword::Asc)).parse(input)?;
     Ok((input, OrderBy::Nearest(vector)))
 }

@@ -4,9 +4,10 @@ use nom::Parser as _;
 use nom::branch::alt;
 use nom::combinator::opt;
 
+use super::clauses::using;
 use super::tokens::{Expected, Parsed, Tokens, keyword, name, qualified};
 use super::{access, ddl, describe, dml, objects, select};
-use crate::ast::{Statement, StatementKind};
+use crate::ast::{Statement, StatementKind, UsingKind};
 use crate::keyword::Keyword;
 use crate::parse::tokens::given;
 
@@ -72,9 +73,9 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
                 keyword(Keyword::Columnfamily),
             )))
             .parse(rest)?;
-            qualified("a table")
-                .map(StatementKind::Truncate)
-                .parse(rest)
+            let (rest, table) = qualified("a table")(rest)?;
+            let (rest, using) = using(&[UsingKind::Timeout])(rest)?;
+            Ok((rest, StatementKind::Truncate(table, using)))
         }
         Some(Keyword::Create) => create(rest),
         Some(Keyword::Alter) => alter(rest),

@@ -67,6 +67,7 @@ impl Display for OrderByColumn {
             OrderBy::Ascending => f.write_str(" ASC"),
             OrderBy::Descending => f.write_str(" DESC"),
             OrderBy::Nearest(vector) => write!(f, " ANN OF {vector}"),
+            OrderBy::NearestDescending(vector) => write!(f, " ANN OF {vector} DESC"),
         }
     }
 }

@@ -85,8 +85,7 @@ impl DdlExecutor {
             Group0Statement::Schema(Change::CreateIndex(_) | Change::CreateView(_))
         );
         // A step of a recovery, which changes only this node.
-        let is_local =
-            matches!(&statement, Group0Statement::Truncate(table) if &*table.keyspace == "system");
+        let is_local = matches!(&statement, Group0Statement::Truncate(table, _) if &*table.keyspace == "system");
         let log = DdlLog::begin(&statement, login.as_ref(), description);
         let mut outcome = match statement {
             Group0Statement::Schema(mut change) => {
@@ -111,8 +110,8 @@ impl DdlExecutor {
                     .await
                     .map_err(failed)?
             }
-            Group0Statement::Truncate(table) => log
-                .follow(self.group0.truncate(table.id, description))
+            Group0Statement::Truncate(table, timeout) => log
+                .follow(self.group0.truncate(table.id, timeout, description))
                 .await
                 .map_err(|error| failure::truncate(&error, text))?,
             Group0Statement::Access(mut change) => {

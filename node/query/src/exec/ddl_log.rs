@@ -26,7 +26,7 @@ impl<'s> DdlLog<'s> {
     ) -> Self {
         let keyspace = match change {
             Group0Statement::Schema(change) => Some(change.subject().0),
-            Group0Statement::Truncate(table) => Some(&*table.keyspace),
+            Group0Statement::Truncate(table, _) => Some(&*table.keyspace),
             Group0Statement::Access(_) => None,
         };
         Self {
