@@ -5,9 +5,19 @@ use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::client::WebPkiServerVerifier;
+use tokio_rustls::rustls::client::danger::{
+    HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
+};
+use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio_rustls::rustls::{
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+};
+use webpki::KeyUsage;
+use x509_cert::ext::pkix::SubjectAltName;
 
+use crate::certificate::Certificate;
+use crate::end_entity::EndEntity;
 use crate::errors::TlsError;
 use crate::pem;
 
@@ -16,18 +26,24 @@ use crate::pem;
 pub struct HttpsTls(Arc<ClientConfig>);
 
 impl HttpsTls {
-    /// Trusts the authorities of a PEM file.
+    /// Trusts the authorities of a PEM file, and a server that has one of its certificates as its own.
     ///
     /// # Errors
     /// It has no certificates.
     pub fn new(authorities: &[u8]) -> Result<Self, TlsError> {
+        let pinned = pem::certificates("CA bundle", authorities)?;
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(pem::certificates("the CA bundle", authorities)?);
+        roots.add_parsable_certificates(pinned.iter().cloned());
         #[expect(deprecated, reason = "the alternative takes minutes to build")]
-        let provider = tokio_rustls::rustls::crypto::ring::default_provider();
-        let config = ClientConfig::builder_with_provider(Arc::new(provider))
+        let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+        let others =
+            WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider))
+                .build()
+                .map_err(|_| "no certificate of the CA bundle can be used".to_owned())?;
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(PinningVerifier { pinned, others }))
             .with_no_client_auth();
         Ok(Self(Arc::new(config)))
     }
@@ -48,5 +64,75 @@ impl HttpsTls {
         TlsConnector::from(Arc::clone(&self.0))
             .connect(name, socket)
             .await
+    }
+}
+
+/// `openssl req -x509` makes certificates with `CA:TRUE`, which the rules of the public web forbid to a server.
+#[derive(Debug)]
+struct PinningVerifier {
+    pinned: Vec<CertificateDer<'static>>,
+    others: Arc<WebPkiServerVerifier>,
+}
+
+impl PinningVerifier {
+    /// The certificate in a form from which webpki takes the key.
+    fn readable<'c>(
+        &self,
+        certificate: &'c CertificateDer<'_>,
+    ) -> Result<CertificateDer<'c>, Error> {
+        Ok(if self.pinned.contains(certificate) {
+            EndEntity::new(certificate)?.der
+        } else {
+            certificate.as_ref().into()
+        })
+    }
+}
+
+impl ServerCertVerifier for PinningVerifier {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if !self.pinned.contains(certificate) {
+            return self
+                .others
+                .verify_server_cert(certificate, intermediates, name, ocsp, now);
+        }
+        let own = EndEntity::new(certificate)?;
+        own.verify_without_issuer(KeyUsage::server_auth(), now)?;
+        // OpenSSL adds no names by default; such a certificate is known by its key alone.
+        let parsed = Certificate::parse(certificate);
+        if !parsed.is_ok_and(|parsed| parsed.extension::<SubjectAltName>().is_none()) {
+            own.verify_name(name)?;
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.others
+            .verify_tls12_signature(message, &self.readable(certificate)?, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.others
+            .verify_tls13_signature(message, &self.readable(certificate)?, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.others.supported_verify_schemes()
     }
 }

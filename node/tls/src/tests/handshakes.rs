@@ -11,11 +11,11 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{Files, assert_rejected};
+use super::{Files, assert_rejected, read};
 use crate::algorithms::signing_key;
 use crate::identity::Identity;
 use crate::verifier::Verifier;
-use crate::{CertificateNames, NodeTls, pem};
+use crate::{CertificateNames, HttpsTls, NodeTls, pem};
 
 const VERSIONS: [&str; 2] = ["TLSv1.2", "TLSv1.3"];
 const ADDRESS: [u8; 4] = [127, 0, 0, 1];
@@ -251,4 +251,42 @@ fn addresses_are_checked_in_all_kinds() {
     }
     let nameless = Peer::new("v1", "p256").dialed_by(&strict(), ADDRESS);
     assert_rejected(nameless, "does not name the address", "v1");
+}
+
+#[test]
+fn an_https_server_may_have_a_certificate_of_the_bundle_as_its_own() {
+    let dial = |certificate, key, bundle, host| {
+        let (tls, peer) = (
+            HttpsTls::new(&read(bundle, "pem")).unwrap(),
+            Peer::new(certificate, key),
+        );
+        connect(
+            async |socket, _| tls.connect(host, socket).await.map(drop),
+            async |socket, _| drop(peer.1.accept(socket).await),
+        )
+    };
+    for (certificate, bundle) in [
+        ("plain", "ca"),
+        ("self", "ca self"),
+        ("self-ca-false", "self-ca-false"),
+        ("v1", "v1"),
+    ] {
+        assert_eq!(dial(certificate, "p256", bundle, "127.0.0.1"), Ok(()));
+    }
+    for (certificate, key, bundle, host, cause) in [
+        ("self", "p256", "self", "127.0.0.2", "not valid for"),
+        ("self", "other", "self", "127.0.0.1", "BadSignature"),
+        ("self", "p256", "ca", "127.0.0.1", "certificate"),
+        (
+            "self-expired",
+            "p256",
+            "self-expired",
+            "127.0.0.1",
+            "xpired",
+        ),
+        ("plain", "p256", "self", "127.0.0.1", "UnknownIssuer"),
+        ("plain", "p256", "ca", "127.0.0.2", "not valid for"),
+    ] {
+        assert_rejected(dial(certificate, key, bundle, host), cause, certificate);
+    }
 }
