@@ -6,10 +6,14 @@ mod content;
 mod deleted_replicas;
 mod faults;
 mod formats;
+mod locations;
+mod mock_s3;
 mod plans;
 mod replicas;
 mod resume;
 mod s3;
+mod s3_files;
+mod s3_setups;
 mod snapshots;
 mod undo;
 

@@ -1,17 +1,19 @@
 //! `messina backup`.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_api::nodetool::remote::size;
 use node_env::Deadline;
-use node_snapshot::{Catalog, Chunk, ChunkInfo, Description, Id, SavedRange, SavedTable, Step};
+use node_snapshot::{Catalog, Chunk, ChunkInfo, Description, SavedRange, SavedTable, Step};
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError, down, is_passing};
 use crate::coverage::Gaps;
+use crate::file_error::Fault;
 use crate::repository::{Backup, Repository, chunk_path, contents, omissions};
+use crate::reuse::Reuse;
 use crate::schema;
 use crate::selection::Selection;
 use crate::take::{ClusterSnapshot, clear, time_id};
@@ -32,7 +34,7 @@ pub(crate) async fn run(
     repository: &Repository,
     options: &BackupOptions,
 ) -> Result<String, String> {
-    let stored = RefCell::new(repository.stored_chunks().await?);
+    let stored = Reuse::new(repository.stored_chunks().await?);
     let first = cluster.describe(&options.selection.only).await?;
     if options.skips_down_nodes {
         cluster.give_up_down(&first.members);
@@ -61,21 +63,25 @@ pub(crate) async fn run(
         skips_down_nodes: options.skips_down_nodes,
         gaps: Gaps::default(),
     };
-    if let Err(why) = upload.run(&mut backup).await {
-        let _has_progress = repository.save_pending(&backup).await;
-        return Err(format!(
-            "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one, as you must if stored data was damaged. Either goes on without a dead node with --skip-down-nodes. Until then the nodes keep the snapshot `{}`.",
-            upload.tag
-        ));
-    }
+    let warnings = match upload.run(&mut backup).await {
+        Ok(warnings) => warnings,
+        Err(why) => {
+            let _has_progress = repository.save_pending(&backup).await;
+            return Err(format!(
+                "{why}\nThe backup is incomplete. Finish it with --resume, or run a new one, as you must if stored data was damaged. Either goes on without a dead node with --skip-down-nodes. Until then the nodes keep the snapshot `{}`.",
+                upload.tag
+            ));
+        }
+    };
     clear(cluster, &upload.tag).await;
     repository.clear_pending().await?;
     Ok(format!(
-        "Saved backup {}: {}, of which {} are new{}.{unfit}",
+        "Saved backup {}: {}, of which {} are new{}. It is in {}{unfit}{warnings}",
         backup.id,
         contents(&backup.catalog),
         size(upload.new_bytes.get()),
-        omissions(&backup)
+        omissions(&backup),
+        repository.name
     ))
 }
 
@@ -224,7 +230,7 @@ struct Upload<'u> {
     cluster: &'u Cluster<'u>,
     repository: &'u Repository,
     tag: String,
-    stored: RefCell<BTreeMap<Id, u64>>,
+    stored: Reuse,
     new_bytes: Cell<u64>,
     skips_down_nodes: bool,
     gaps: Gaps,
@@ -240,18 +246,54 @@ struct Replicas {
 }
 
 impl Upload<'_> {
-    fn has(&self, chunk: &ChunkInfo) -> bool {
-        self.stored.borrow().get(&chunk.id) == Some(&chunk.bytes.into())
+    /// Returns the lines for the summary that say why the backup may be unreadable.
+    async fn run(&self, backup: &mut Backup) -> Result<String, String> {
+        let mut warnings = String::new();
+        self.save_all(backup).await?;
+        if let Err(error) = self.stored.check(self.repository, &backup.catalog).await {
+            match error.fault {
+                // Uploads may be all that these credentials allow.
+                Fault::Unreadable => {
+                    self.cluster.warn(&format!("cannot read {error}"));
+                    warnings += "\nWarning: it shares files with earlier backups that could not be read; run `messina backup verify`.";
+                }
+                // If a small sample has one such file, there are probably many.
+                Fault::Missing | Fault::Damaged | Fault::Unusable | Fault::Archived => {
+                    self.cluster.warn(&format!("{error}; uploading all files again that this backup shares with earlier ones"));
+                    self.stored.distrust();
+                    self.save_all(backup).await?;
+                }
+            }
+        }
+        if self.stored.unarchived() > 0 {
+            self.cluster.warn(&format!(
+                "uploaded {} archived files again; exclude {} from the lifecycle rules that archive objects",
+                self.stored.unarchived(),
+                self.repository.name
+            ));
+        }
+        let hosts = self.gaps.remove_from(&mut backup.catalog);
+        backup
+            .partial
+            .extend(hosts.into_iter().map(|host| self.cluster.address(host)));
+        let archived = self.repository.commit(backup).await?;
+        if archived > 0 {
+            self.cluster
+                .warn(&format!("{archived} files were archived during the backup"));
+            warnings += "\nWarning: some of its files are archived, and cannot be read until the storage service restores them.";
+        }
+        Ok(warnings)
     }
 
-    async fn run(&self, backup: &mut Backup) -> Result<(), String> {
+    /// Saves the ranges of which the location lacks a chunk.
+    async fn save_all(&self, backup: &mut Backup) -> Result<(), String> {
         let mut work = BTreeMap::<_, Replicas>::new();
         for (table_at, table) in backup.catalog.tables.iter().enumerate() {
             for (range_at, range) in table.ranges.iter().enumerate() {
                 if !range
                     .chunks
                     .as_ref()
-                    .is_some_and(|chunks| chunks.iter().all(|chunk| self.has(chunk)))
+                    .is_some_and(|chunks| chunks.iter().all(|chunk| self.stored.has(chunk)))
                 {
                     work.entry((table.id, range.first))
                         .or_default()
@@ -309,11 +351,7 @@ impl Upload<'_> {
                 due = Deadline::after(PROGRESS_INTERVAL);
             }
         }
-        let hosts = self.gaps.remove_from(&mut backup.catalog);
-        backup
-            .partial
-            .extend(hosts.into_iter().map(|host| self.cluster.address(host)));
-        self.repository.commit(backup).await
+        Ok(())
     }
 
     /// One replica after the other, so that an equal one sends only checksums.
@@ -330,7 +368,7 @@ impl Upload<'_> {
                 let candidates = replicas.similar.iter().filter_map(|chunks| chunks.get(at));
                 Some(
                     candidates
-                        .filter(|chunk| self.has(chunk))
+                        .filter(|chunk| self.stored.has(chunk))
                         .map(|chunk| chunk.id)
                         .collect(),
                 )
@@ -359,11 +397,11 @@ impl Upload<'_> {
 
     async fn store(&self, chunk: Chunk) -> Result<(), String> {
         let ChunkInfo { id, bytes, .. } = chunk.info;
-        if !self.has(&chunk.info) {
+        if !self.stored.has(&chunk.info) {
             self.repository
                 .write(&chunk_path(id), chunk.as_bytes().clone())
                 .await?;
-            if self.stored.borrow_mut().insert(id, bytes.into()) != Some(bytes.into()) {
+            if self.stored.add(id) {
                 self.new_bytes.update(|sum| sum + u64::from(bytes));
             }
         }

@@ -12,15 +12,14 @@ use node_api::nodetool::{Console, ReadFile};
 use node_snapshot::Names;
 
 use crate::backup::{self, BackupOptions};
+use crate::bucket::BucketOptions;
 use crate::cluster::Cluster;
 use crate::heartbeat::{self, IfUnwritable};
-use crate::location::Location;
-use crate::maintenance;
 use crate::repository::Repository;
 use crate::restore::{self, RestoreOptions};
 use crate::selection::Selection;
 use crate::source::Source;
-use crate::{snapshots, undo};
+use crate::{location, maintenance, snapshots, undo};
 
 /// How long a restore waits for a node that is down from the start, unless `--retry-timeout` is given.
 const START_SECONDS: u32 = 30;
@@ -54,6 +53,7 @@ fn with_common_arguments(command: Command) -> Command {
             option("only", "NAMES", "KEYSPACE or KEYSPACE.TABLE, separated by commas; default: all").value_delimiter(',').action(ArgAction::Append),
             option("except", "NAMES", "Keyspaces, tables, views or indexes to leave out, written as for --only").value_delimiter(',').action(ArgAction::Append),
             option("endpoint", "URL", "The S3 server; default: AWS_ENDPOINT_URL, or Amazon S3").global(true),
+            flag("virtual-hosted", "Put the bucket before the host name of the S3 server, as Alibaba OSS and Tencent COS require").global(true),
             flag("instance-credentials", "Get S3 credentials from the cloud's instance, container or web identity service").global(true),
             option("retry-timeout", "SECONDS", "How long to wait for a node that is down or makes no progress").value_parser(value_parser!(u32)).default_value("120"),
         ])
@@ -180,12 +180,12 @@ fn number(given: &ArgMatches, name: &str) -> u32 {
 }
 
 fn repository(given: &ArgMatches, creates: bool) -> Result<Repository, String> {
-    let location = Location {
-        name: text(given, "location").unwrap_or_default(),
+    let s3 = BucketOptions {
         endpoint: text(given, "endpoint"),
         uses_instance_credentials: given.get_flag("instance-credentials"),
+        is_virtual_hosted: given.get_flag("virtual-hosted"),
     };
-    Ok(Repository::new(location.open(creates)?, location.name))
+    location::open(text(given, "location").unwrap_or_default(), &s3, creates)
 }
 
 /// Carries out a command line, the program first, and returns the text to print. Progress goes to `console`.

@@ -12,6 +12,7 @@ use node_env::Deadline;
 use object_store::path::Path;
 use tokio::time::sleep;
 
+use crate::file_error::Fault;
 use crate::repository::Repository;
 
 const BEAT_INTERVAL: Duration = Duration::from_secs(1);
@@ -58,7 +59,12 @@ impl Heartbeat<'_> {
     }
 
     async fn await_silence(&self, progress: &ProgressBar) -> Result<(), String> {
-        if let Some(first) = self.repository.read(&self.path).await? {
+        let first = match self.repository.read(&self.path).await {
+            // A killed command has left it long ago.
+            Err(error) if error.fault == Fault::Archived => None,
+            read => read?,
+        };
+        if let Some(first) = first {
             progress
                 .note("checking whether the previous command on this location is still running");
             let silence = Deadline::after(SILENCE);

@@ -9,10 +9,13 @@
 //! Errors are texts for the operator.
 
 mod backup;
+mod bucket;
 mod cluster;
 mod command;
 mod coverage;
+mod credentials;
 mod dependents;
+mod file_error;
 mod heartbeat;
 mod http;
 mod load;
@@ -21,12 +24,16 @@ mod maintenance;
 mod preflight;
 mod repository;
 mod restore;
+mod reuse;
+mod s3_error;
 mod schema;
 mod selection;
 mod session;
 mod snapshots;
 mod source;
+mod storage_class;
 mod take;
 mod undo;
+mod verify;
 
 pub use command::{commands, run};

@@ -2,23 +2,15 @@
 
 use std::fs::{DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::time::Duration;
+use std::path::Path;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
-use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 
-use crate::http::Http;
-use crate::repository::FOLDERS;
-
-/// Together about a minute. With its defaults, the library gives up within seconds.
-const RETRIES_MAX: usize = 20;
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
+use crate::bucket::{self, BucketOptions};
+use crate::repository::{FOLDERS, Repository};
 
 /// The library's files are readable by all, and have all data and password hashes. It syncs only the directories that it creates.
-fn create_private(directory: &std::path::Path) -> std::io::Result<()> {
+fn create_private(directory: &Path) -> std::io::Result<()> {
     let Some(parent) = directory.parent().filter(|_| !directory.exists()) else {
         return Ok(());
     };
@@ -30,112 +22,69 @@ fn create_private(directory: &std::path::Path) -> std::io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-/// Where backups are, as the command line says.
-pub(crate) struct Location<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) endpoint: Option<&'a str>,
-    pub(crate) uses_instance_credentials: bool,
+/// Whether the first colon of a name is that of a time of day, as in `backup-10:15`.
+fn has_time_of_day(name: &str) -> bool {
+    name.split_once(':').is_some_and(|(hours, minutes)| {
+        hours.bytes().rev().take_while(u8::is_ascii_digit).count() >= 2
+            && minutes.bytes().take_while(u8::is_ascii_digit).count() == 2
+    })
 }
 
-impl Location<'_> {
-    pub(crate) fn open(&self, creates: bool) -> Result<Box<dyn ObjectStore>, String> {
-        match self.name.split_once("://") {
-            Some(("s3", path)) => self.open_bucket(path),
-            Some(_) => Err("a location is a directory or s3://BUCKET/PREFIX; name the S3 server with --endpoint".to_owned()),
-            None if self.endpoint.is_some() || self.uses_instance_credentials => Err("--endpoint and --instance-credentials need a location of the form s3://BUCKET/PREFIX".to_owned()),
-            None => {
-                let failed = |error: &dyn std::error::Error| format!("cannot open the directory {}: {error}", self.name);
-                if creates {
-                    let root = std::path::absolute(self.name).map_err(|error| failed(&error))?;
-                    for folder in FOLDERS {
-                        create_private(&root.join(folder)).map_err(|error| failed(&error))?;
-                    }
-                }
-                std::fs::read_dir(self.name).map_err(|error| failed(&error))?;
-                let store = LocalFileSystem::new_with_prefix(self.name).map_err(|error| failed(&error))?;
-                Ok(Box::new(store.with_fsync(true)))
-            }
+/// Refuses a relative path that was probably meant for another machine. A backup there would be lost with this one.
+fn check_local(name: &str, creates: bool) -> Result<(), String> {
+    let first = name.split('/').next().unwrap_or_default();
+    let lowercase = name.to_ascii_lowercase();
+    let is_remote = ["s3:", "s3//", "s3;/"]
+        .iter()
+        .any(|start| lowercase.starts_with(start))
+        || first.ends_with(':')
+        || first.contains(':') && first.contains('@');
+    let is_doubtful = first == "~" || first.contains(':') && !has_time_of_day(first);
+    // Backups that a mistake has put there can still be read.
+    let is_refused = if Path::new(name).is_dir() {
+        is_remote && creates
+    } else {
+        is_remote || is_doubtful
+    };
+    // The name is not quoted, because it may have a password.
+    if !is_refused {
+        Ok(())
+    } else if first == "~" {
+        Err("the shell has not expanded the `~` of the location; write the whole path".to_owned())
+    } else {
+        Err("the location looks like a remote one; write s3://BUCKET/PREFIX, or mount a remote directory. For a local directory of this name, begin it with ./".to_owned())
+    }
+}
+
+fn open_directory(name: &str, creates: bool) -> Result<Repository, String> {
+    let failed =
+        |error: &dyn std::error::Error| format!("cannot open the directory {name}: {error}");
+    let root = std::path::absolute(name).map_err(|error| failed(&error))?;
+    if creates {
+        for folder in FOLDERS {
+            create_private(&root.join(folder)).map_err(|error| failed(&error))?;
         }
     }
+    std::fs::read_dir(&root).map_err(|error| failed(&error))?;
+    let store = LocalFileSystem::new_with_prefix(&root).map_err(|error| failed(&error))?;
+    Ok(Repository::new(
+        Box::new(store.with_fsync(true)),
+        &root.to_string_lossy(),
+    ))
+}
 
-    fn open_bucket(&self, path: &str) -> Result<Box<dyn ObjectStore>, String> {
-        let mut builder = AmazonS3Builder::from_env();
-        if let Some(endpoint) = self.endpoint {
-            builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
-        }
-        let value = |key| builder.get_config_value(&key);
-        let endpoint =
-            value(AmazonS3ConfigKey::S3Endpoint).or_else(|| value(AmazonS3ConfigKey::Endpoint));
-        // Errors quote URLs.
-        if endpoint
-            .as_deref()
-            .into_iter()
-            .chain([path])
-            .any(|url| url.contains(['@', '?']))
-        {
-            return Err("a URL cannot have credentials or parameters; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
-        }
-        let is_url = |url: &str| {
-            url.parse::<http::Uri>().is_ok()
-                && url::Url::parse(url).is_ok_and(|url| matches!(url.scheme(), "http" | "https"))
-        };
-        if endpoint.is_some_and(|url| !is_url(&url)) {
-            return Err(
-                "the endpoint must be a URL that begins with https:// or http://".to_owned(),
-            );
-        }
-        // Without keys, the library would ask the metadata service of whatever network this is.
-        let has_keys = [
-            AmazonS3ConfigKey::AccessKeyId,
-            AmazonS3ConfigKey::SecretAccessKey,
-        ]
-        .map(value)
-        .iter()
-        .all(|key| key.as_ref().is_some_and(|key| !key.is_empty()));
-        if has_keys == self.uses_instance_credentials {
-            return Err("S3 needs either AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or --instance-credentials".to_owned());
-        }
-        let in_headers = [
-            AmazonS3ConfigKey::AccessKeyId,
-            AmazonS3ConfigKey::Token,
-            AmazonS3ConfigKey::Region,
-        ]
-        .map(value);
-        if in_headers
-            .iter()
-            .flatten()
-            .any(|text| !text.bytes().all(|byte| byte.is_ascii_graphic()))
-        {
-            return Err("AWS_ACCESS_KEY_ID, AWS_SESSION_TOKEN or AWS_REGION has a space, a line break or a character outside of ASCII".to_owned());
-        }
-        let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-        if bucket.is_empty()
-            || !bucket
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
-        {
-            return Err("the bucket name is invalid; write s3://BUCKET/PREFIX".to_owned());
-        }
-        let prefix =
-            Path::parse(prefix).map_err(|error| format!("the prefix is invalid: {error}"))?;
-        let store = builder
-            .with_bucket_name(bucket)
-            .with_allow_http(true)
-            // Not every server has it, and files are deleted one by one anyway.
-            .with_disable_bulk_delete(true)
-            .with_retry(RetryConfig {
-                max_retries: RETRIES_MAX,
-                backoff: BackoffConfig {
-                    init_backoff: BACKOFF_MIN,
-                    ..BackoffConfig::default()
-                },
-                ..RetryConfig::default()
-            })
-            .with_http_connector(Http::default())
-            .build();
-        Ok(Box::new(PrefixStore::new(
-            store.map_err(|error| error.to_string())?,
-            prefix,
-        )))
+/// Opens the location that a command line names. If it `creates`, a directory need not exist.
+pub(crate) fn open(
+    name: &str,
+    s3: &BucketOptions<'_>,
+    creates: bool,
+) -> Result<Repository, String> {
+    match name.split_once("://") {
+        Some(("s3", path)) => bucket::open(path, s3),
+        Some(_) => Err("a location is a directory or s3://BUCKET/PREFIX; name the S3 server with --endpoint".to_owned()),
+        None if s3.endpoint.is_some() || s3.uses_instance_credentials || s3.is_virtual_hosted => Err(
+            "--endpoint, --instance-credentials and --virtual-hosted need a location of the form s3://BUCKET/PREFIX".to_owned(),
+        ),
+        None => check_local(name, creates).and_then(|()| open_directory(name, creates)),
     }
 }

@@ -3,7 +3,9 @@
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_api::nodetool::remote::{ProgressBar, size};
 
-use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, damage, omissions};
+use crate::file_error::Fault;
+use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, omissions};
+use crate::verify::{bad_chunks, report};
 
 const DELETES_AT_ONCE: usize = 16;
 
@@ -17,24 +19,41 @@ fn summary(backup: &Backup) -> String {
     )
 }
 
+/// Fails if it cannot read a manifest; the error then has the other lines too.
 pub(crate) async fn list(repository: &Repository) -> Result<String, String> {
-    let mut lines = Vec::new();
+    let (mut lines, mut is_complete) = (Vec::new(), true);
     for id in repository.ids().await? {
-        let about = repository
-            .backup(Some(&id))
-            .await
-            .map_or_else(|why| why, |backup| summary(&backup));
-        lines.push(format!("{id}  {about}"));
+        match repository.backup(Some(&id)).await {
+            Ok(backup) => lines.push(format!("{id}  {}", summary(&backup))),
+            Err(error) => {
+                lines.push(format!("{id}  {error}"));
+                is_complete = false;
+                if error.fault == Fault::Unreadable {
+                    return Err(format!(
+                        "the list has stopped at a manifest that cannot be read, and may be intact:\n{}",
+                        lines.join("\n")
+                    ));
+                }
+            }
+        }
     }
-    let pending = repository.pending().await.transpose();
-    lines.extend(pending.map(|pending| {
-        pending.map_or_else(|why| why, |backup| format!("{}  incomplete", backup.id))
-    }));
-    Ok(if lines.is_empty() {
-        format!("{} has no backups.", repository.name)
+    match repository.pending().await {
+        Ok(pending) => lines.extend(pending.map(|backup| format!("{}  incomplete", backup.id))),
+        Err(error) => {
+            lines.push(error.into());
+            is_complete = false;
+        }
+    }
+    if !is_complete {
+        Err(format!(
+            "some manifests cannot be used:\n{}",
+            lines.join("\n")
+        ))
+    } else if lines.is_empty() {
+        Ok(format!("{} has no backups.", repository.name))
     } else {
-        lines.join("\n")
-    })
+        Ok(lines.join("\n"))
+    }
 }
 
 pub(crate) async fn verify(
@@ -43,9 +62,9 @@ pub(crate) async fn verify(
     progress: &ProgressBar,
 ) -> Result<String, String> {
     let backup = repository.backup(id).await?;
-    let bad = repository.bad_chunks(&backup.catalog, true, progress).await;
+    let bad = bad_chunks(repository, &backup.catalog, true, progress).await?;
     if !bad.is_empty() {
-        return Err(damage(&bad));
+        return Err(report(&bad));
     }
     Ok(format!(
         "Backup {} is intact: {}.",
@@ -96,6 +115,6 @@ pub(crate) async fn prune(
         "Deleted {} of {} backups, and {} of data.",
         old.len(),
         ids.len(),
-        size(unused.values().sum())
+        size(unused.values().map(|file| file.bytes).sum())
     ))
 }

@@ -9,9 +9,10 @@ use node_snapshot::{
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
 use crate::coverage::Gaps;
-use crate::repository::{PROBLEMS_MAX, Repository, damage};
+use crate::repository::Repository;
 use crate::selection::Selection;
 use crate::snapshots::Found;
+use crate::verify::{PROBLEMS_MAX, bad_chunks, report};
 
 const READS_AHEAD: usize = 4;
 
@@ -204,11 +205,9 @@ impl Source {
         repository: &Repository,
         gaps: &Gaps,
     ) -> Result<(), String> {
-        let bad = repository
-            .bad_chunks(&self.catalog, false, &cluster.progress)
-            .await;
+        let bad = bad_chunks(repository, &self.catalog, false, &cluster.progress).await?;
         if bad.len() >= PROBLEMS_MAX {
-            return Err(damage(&bad));
+            return Err(report(&bad));
         }
         for table in &self.catalog.tables {
             for range in &table.ranges {
@@ -218,9 +217,9 @@ impl Source {
                     .flatten()
                     .find_map(|chunk| bad.get(chunk))
                 {
-                    let error = ReadError::Replica(StepError::Permanent(why.clone()));
+                    let error = ReadError::Replica(StepError::Permanent(why.to_string()));
                     gaps.add_unread(cluster, table, range, error)
-                        .map_err(|_| damage(&bad))?;
+                        .map_err(|_| report(&bad))?;
                 }
             }
         }
@@ -255,7 +254,8 @@ impl Source {
                     for chunk in futures_util::future::try_join_all(
                         some.iter().map(|info| repository.chunk(*info)),
                     )
-                    .await?
+                    .await
+                    .map_err(String::from)?
                     {
                         cluster.progress.advance(0, chunk.info.raw_bytes as usize);
                         take(chunk).await?;
