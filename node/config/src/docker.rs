@@ -72,7 +72,7 @@ pub(crate) fn apply(
     if let Some((value, source)) = given("start_rpc") {
         merge.unsupported("start_rpc", &Node::Text(unquoted(value)), source);
     }
-    derive_addresses(merge);
+    derive_addresses(merge, given("listen_address").map(|(_, source)| source));
 }
 
 /// The image pastes values into YAML, so people put quotes around them.
@@ -87,32 +87,41 @@ fn unquoted(value: &str) -> String {
 }
 
 /// Drivers reach a node of the image where other nodes do, unless a variable says otherwise.
-fn derive_addresses(merge: &mut Merge) {
+///
+/// `image` is the variable for `listen_address`. Our image sets it, so its defaults hold even if a flag overrides its value.
+fn derive_addresses(merge: &mut Merge, image: Option<Source>) {
     let listen = merge.source("listen_address");
-    if listen.is_docker_variable() {
+    // A variable whose value was refused has set nothing.
+    let image = image.filter(|_| !matches!(listen, Source::Default | Source::File { .. }));
+    if let Some(image) = &image {
         let address = merge.options.listen_address.clone();
         if matches!(address, Host::Address(address) if address.is_loopback()) {
-            set_default(merge, "rpc_address", &address, listen.clone());
+            set_default(merge, "rpc_address", &address, image.clone());
         } else {
             // As in the image: tools inside the container reach both at 127.0.0.1, and nobody outside administers the node.
             let everywhere = Host::Address(match address {
                 Host::Address(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
                 _ => Ipv4Addr::UNSPECIFIED.into(),
             });
-            set_default(merge, "rpc_address", &everywhere, listen.clone());
+            set_default(merge, "rpc_address", &everywhere, image.clone());
             let loopback = Host::Address(Ipv4Addr::LOCALHOST.into());
-            set_default(merge, "api_address", &loopback, listen.clone());
+            set_default(merge, "api_address", &loopback, image.clone());
         }
     }
     let rpc = merge.source("rpc_address");
     let is_everywhere =
         matches!(merge.options.rpc_address, Host::Address(address) if address.is_unspecified());
-    if rpc.is_docker_variable()
+    let source = if rpc.is_docker_variable() {
+        Some(rpc)
+    } else {
+        image.filter(|_| is_everywhere)
+    };
+    if let Some(source) = source
         && (is_everywhere || merge.source("broadcast_address").is_docker_variable())
     {
         let advertised = merge.options.broadcast_address.as_ref();
         let advertised = advertised.unwrap_or(&merge.options.listen_address).clone();
-        set_default(merge, "broadcast_rpc_address", &advertised, rpc);
+        set_default(merge, "broadcast_rpc_address", &advertised, source);
     }
     for option in ["seeds", "broadcast_address"] {
         if listen == Source::Default && merge.source(option).is_docker_variable() {

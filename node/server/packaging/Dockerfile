@@ -11,13 +11,23 @@ ARG MESSINA_COMMIT
 RUN RUSTUP_TOOLCHAIN="$RUST_VERSION" cargo build --locked --profile dist
 
 FROM debian:bookworm-slim
-RUN useradd --system --uid 999 --user-group --home-dir /var/lib/messina --create-home messina
+# A backup to S3 needs the CA certificates, in their newest version.
+# hadolint ignore=DL3008
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/* \
+    && useradd --system --uid 999 --user-group --home-dir /var/lib/messina --create-home messina
 COPY --from=build /source/target/dist/messina /source/target/dist/schema-dsl /usr/local/bin/
+# Under this name, the binary is the shell.
+RUN ln -s messina /usr/local/bin/cqlsh
 USER 999:999
-# Listens on the container's address as Cassandra's image does; the REST API stays on 127.0.0.1.
+# COPY and `messina copy` write files into the current directory.
+WORKDIR /var/lib/messina
+# Listens on the container's address as Cassandra's image does; the REST API stays on 127.0.0.1, however that address is set.
 ENV MESSINA_WORKDIR=/var/lib/messina CASSANDRA_LISTEN_ADDRESS=auto
 VOLUME /var/lib/messina
 # Internode, CQL, metrics, shard-aware CQL.
 EXPOSE 7000 9042 9180 19042
-HEALTHCHECK --interval=5s --timeout=10s --start-period=60s CMD ["messina", "nodetool", "ready"]
+HEALTHCHECK --interval=5s --timeout=10s --start-period=60s \
+    CMD ["sh", "-c", "exec messina nodetool --host ${MESSINA_API_ADDRESS:-127.0.0.1} --port ${MESSINA_API_PORT:-10000} ready"]
 ENTRYPOINT ["messina"]
