@@ -23,6 +23,7 @@ mod recovery;
 mod released;
 mod repair;
 mod rest;
+mod rest_hosts;
 mod ring;
 mod roles;
 mod storage;

@@ -3,8 +3,9 @@
 use crate::guard::Credentials;
 use crate::metrics::MetricsFormat;
 use crate::reports::{Report, Selection};
+use crate::rest::cross_site::foreign_name;
 
-/// Reads any bytes as `Authorization`, as `Accept`, and as a peer's request for a report.
+/// Reads any bytes as `Authorization`, as `Accept`, as `Host`, and as a peer's request for a report.
 ///
 /// # Panics
 /// A parser has a fault.
@@ -20,6 +21,8 @@ pub fn headers(bytes: &[u8]) {
         );
     }
     let accept = String::from_utf8_lossy(bytes);
+    assert!(foreign_name(&format!("{accept}.example:80"), &[]).is_some());
+    assert!(foreign_name(&accept, &[]).is_none_or(|name| accept.starts_with(name)));
     if MetricsFormat::negotiate([&*accept]) == MetricsFormat::OpenMetrics {
         assert!(accept.to_ascii_lowercase().contains("openmetrics-text"));
     }

@@ -11,7 +11,7 @@
 //!
 //! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer (but for
 //! changes of the cluster, which take as long as their data). A request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
-//! node. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
+//! node; nor can it read keys or schemas under a name of its own. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
 //!
 //! Invariant: futures here are `Send`, because axum wants it, but run on the control thread; they never wait for user data
 //! longer than [`Limits`] says.

@@ -1,19 +1,21 @@
 //! The REST interface: a table of endpoints, and one way through which every request goes.
 //!
 //! ```text
-//!  request ─► route ─► origin, credentials? ─► a free permit? ─► parameters as declared? ─► body within bounds ─► run, in time ─► response
+//!  request ─► route ─► host, origin, login? ─► a free permit? ─► parameters as declared? ─► body within bounds ─► run, in time ─► response
 //!               └ 404, 405     └ 401, 403            └ 503               └ 400                     └ 413                └ 504
 //! ```
 //!
 //! The table is the only place that names an endpoint: routes, checks of parameters, suggestions, the listing at `/api-doc/` and the
 //! page in `docs/` are made from it. A handler is a function from services and checked arguments to a response.
-//! An endpoint is protected unless its line says `.unprotected()`.
+//! An endpoint is protected unless its line says `.unprotected()`. A protected GET also checks the `Host` header.
 
 mod access;
 mod arguments;
 mod auth;
+mod body;
 mod config;
 mod console;
+pub(crate) mod cross_site;
 mod docs;
 mod endpoint;
 pub(crate) mod gossip;
@@ -35,6 +37,7 @@ mod services;
 mod snapshots;
 mod status_page;
 mod storage_service;
+mod swagger;
 mod system;
 pub(crate) mod tasks;
 mod topology;

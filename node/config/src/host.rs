@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use crate::policy::Names;
 use crate::value::OptionValue;
 use crate::yaml::Node;
 
@@ -70,6 +71,37 @@ impl OptionValue for Host {
 
     fn to_text(&self) -> String {
         self.to_string()
+    }
+}
+
+/// Names of hosts, which are not looked up.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostNames(pub Vec<String>);
+
+impl HostNames {
+    fn checked(Names(names): Names) -> Result<Self, String> {
+        match names.iter().find(|name| Host::from_text(name).is_err()) {
+            Some(wrong) => Err(format!(
+                "`{wrong}` is no host name; write one such as db.example.com, without scheme, port or wildcard"
+            )),
+            None => Ok(Self(names)),
+        }
+    }
+}
+
+impl OptionValue for HostNames {
+    const KIND: &'static str = Names::KIND;
+
+    fn from_text(text: &str) -> Result<Self, String> {
+        Self::checked(Names::from_text(text)?)
+    }
+
+    fn from_node(node: &Node) -> Result<Self, String> {
+        Self::checked(Names::from_node(node)?)
+    }
+
+    fn to_text(&self) -> String {
+        self.0.join(",")
     }
 }
 

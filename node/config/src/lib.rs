@@ -53,7 +53,7 @@ pub use cgroup::cgroup_memory_limit;
 pub use cli::command;
 pub use config::{Config, ConfigRow, OptionChange};
 pub use encryption::{ClientEncryption, ServerEncryption, TlsOptions};
-pub use host::{Host, Seed, Seeds};
+pub use host::{Host, HostNames, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load, load_with_version};
 pub use markdown::options_markdown;

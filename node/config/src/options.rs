@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use crate::encryption::{ClientEncryption, ServerEncryption};
-use crate::host::{Host, Seeds};
+use crate::host::{Host, HostNames, Seeds};
 use crate::injections::StartupInjections;
 use crate::policy::{
     AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies,
@@ -283,6 +283,9 @@ options! {
         /// Address of the REST API; a host name is resolved at startup.
         /// The API has no TLS, and without an `authenticator` anyone who can reach it can administer the node: use a loopback address or a firewall.
         api_address: Option<Host> = None, AtStart, default "`listen_address`";
+        /// Further host names, such as a proxy's, under which a REST API on a loopback address shows keys, schemas, statements, clients and options.
+        /// IP addresses, `localhost`, this machine's name and the names in the address options need no entry. On other addresses, the API accepts any name.
+        api_host_names: HostNames = HostNames::default(), AtStart, default "none";
         /// Port of the REST API; 0 disables it.
         api_port: u16 = 10000, AtStart;
         /// Address that serves `/metrics`, `/health` and `/ready`; a host name is resolved at startup.

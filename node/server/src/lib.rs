@@ -40,6 +40,7 @@ mod policy;
 mod process;
 mod repair;
 mod rest_guard;
+mod rest_host_names;
 mod rest_token;
 mod role_migration;
 mod run;

@@ -40,6 +40,7 @@ use crate::native_transport::NativeTransport;
 use crate::open_files::RaisedLimit;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
+use crate::rest_host_names::rest_host_names;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
 use crate::sockets::{bind, listen};
 use crate::tasks::TaskLog;
@@ -155,11 +156,8 @@ async fn start(
     }
     let internode = listen_for_peers(&config)?;
     let api = listen("api_port", "listen for REST", config.api())?;
-    let metrics = listen(
-        "prometheus_port",
-        "listen for Prometheus",
-        config.prometheus(),
-    )?;
+    let prometheus = config.prometheus();
+    let metrics = listen("prometheus_port", "listen for Prometheus", prometheus)?;
     let transport = Transport {
         network: Arc::new(TcpNetwork {
             from: config.storage().0,
@@ -173,7 +171,8 @@ async fn start(
         log_levels: Arc::<NodeLogLevels>::clone(&log_levels),
         injections: Some(env.injections.clone()),
         guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
-        metrics: config.prometheus().map(SocketAddr::from),
+        host_names: rest_host_names(&config),
+        metrics: prometheus.map(SocketAddr::from),
     };
     let (monitor, init) = oneshot::channel();
     let admin_thread = start_admin_thread(&env, services, api, metrics, init, closing.clone())?;

@@ -35,7 +35,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "client connection counts of this node, by service level and role",
         Handler::LongRunning(count_connections),
     )
-    .unprotected(),
+    .unprotected()
+    .private(),
 ];
 
 fn count_connections(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {

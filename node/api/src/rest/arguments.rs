@@ -6,16 +6,25 @@ use std::str::FromStr;
 
 use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, Uri};
 use cql_suggest::did_you_mean;
 
 use super::endpoint::{Endpoint, Presence};
 use crate::error::ApiError;
 
 /// Parameters by name; those of the path and of the query string.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Arguments {
     values: BTreeMap<String, String>,
+    pub(crate) uri: Uri,
+    pub(crate) headers: HeaderMap,
+    /// Whether the guard has found a superuser's credentials in the request.
+    pub(crate) is_authorized: bool,
 }
+
+/// The router's mark on a request that the guard has let through.
+#[derive(Clone, Copy)]
+pub(super) struct Authorized;
 
 impl Arguments {
     /// Takes them out of a request.
@@ -23,7 +32,12 @@ impl Arguments {
     /// # Errors
     /// 400 for what is not UTF-8, unknown, given twice, or missing.
     pub(crate) async fn of(endpoint: &Endpoint, parts: &mut Parts) -> Result<Self, ApiError> {
-        let mut arguments = Self::default();
+        let mut arguments = Self {
+            uri: parts.uri.clone(),
+            headers: parts.headers.clone(),
+            is_authorized: parts.extensions.get::<Authorized>().is_some(),
+            ..Self::default()
+        };
         let path = RawPathParams::from_request_parts(parts, &())
             .await
             .map_err(|error| ApiError::bad(error.body_text()))?;

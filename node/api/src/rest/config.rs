@@ -15,13 +15,15 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "all options, with value, source and description",
         Handler::Sync(options),
     )
-    .unprotected(),
+    .unprotected()
+    .private(),
     Endpoint::get(
         "/v2/config/{id}",
         "the value of an option; `null` if it is unset",
         Handler::Sync(option),
     )
-    .unprotected(),
+    .unprotected()
+    .private(),
     Endpoint::post(
         "/v2/config/{id}",
         "sets a live option until the next reload or restart",
@@ -32,6 +34,28 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "the new value, written as in the options file",
     )]),
 ];
+
+/// Their values name roles, and a name is half of a login.
+const FOR_SUPERUSERS: [&str; 2] = ["auth_superuser_name", "audit_logging_options"];
+
+/// Whether the response at this path hides something from those who are no superusers.
+pub(super) fn hides_values(path: &str) -> bool {
+    let rest = path.trim_end_matches('/').strip_prefix("/v2/config");
+    rest.is_some_and(|id| id.is_empty() || FOR_SUPERUSERS.contains(&id.trim_start_matches('/')))
+}
+
+/// The options, as the sender of a request may see them.
+fn rows(services: &Services, arguments: &Arguments) -> Vec<OptionRow> {
+    let mut rows = services.admin().options();
+    if services.guard.is_some() && !arguments.is_authorized {
+        for row in &mut rows {
+            if FOR_SUPERUSERS.contains(&row.name.as_str()) && row.source != "default" {
+                "***".clone_into(&mut row.value);
+            }
+        }
+    }
+    rows
+}
 
 /// The value of an option as JSON.
 #[derive(Serialize)]
@@ -64,8 +88,8 @@ fn value(row: &OptionRow) -> Value {
     parsed.unwrap_or_else(|| Value::Text(row.value.clone()))
 }
 
-fn options(services: &Services, _: &Arguments) -> HandlerResult {
-    let rows = services.admin().options().into_iter();
+fn options(services: &Services, arguments: &Arguments) -> HandlerResult {
+    let rows = rows(services, arguments).into_iter();
     let listed = rows.map(|row| Listed {
         value: value(&row),
         name: row.name,
@@ -89,7 +113,7 @@ fn set(services: &Services, arguments: &Arguments) -> HandlerResult {
 
 fn find(services: &Services, arguments: &Arguments) -> Result<OptionRow, ApiError> {
     let id = arguments.required("id")?;
-    let mut rows = services.admin().options();
+    let mut rows = rows(services, arguments);
     if let Some(found) = rows.iter().position(|row| row.name == id) {
         return Ok(rows.swap_remove(found));
     }

@@ -22,6 +22,9 @@ pub(crate) struct Endpoint {
     pub(crate) handler: Handler,
     /// Whether it needs a superuser on a node with an authenticator. True unless it is declared [`Endpoint::unprotected`].
     pub(crate) is_protected: bool,
+    /// Whether it shows keys, schemas, statements, clients or options, which the page of another site must not read.
+    /// True for a protected GET, unless it is declared [`Endpoint::for_any_host`].
+    pub(crate) is_private: bool,
     /// Whether it is served while the node starts.
     pub(crate) is_served_at_startup: bool,
 }
@@ -121,6 +124,20 @@ impl Endpoint {
     /// Opens it to everybody: it cannot defeat logins or the audit, show user data or secrets, lose data or stop the node.
     pub(crate) const fn unprotected(mut self) -> Self {
         self.is_protected = false;
+        self.is_private = false;
+        self
+    }
+
+    /// Declares that it shows keys, schemas, statements, clients or options, although it is no protected GET.
+    /// It comes after [`Endpoint::unprotected`].
+    pub(crate) const fn private(mut self) -> Self {
+        self.is_private = true;
+        self
+    }
+
+    /// Declares that this protected GET shows no keys, schemas, statements, clients or options.
+    pub(crate) const fn for_any_host(mut self) -> Self {
+        self.is_private = false;
         self
     }
 
@@ -128,6 +145,20 @@ impl Endpoint {
     pub(crate) const fn at_startup(mut self) -> Self {
         self.is_served_at_startup = true;
         self
+    }
+
+    /// The names of the parts of its path that vary.
+    pub(crate) fn path_parameters(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let parts = self.path.split('/');
+        parts.filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'))
+    }
+
+    /// A unique name, for the functions of generated clients.
+    pub(crate) fn id(&self) -> String {
+        format!("{}{}", self.method.as_str().to_lowercase(), self.path)
+            .replace('{', "by_")
+            .replace('}', "")
+            .replace(|one: char| !one.is_ascii_alphanumeric(), "_")
     }
 
     const fn new(
@@ -143,6 +174,7 @@ impl Endpoint {
             summary,
             handler,
             is_protected: true,
+            is_private: matches!(method, Method::Get),
             is_served_at_startup: false,
         }
     }

@@ -29,7 +29,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/v2/error_injection/injection/{name}",
         "whether an injection point is enabled, with its parameters and the values that it has published",
         Handler::Sync(one),
-    ).at_startup(),
+    ).for_any_host().at_startup(),
     Endpoint::post(
         "/v2/error_injection/injection/{name}",
         "enables an injection point; the optional body is a JSON object of string parameters",

@@ -5,16 +5,36 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, system, tasks,
-    topology, traces, views,
+    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, swagger, system,
+    tasks, topology, traces, views,
 };
+use crate::error::ApiError;
 
 /// The listing itself.
 const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/api-doc",
         "all endpoints, as JSON",
-        Handler::Sync(|_, _| listing()),
+        Handler::Sync(|_, arguments| {
+            if swagger::is_expected(arguments) {
+                json(swagger::modules(all()))
+            } else {
+                listing()
+            }
+        }),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/api-doc/{module}",
+        "the endpoints whose paths begin with that word, in Swagger 1.2",
+        Handler::Sync(|_, arguments| {
+            let module = arguments.required("module")?;
+            json(swagger::declaration(all(), module).ok_or_else(|| {
+                ApiError::not_found(format!(
+                    "no endpoint begins with /{module}; /api-doc/ lists all endpoints"
+                ))
+            })?)
+        }),
     )
     .unprotected(),
     Endpoint::get(

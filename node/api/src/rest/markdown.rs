@@ -13,8 +13,8 @@ const INTRODUCTION: &str = "\
 Generated from the endpoint table in `node/api/src/rest/`; do not edit.
 
 A node serves the API at `http://127.0.0.1:10000` (options `api_address` and `api_port`).
-`/` is a status page, `/messina/status` has the status as JSON, and `/api-doc/` lists the endpoints.
-`/openapi.json` describes them for client generators. [`messina nodetool`](nodetool.md) is a client of this API. JMX tools, such as Apache Cassandra's `nodetool`, do not work.
+`/` is the [web console](../operations/console.md), `/status` is a status page, `/messina/status` has the status as JSON, and `/api-doc/` lists the endpoints.
+`/openapi.json` describes them for client generators. [`messina nodetool`](nodetool.md) is a client of this API, and `scylla-api-client` works with the unprotected endpoints, or with all on a node without an authenticator. JMX tools, such as Apache Cassandra's `nodetool`, do not work.
 
 ```sh
 curl http://127.0.0.1:10000/storage_service/operation_mode
@@ -38,10 +38,10 @@ An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is t
 |---|---|
 | 400 | invalid request, such as an unknown keyspace or parameter |
 | 401 | missing or wrong credentials |
-| 403 | the role is not a superuser, or a POST or DELETE has an `Origin` header |
+| 403 | the role is not a superuser, the [host name](#host-names) is unknown, or the request comes from a web page that may not send it |
 | 404 | unknown path or option |
 | 405 | wrong method |
-| 413 | the body is larger than 64 KiB |
+| 413 | the body is larger than 64 KiB, or than 288 MiB for a step of a restore |
 | 500 | the operation failed |
 | 503 | the node is starting or stopping, or there are too many requests |
 | 504 | the request timed out |
@@ -50,6 +50,14 @@ An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is t
 
 | endpoint | description | parameters | protected | at startup |
 |---|---|---|---|---|
+";
+
+const HOST_NAMES: &str = "
+## Host names
+
+On a loopback address, the endpoints below accept only a `Host` header with an IP address, `localhost`, the machine's name or a configured name.
+Add the name of a proxy to the option [`api_host_names`](options.md#api_host_names). All other endpoints, and the metrics port, accept any name.
+
 ";
 
 const INJECTION: &str = "
@@ -87,6 +95,10 @@ pub fn endpoints_markdown() -> String {
             endpoint.summary,
             Vec::from_iter(parameters).join("<br>"),
         );
+    }
+    page.push_str(HOST_NAMES);
+    for endpoint in listing::all().filter(|endpoint| endpoint.is_private) {
+        _ = writeln!(page, "- `{} {}`", endpoint.method.as_str(), endpoint.path);
     }
     page.push_str(INJECTION);
     for (former, current) in ALIASES {

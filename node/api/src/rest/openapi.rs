@@ -44,11 +44,8 @@ pub(super) fn description(endpoints: impl Iterator<Item = &'static Endpoint>) ->
 fn operation(endpoint: &Endpoint) -> BTreeMap<&'static str, Value> {
     let text = json!({"type": "string"});
     let in_path = endpoint
-        .path
-        .split('/')
-        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
-    let in_path =
-        in_path.map(|name| json!({"name": name, "in": "path", "required": true, "schema": text}));
+        .path_parameters()
+        .map(|name| json!({"name": name, "in": "path", "required": true, "schema": text}));
     let in_query = endpoint.parameters.iter().map(|parameter| {
         json!({
             "name": parameter.name,
@@ -58,14 +55,6 @@ fn operation(endpoint: &Endpoint) -> BTreeMap<&'static str, Value> {
             "schema": text,
         })
     });
-    let id = format!(
-        "{}{}",
-        endpoint.method.as_str().to_lowercase(),
-        endpoint.path
-    )
-    .replace('{', "by_")
-    .replace('}', "")
-    .replace(|one: char| !one.is_ascii_alphanumeric(), "_");
     let area = endpoint
         .path
         .trim_start_matches("/v2")
@@ -76,7 +65,7 @@ fn operation(endpoint: &Endpoint) -> BTreeMap<&'static str, Value> {
         "default": {"$ref": "#/components/responses/Error"},
     });
     let mut operation = BTreeMap::from([
-        ("operationId", json!(id)),
+        ("operationId", json!(endpoint.id())),
         ("summary", json!(endpoint.summary)),
         ("tags", json!([area.map_or("general", |(area, _)| area)])),
         ("parameters", in_path.chain(in_query).collect()),

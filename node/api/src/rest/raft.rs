@@ -74,7 +74,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/raft/tablet_recovery",
         "the strongly consistent tablets that have lost their Raft majority to removed nodes, each with its best replica",
         Handler::LongRunning(|services, _| services.admin().recover_tablets(false).map(|lost| json(lost?)).boxed()),
-    ),
+    )
+    .for_any_host(),
     Endpoint::post(
         "/raft/tablet_recovery",
         "lets each of them go on from that replica, without the writes that only the removed nodes had; returns the tablets",

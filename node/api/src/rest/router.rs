@@ -4,21 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::http::HeaderValue;
-use axum::http::header::WWW_AUTHENTICATE;
+use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::response::IntoResponse;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use node_env::Deadline;
 use tokio::sync::Semaphore;
 
-use super::arguments::Arguments;
+use super::arguments::{Arguments, Authorized};
 use super::auth::{AuditedRequest, OPERATION_BYTES_MAX, check_origin, operation, redacted};
 use super::endpoint::{Endpoint, Handler, HandlerResult, Method};
 use super::services::Services;
-use super::{listing, not_found};
+use super::{body, config, cross_site, listing, not_found};
 use crate::error::ApiError;
 
 /// The rows of one import, which may end with the largest value.
@@ -58,6 +58,8 @@ struct RouterState {
     permits: Semaphore,
     operation_permits: Semaphore,
     transfer_permits: Semaphore,
+    /// One very large body is in memory at a time.
+    large_body_permit: Semaphore,
     /// Waits have no end, so those that anybody may begin must not keep out an operator's.
     protected_wait_permits: Semaphore,
     open_wait_permits: Semaphore,
@@ -72,6 +74,7 @@ pub fn router(services: Services, limits: Limits) -> Router {
         permits: Semaphore::new(limits.concurrent),
         operation_permits: Semaphore::new(limits.concurrent_operations),
         transfer_permits: Semaphore::new(limits.concurrent_operations),
+        large_body_permit: Semaphore::new(1),
         protected_wait_permits: Semaphore::new(limits.concurrent),
         open_wait_permits: Semaphore::new(limits.concurrent),
     });
@@ -122,15 +125,24 @@ impl RouterState {
         if !endpoint.is_served_at_startup && !self.services.admin.initialized() {
             return Err(ApiError::starting());
         }
-        let (parts, body) = request.into_parts();
+        let (mut parts, body) = request.into_parts();
+        // Before a challenge, which would make the browser ask for a password on behalf of another site.
+        cross_site::check(endpoint, &parts, self.services.host_names.as_deref())?;
+        let may_see_more =
+            parts.headers.contains_key(AUTHORIZATION) && config::hides_values(parts.uri.path());
         let guard = self.services.guard.as_deref();
-        let Some(guard) = guard.filter(|_| endpoint.is_protected) else {
+        let Some(guard) = guard.filter(|_| endpoint.is_protected || may_see_more) else {
             check_origin(endpoint, &parts)?;
             return self.run_with_timeout(endpoint, parts, body).await;
         };
         // Before a permit is taken, so that wrong passwords keep out neither probes nor the token.
         let deadline = Deadline::after(self.limits.request_timeout);
-        let admitted = AuditedRequest::check(guard, endpoint, &parts, deadline).await?;
+        let admitted = match AuditedRequest::check(guard, endpoint, &parts, deadline).await {
+            Ok(admitted) => admitted,
+            Err(error) if endpoint.is_protected => return Err(error),
+            Err(_) => return self.run_with_timeout(endpoint, parts, body).await,
+        };
+        parts.extensions.insert(Authorized);
         let result = self.run_with_timeout(endpoint, parts, body).await;
         admitted.finish(result.is_err()).await;
         result
@@ -202,20 +214,15 @@ impl RouterState {
                 run(&self.services, &arguments).await
             }
             Handler::Transfer(run) => {
-                let body = to_bytes(body, TRANSFER_BYTES_MAX).await;
-                run(
-                    &self.services,
-                    body.map_err(|_| ApiError::too_large(TRANSFER_BYTES_MAX))?,
-                )
-                .await
+                let (body, _permit) =
+                    body::read(body, TRANSFER_BYTES_MAX, &self.large_body_permit).await?;
+                run(&self.services, body).await
             }
-            Handler::WithBody(run) => run(&self.services, &arguments, &self.read(body).await?),
+            Handler::WithBody(run) => {
+                let (body, _permit) =
+                    body::read(body, self.limits.body_bytes, &self.large_body_permit).await?;
+                run(&self.services, &arguments, &body)
+            }
         }
-    }
-
-    async fn read(&self, body: Body) -> Result<Bytes, ApiError> {
-        to_bytes(body, self.limits.body_bytes)
-            .await
-            .map_err(|_| ApiError::too_large(self.limits.body_bytes))
     }
 }

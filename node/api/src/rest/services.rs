@@ -21,6 +21,9 @@ pub struct Services {
     pub injections: Option<Injections>,
     /// Authorizes and audits requests to protected endpoints; `None` on a node without an authenticator.
     pub guard: Option<Arc<dyn Guard>>,
+    /// The names, besides addresses and `localhost`, under which keys, schemas, statements, clients and options are shown;
+    /// `None` for any name.
+    pub host_names: Option<Arc<[String]>>,
     /// Where the metrics are served, if they are.
     pub metrics: Option<SocketAddr>,
 }

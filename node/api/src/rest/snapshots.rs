@@ -70,7 +70,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
             let listing = services.admin().cluster_snapshots();
             listing.map(|all| json(all?)).boxed()
         }),
-    ),
+    )
+    .for_any_host(),
     Endpoint::post(
         "/messina/snapshots",
         "takes a snapshot on all nodes; 500 names those that have not taken it",
@@ -93,7 +94,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
                 .map(|response| Ok(response?.into_response()))
                 .boxed()
         }),
-    ),
+    )
+    .private(),
 ];
 
 fn list(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {

@@ -157,6 +157,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
+    .for_any_host()
     .with(&[Parameter::optional("samples", "how many searches, from 1 to 200; 50 by default")]),
     Endpoint::post(
         "/storage_service/tablets/move",

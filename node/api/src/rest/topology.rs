@@ -49,6 +49,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "the `effects` that this removal would have, and its `refusal` if it needs further parameters; changes nothing",
         Handler::Sync(|services, arguments| json(services.admin().dry_run(&DryRun::RemoveNode(removal(arguments)?))?)),
     )
+    .for_any_host()
     .with(REMOVAL),
     Endpoint::get(
         "/messina/dry_run/alter_keyspace",
@@ -58,6 +59,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
             json(services.admin().dry_run(&DryRun::AlterKeyspace(statement))?)
         }),
     )
+    .for_any_host()
     .with(&[Parameter::required("statement", "the statement, in CQL")]),
     Endpoint::post(
         "/storage_service/rebuild",

@@ -796,6 +796,7 @@ pub(crate) fn services(node: Arc<FakeNode>) -> Services {
         log_levels: FakeLoggers::new(),
         injections: Some(injections),
         guard: None,
+        host_names: None,
         metrics: Some((Ipv4Addr::LOCALHOST, 9_180).into()),
     }
 }

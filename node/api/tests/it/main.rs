@@ -6,9 +6,11 @@
 )]
 
 mod bounds;
+mod cross_site;
 mod docs;
 mod fake;
 mod metrics;
 mod protection;
 mod scripts;
 mod sockets;
+mod swagger;

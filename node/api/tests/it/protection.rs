@@ -169,7 +169,8 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
             assert!(!answer.starts_with("401"), "{method} {path}: {answer}");
             assert_eq!(
                 guard.take().concat().contains("<token>"),
-                protected,
+                // It shows more to a superuser.
+                protected || path == "/v2/config",
                 "{method} {path}"
             );
             // No handler that is served early may need the node.

@@ -65,6 +65,33 @@ fn variables_of_the_image_count(#[case] variables: &str, #[case] expected: &str)
     assert_eq!(config.warnings, [""; 0]);
 }
 
+#[rstest]
+#[case::variable(&[("MESSINA_LISTEN_ADDRESS", "10.0.0.1")], &[])]
+#[case::flag(&[], &["--listen-address", "10.0.0.1"])]
+#[case::both_addresses(&[("MESSINA_RPC_ADDRESS", "0.0.0.0")], &["--listen-address", "10.0.0.1"])]
+fn the_defaults_of_the_image_hold_however_its_address_is_set(
+    #[case] variables: &[(&str, &str)],
+    #[case] flags: &[&str],
+) {
+    let variables = [variables, &[("CASSANDRA_LISTEN_ADDRESS", "auto")]].concat();
+    let config = config("", &variables, flags);
+    let expected = "listen_address=10.0.0.1 rpc_address=0.0.0.0 broadcast_rpc_address=10.0.0.1 api_address=127.0.0.1";
+    for (option, value) in pairs("", expected) {
+        assert_eq!(config.value(&option).unwrap(), value, "{option}");
+    }
+}
+
+#[rstest]
+fn a_host_name_that_no_request_could_have_is_refused(
+    #[values("db.example.com:443", "https://db.example.com", "*.example.com")] name: &str,
+) {
+    let error = problem("", &[("MESSINA_API_HOST_NAMES", name)], &[]);
+    assert!(
+        error.contains("without scheme, port or wildcard"),
+        "{error}"
+    );
+}
+
 #[test]
 fn they_win_over_the_file_only() {
     let environment = [

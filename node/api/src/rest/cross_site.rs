@@ -1,0 +1,62 @@
+//! Keeps the page of another site from reading a node through its reader's browser.
+//!
+//! A site can point its own name at 127.0.0.1 (DNS rebinding). The browser then takes the node for a part of that site, and only
+//! the `Host` header tells.
+
+use axum::http::header::HOST;
+use axum::http::request::Parts;
+
+use super::endpoint::Endpoint;
+use crate::error::ApiError;
+
+/// `host_names` are those of [`Services`](super::Services).
+pub(super) fn check(
+    endpoint: &Endpoint,
+    request: &Parts,
+    host_names: Option<&[String]>,
+) -> Result<(), ApiError> {
+    // Such a page cannot read the response, but it could start a long scan.
+    let site = request.headers.get("sec-fetch-site");
+    if (endpoint.is_private || endpoint.is_protected)
+        && site.is_some_and(|site| site == "cross-site")
+    {
+        return Err(ApiError::forbidden(
+            "the page of another site cannot use this endpoint; enter its address in the browser, or use the console",
+        ));
+    }
+    let Some(known) = host_names.filter(|_| endpoint.is_private) else {
+        return Ok(());
+    };
+    for header in request.headers.get_all(HOST) {
+        let header = String::from_utf8_lossy(header.as_bytes());
+        if let Some(name) = foreign_name(&header, known) {
+            return Err(ApiError::forbidden(format!(
+                "this endpoint is not served under the host name `{name:.253}`; use an IP address or localhost, or add the name to the option api_host_names"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The name in a `Host` header, unless it is an address, `localhost` or a known one.
+pub(crate) fn foreign_name<'h>(header: &'h str, known: &[String]) -> Option<&'h str> {
+    let host = match header.rsplit_once(':') {
+        Some((host, port)) if port.bytes().all(|byte| byte.is_ascii_digit()) => host,
+        Some(_) | None => header,
+    };
+    let is_ipv6 = |text: &str| {
+        text.trim_matches(['[', ']'])
+            .parse::<std::net::Ipv6Addr>()
+            .is_ok()
+    };
+    // Browsers read every name of digits as an address, and never look it up.
+    let is_address = host
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'.')
+        || is_ipv6(host)
+        || is_ipv6(header);
+    let name = host.trim_end_matches('.');
+    let mut known = known.iter().map(String::as_str).chain(["localhost"]);
+    let is_known = known.any(|known| known.trim_end_matches('.').eq_ignore_ascii_case(name));
+    (!is_address && !is_known).then_some(name)
+}

@@ -1,0 +1,72 @@
+//! What a real node shows under a foreign host name, and to those who have not logged in.
+
+use messina_tests::client::{SUPERUSER, cheap_hash};
+use messina_tests::node::Node;
+use messina_tests::program;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+/// The status line of the response to a request without a body.
+async fn status(node: &Node, line: &str, headers: &str) -> String {
+    let port = node.api("GET", "/v2/config/api_port").await.unwrap().1;
+    let mut stream = TcpStream::connect((node.address().ip(), port.parse().unwrap()))
+        .await
+        .unwrap();
+    let head = format!("{line} HTTP/1.1\r\n{headers}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.unwrap();
+    let mut status = [0; 12];
+    stream.read_exact(&mut status).await.unwrap();
+    String::from_utf8_lossy(&status[9..]).into_owned()
+}
+
+#[tokio::test]
+async fn options_need_a_known_host_name_and_some_a_login() {
+    let hash = format!("--auth-superuser-salted-password={}", cheap_hash(SUPERUSER));
+    let options = [
+        "--authenticator=PasswordAuthenticator",
+        "--auth-superuser-name=cassandra",
+        "--api-host-names=proxy.test",
+        &hash,
+    ];
+    let node = Node::start(program(), 1, &options).await;
+    let own = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    for (host, expected) in [
+        (own.trim(), "200"),
+        ("proxy.test", "200"),
+        ("other.test", "403"),
+    ] {
+        let header = format!("Host: {host}:10000");
+        assert_eq!(
+            status(&node, "GET /v2/config", &header).await,
+            expected,
+            "{host}"
+        );
+        assert_eq!(status(&node, "GET /ready", &header).await, "200");
+    }
+
+    let name = "/v2/config/auth_superuser_name";
+    assert_eq!(node.api("GET", name).await.unwrap().1, r#""cassandra""#);
+    for login in [None, Some("Bearer 00")] {
+        assert_eq!(
+            node.api_as(login, "GET", name).await.unwrap(),
+            (200, r#""***""#.to_owned())
+        );
+        let (_, all) = node.api_as(login, "GET", "/v2/config").await.unwrap();
+        assert!(
+            all.contains(r#""auth_superuser_name","value":"***""#),
+            "{all}"
+        );
+    }
+
+    // The response comes before any byte of the body.
+    let headers = format!(
+        "Host: localhost\r\nAuthorization: Bearer {}\r\nContent-Length: {}",
+        node.token().unwrap(),
+        289 << 20
+    );
+    let response = tokio::time::timeout(
+        std::time::Duration::from_secs(60),
+        status(&node, "POST /messina/backup", &headers),
+    );
+    assert_eq!(response.await.unwrap(), "413");
+}
