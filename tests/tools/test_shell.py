@@ -334,6 +334,34 @@ def test_results_fit_the_terminal_and_pause(terminal, session, address, keyspace
     shell.type("SHOW HOST\rHELP paging\r", r"Connected to [\s\S]*Pause after")
 
 
+def test_a_page_is_a_screen(terminal, session, address, keyspace):
+    session.execute(f"CREATE TABLE {keyspace}.t (k int, c int, a text, PRIMARY KEY (k, c))")
+    for c in range(30):
+        session.execute(f"INSERT INTO {keyspace}.t (k, c, a) VALUES (0, %s, %s)", (c, "x" * 70))
+    shell = terminal(address, "-k", keyspace, columns=60)
+    # Each row takes two of the 40 lines.
+    shell.type("\x0cSELECT c, a FROM t;\r", r"\A.*t;\n\n +c \| a\n[^A]*---MORE---")
+    shell.type("\r", r"\n +c \| a\n[^A]* 29 \|.*\n.*\n\n\(30 rows\)\n.*>\Z")
+
+
+def test_the_prompt_says_what_to_do_next(terminal, cql, address, keyspace):
+    shell = terminal(address, "-k", keyspace)
+    shell.enter("CREATE TABLE t (k int PRIMARY KEY, v int) WITH gc_grace_seconds = 5;")
+    assert ") WITH gc_grace_seconds = 5;\n" in shell.enter("DESCRIBE t")
+    assert "bloom_filter" in shell.enter("DESCRIBE t WITH INTERNALS")
+    assert "bloom_filter" in cql(address, "-k", keyspace, "-e", "DESCRIBE t").stdout
+    assert re.search(r"Range ownership:\n( +-?\d+  \[.*\]\n){2}", shell.enter("DESCRIBE CLUSTER"))
+    assert "HELP errors#filtering" in shell.enter("SELECT * FROM t WHERE v = 1;")
+    assert "Add ALLOW FILTERING" in shell.enter("HELP errors#filtering")
+    assert "did you mean DESCRIBE t?" in shell.enter("\\d t")
+    assert "system.local" in shell.enter("SELECT now();")
+    assert "\nSELECT now();\nHISTORY 2\n" in shell.enter("HISTORY 2")
+    assert re.search(r"snapshot dropped-[\s\S]*--undo\s+ks_\w+\.t\n", shell.enter("DROP TABLE t;"))
+    assert "snapshot" not in shell.enter("DROP TABLE IF EXISTS t;")
+    features = cql(address, "--format", "csv", "-e", "SELECT * FROM system.unsupported_features").stdout
+    assert "Schema files" in features and "](" not in features and "`" not in features
+
+
 def test_ctrl_c_cancels_a_statement_behind_a_mapped_port(terminal, node):
     with mapped_port(node) as (address, flowing):
         shell = terminal(address)

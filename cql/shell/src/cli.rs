@@ -6,10 +6,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
-use cql_client::{Address, Environment, Options};
+use cql_client::{Address, Environment};
 
 use crate::commands;
+use crate::config::{self, Config};
 use crate::connection::Connection;
+use crate::copy_options::CopyOptions;
+use crate::dialect::{CQLSH_VERSION, Dialect};
 use crate::failure::Failure;
 use crate::output::{Format, Output};
 use crate::script::Script;
@@ -27,7 +30,25 @@ pub fn command() -> clap::Command {
             .action(ArgAction::SetTrue)
             .help(help)
     };
+    let file = |name, help| option(name, "FILE", help).value_parser(value_parser!(PathBuf));
+    // An empty variable is not set.
+    let connection = cql_client::args().into_iter().map(|arg| {
+        let is_empty = arg
+            .get_env()
+            .and_then(std::env::var_os)
+            .is_some_and(|value| value.is_empty());
+        if is_empty && arg.get_id() != "password" {
+            arg.env(None)
+        } else {
+            arg
+        }
+    });
     clap::Command::new("cql")
+        .version(env!("CARGO_PKG_VERSION"))
+        .disable_version_flag(true)
+        // Python's parser takes abbreviations, and the last of a repeated flag.
+        .infer_long_args(true)
+        .args_override_self(true)
         .bin_name("messina cql")
         .about("Run CQL statements, interactively or from a script")
         .after_help("Exit status: 0 on success, 1 if it cannot connect or read the script, 2 if a statement fails.")
@@ -55,8 +76,27 @@ pub fn command() -> clap::Command {
             switch("color", "Use color even if the output is not a terminal").short('C'),
             switch("no-color", "Use no color").overrides_with("color"),
             switch("disable-history", "Neither read nor write the history file"),
+            file("cqlshrc", "The settings of cqlsh [default: ~/.cassandra/cqlshrc]"),
+            file("credentials", "The file with the role and its password [default: credentials beside cqlshrc]"),
+            switch("tty", "Prompt even if the input is not a terminal").short('t'),
+            switch("debug", "Show the settings in use"),
+            option("cqlversion", "VERSION", "Fail if the server has an older version of CQL").value_parser(config::cql_version),
+            switch("version", "Print the version").short('v').action(ArgAction::Version),
         ])
-        .args(cql_client::args())
+        // These flags of cqlsh either ask for what the shell does anyway, or get a warning.
+        .args(
+            [
+                option("protocol-version", "VERSION", "").value_parser(config::protocol_version),
+                option("encoding", "NAME", ""),
+                option("browser", "COMMAND", ""),
+                switch("coverage", ""),
+                switch("driver-debug", ""),
+                switch("no-compression", ""),
+                switch("insecure-password-without-warning", ""),
+            ]
+            .map(|arg| arg.hide(true)),
+        )
+        .args(connection)
 }
 
 /// Runs the shell. The first of `args` is the command's name.
@@ -64,18 +104,56 @@ pub fn main(
     environment: &'static dyn Environment,
     args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> ExitCode {
-    match run(environment, &command().get_matches_from(args)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            if let Some(message) = failure.message() {
-                terminal::note(&format!("error: {}", terminal::escape_lines(&message)));
-            }
-            ExitCode::from(failure.status())
-        }
-    }
+    exit(run(
+        environment,
+        Dialect::Messina,
+        &command().get_matches_from(args),
+    ))
 }
 
-fn run(environment: &'static dyn Environment, matches: &ArgMatches) -> Result<(), Failure> {
+/// Runs the shell under the name `cqlsh`, with the output of cqlsh. The first of `args` is the program's name.
+pub fn cqlsh_main(
+    environment: &'static dyn Environment,
+    args: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+) -> ExitCode {
+    let version = format!("{CQLSH_VERSION} (Messina {})", env!("CARGO_PKG_VERSION"));
+    let command = command().name("cqlsh").bin_name("cqlsh").version(version);
+    exit(run(
+        environment,
+        Dialect::Cqlsh,
+        &command.get_matches_from(args),
+    ))
+}
+
+fn exit(outcome: Result<(), Failure>) -> ExitCode {
+    let Err(failure) = outcome else {
+        return ExitCode::SUCCESS;
+    };
+    if let Some(message) = failure.message() {
+        let message = format!("error: {}", terminal::escape_lines(&message));
+        terminal::note(&terminal::filled(&message, 0, io::stderr()));
+    }
+    ExitCode::from(failure.status())
+}
+
+fn run(
+    environment: &'static dyn Environment,
+    dialect: Dialect,
+    matches: &ArgMatches,
+) -> Result<(), Failure> {
+    let mut warnings = Vec::new();
+    let mut config = Config::load(dialect, matches, &mut warnings)?;
+    let format = matches.get_one("format").copied().unwrap_or(Format::Table);
+    let output = Output::new(format, config.color, config.style.clone());
+    warnings.iter().for_each(|warning| output.warn(warning));
+    if matches.get_flag("debug") {
+        terminal::note(&terminal::escape_lines(&config.describe()));
+    }
+    if let Some((role, password)) = config.login.take() {
+        let password = password.map_or_else(|| config::ask_password(&role, dialect), Ok)?;
+        config.options.login = Some((role, password));
+    }
+    let (mut prompts, is_terminal) = (false, io::stdin().is_terminal());
     let script = match (
         matches.get_one::<String>("execute"),
         matches.get_one::<PathBuf>("file"),
@@ -83,26 +161,26 @@ fn run(environment: &'static dyn Environment, matches: &ArgMatches) -> Result<()
         (Some(text), _) => Some(Script::inline(text)),
         (_, Some(path)) if path.as_os_str() == "-" => Some(Script::stdin()?),
         (_, Some(path)) => Some(Script::open(path)?),
-        _ if io::stdin().is_terminal() => None,
+        _ if is_terminal && config.tty != Some(false) => None,
+        _ if config.tty == Some(true) => {
+            prompts = true;
+            None
+        }
         _ => Some(Script::stdin()?),
     };
-    let mut options = Options::from_matches(matches)?;
-    options.port = matches.get_one("PORT").copied().unwrap_or(options.port);
-    if let Some(address) = matches.get_one("HOST") {
-        options.set_address(address);
-    }
-    let mut connection = Connection::open(environment, options)?;
-    if let Some(keyspace) = matches.get_one::<String>("keyspace") {
-        connection.use_keyspace(keyspace)?;
-    }
-    let color = ["color", "no-color"]
-        .into_iter()
-        .find(|flag| matches.get_flag(flag));
-    let format = matches.get_one("format").copied().unwrap_or(Format::Table);
-    let output = Output::new(format, color.map(|flag| flag == "color"));
+    let connection = connect(environment, dialect, &config, &output, script.is_some())?;
     let mut shell = Shell::new(connection, output);
-    shell.continues_on_error = matches.get_flag("continue-on-error");
+    shell.continues_on_error |= matches.get_flag("continue-on-error") || prompts;
+    shell.prompts = prompts;
+    shell.copy_options = CopyOptions {
+        cqlshrc: config.cqlshrc,
+        time_format: config
+            .style
+            .time_format
+            .filter(|_| dialect == Dialect::Cqlsh),
+    };
     let settings = &mut shell.settings;
+    settings.trace_wait = config.trace_wait.unwrap_or(settings.trace_wait);
     settings.consistency = *matches
         .get_one("consistency-level")
         .unwrap_or(&settings.consistency);
@@ -111,6 +189,65 @@ fn run(environment: &'static dyn Environment, matches: &ArgMatches) -> Result<()
         .unwrap_or(&settings.serial);
     match script {
         Some(script) => shell.run_script(script),
-        None => editor::run(&mut shell, !matches.get_flag("disable-history")),
+        None if prompts => {
+            shell.greet()?;
+            match shell.run_script(Script::typed_stdin()) {
+                // As at a terminal, a failed statement does not change the exit status.
+                Ok(()) | Err(Failure::Reported) => Ok(shell.output.prompt("\n")?),
+                failed => failed,
+            }
+        }
+        None => editor::run(&mut shell, config.keeps_history),
     }
+}
+
+fn connect(
+    environment: &'static dyn Environment,
+    dialect: Dialect,
+    config: &Config,
+    output: &Output,
+    is_script: bool,
+) -> Result<Connection, Failure> {
+    let unusable = |failure: Failure| match (dialect, failure.message()) {
+        (Dialect::Cqlsh, Some(message)) => Failure::Setup(format!(
+            "Connection error: Unable to connect to any servers: {message}"
+        )),
+        (Dialect::Messina, Some(message)) if !config.cqlshrc.name.is_empty() => {
+            Failure::Setup(format!(
+                "{message}\nThe settings of {} apply; --cqlshrc /dev/null leaves them out.",
+                config.cqlshrc.name
+            ))
+        }
+        _ => failure,
+    };
+    let mut connection = Connection::open(environment, config.options.clone()).map_err(unusable)?;
+    // A script for the local node must not reach the Cassandra cluster that an old cqlshrc names.
+    if dialect == Dialect::Messina
+        && is_script
+        && config.is_host_implied
+        && !connection.is_messina()?
+    {
+        return Err(Failure::Setup(format!(
+            "{0} names the host {1}, which does not run Messina, so nothing was run; name the host that you mean, or give --cqlshrc {0}",
+            config.cqlshrc.name, config.options.host
+        )));
+    }
+    if let Some(wanted) = config.cql_version {
+        let (.., offered) = connection.about()?;
+        match config::cql_version(&offered) {
+            Ok(version) if version == wanted => {}
+            Ok(version) if version < wanted => {
+                return Err(Failure::Setup(format!(
+                    "the server has only CQL {offered}; lower or remove --cqlversion or [cql] version"
+                )));
+            }
+            _ => output.warn(&format!(
+                "--cqlversion or [cql] version has no effect: the server uses CQL {offered}"
+            )),
+        }
+    }
+    if let Some(keyspace) = &config.keyspace {
+        connection.use_keyspace(keyspace).map_err(unusable)?;
+    }
+    Ok(connection)
 }

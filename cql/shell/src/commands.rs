@@ -1,7 +1,8 @@
 //! The commands that the shell runs itself.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use cql_text::Lookalike;
 use scylla::statement::{Consistency, SerialConsistency};
 use uuid::Uuid;
 
@@ -9,7 +10,13 @@ use crate::failure::Failure;
 use crate::output::{Expand, Format};
 use crate::scan::{Kind, Token, code};
 
-pub(crate) const PAGE_ROWS: i32 = 100;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Paging {
+    Off,
+    /// As many rows as the terminal has room for.
+    Screen,
+    Rows(i32),
+}
 
 const SWITCH: &[&str] = &["ON", "OFF"];
 const SERIAL_LEVELS: &[&str] = &["SERIAL", "LOCAL_SERIAL"];
@@ -28,7 +35,7 @@ const LEVELS: &[&str] = &[
 ];
 
 /// The name of each command, how it is written, and the words that may follow the name.
-pub(crate) const COMMANDS: [(&str, &str, &[&str]); 17] = [
+pub(crate) const COMMANDS: [(&str, &str, &[&str]); 18] = [
     ("CAPTURE", "CAPTURE ['file' | OFF]", &["OFF"]),
     ("CLEAR", "CLEAR", &[]),
     ("CLS", "CLS", &[]),
@@ -46,7 +53,8 @@ pub(crate) const COMMANDS: [(&str, &str, &[&str]); 17] = [
         "FORMAT [TABLE | CSV | JSON]",
         &["TABLE", "CSV", "JSON"],
     ),
-    ("HELP", "HELP [command]", &[]),
+    ("HELP", "HELP [topic]", &[]),
+    ("HISTORY", "HISTORY [entries]", &[]),
     ("LOGIN", "LOGIN role ['password']", &[]),
     ("PAGING", "PAGING [ON | OFF | rows]", SWITCH),
     ("QUIT", "QUIT", &[]),
@@ -76,8 +84,9 @@ pub(crate) enum Command {
     Expand(Option<Expand>),
     Format(Option<Format>),
     Help(Option<String>),
+    History(Option<usize>),
     Login(String, Option<String>),
-    Paging(Option<Option<i32>>),
+    Paging(Option<Paging>),
     SerialConsistency(Option<SerialConsistency>),
     ShowHost,
     ShowSession(Uuid),
@@ -95,7 +104,8 @@ pub(crate) fn ends_with_line(first: &Token<'_>) -> Option<usize> {
     if first.is_any(&["DESC", "DESCRIBE"]) {
         return Some(2);
     }
-    (first.is("?") || !first.is("COPY") && names().any(|name| first.is(name))).then_some(1)
+    (first.is_any(&["?", "\\"]) || !first.is("COPY") && names().any(|name| first.is(name)))
+        .then_some(1)
 }
 
 /// The keywords that may follow the beginning of a command.
@@ -169,30 +179,81 @@ fn expand(word: &str) -> Result<Expand, String> {
     )
 }
 
-fn paging(word: &str) -> Result<Option<i32>, String> {
+fn paging(word: &str) -> Result<Paging, String> {
     match (switch(word), word.parse()) {
-        (Ok(is_on), _) => Ok(is_on.then_some(PAGE_ROWS)),
-        (_, Ok(rows @ 1..)) => Ok(Some(rows)),
+        (Ok(true), _) => Ok(Paging::Screen),
+        (Ok(false), _) => Ok(Paging::Off),
+        (_, Ok(rows @ 1..)) => Ok(Paging::Rows(rows)),
         _ => Err("expected ON, OFF or a positive number of rows".to_owned()),
     }
 }
 
-fn path(token: &Token<'_>) -> Option<PathBuf> {
-    let path = PathBuf::from(token.unquoted('\'')?);
-    Some(match (path.strip_prefix("~"), std::env::home_dir()) {
+fn entries(word: &str) -> Result<usize, String> {
+    word.parse()
+        .map_err(|_| "expected a number of entries".to_owned())
+}
+
+/// Replaces a leading `~`.
+pub(crate) fn expand_home(path: &Path) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::home_dir()) {
         (Ok(rest), Some(home)) => home.join(rest),
-        _ => path,
-    })
+        _ => path.to_owned(),
+    }
+}
+
+fn path(token: &Token<'_>) -> Option<PathBuf> {
+    Some(expand_home(token.unquoted('\'')?.as_ref()))
+}
+
+/// What to write in place of a command of psql or MySQL.
+fn instead(first: &Token<'_>, rest: &[Token<'_>], text: &str) -> Option<String> {
+    let after = |word: &Token<'_>| {
+        rest.last()
+            .map_or("", |last| text[word.end()..last.end()].trim())
+    };
+    let word = rest.first().map(|word| word.text.to_ascii_lowercase());
+    let name = rest.first().map_or("", after);
+    let command = match (
+        first.text.to_ascii_lowercase().as_str(),
+        word.as_deref().unwrap_or(""),
+    ) {
+        ("show", "tables") | ("\\", "dt") => "DESCRIBE TABLES".to_owned(),
+        ("show", "keyspaces" | "databases" | "schemas") | ("\\", "l" | "dn") => {
+            "DESCRIBE KEYSPACES".to_owned()
+        }
+        ("show", "create" | "columns" | "index" | "indexes") => {
+            format!("DESCRIBE {}", rest.get(1).map_or("name", after))
+        }
+        ("show", "users" | "roles") | ("\\", "du") => "LIST ROLES;".to_owned(),
+        ("show", "replicas") => "messina nodetool getendpoints KEYSPACE TABLE KEY".to_owned(),
+        ("\\", "d") if name.is_empty() => "DESCRIBE TABLES".to_owned(),
+        ("\\", "d") => format!("DESCRIBE {}", name.trim_start_matches(['+', ' '])),
+        ("\\", "c") => format!("USE {name};"),
+        ("\\", "q") => "EXIT".to_owned(),
+        ("\\", "x") => "EXPAND ON".to_owned(),
+        ("\\", _) => "HELP".to_owned(),
+        _ => return None,
+    };
+    Some(format!(
+        "the shell has no such command; did you mean {command}?"
+    ))
 }
 
 /// `None` for a statement that the server runs.
 pub(crate) fn parse(text: &str) -> Option<Result<Command, Failure>> {
     let first = code(text).next()?;
     let name = if first.is("?") { "HELP" } else { first.text };
-    let (name, usage, _) = COMMANDS
+    let known = COMMANDS
         .iter()
-        .find(|(one, ..)| one.eq_ignore_ascii_case(name))?;
+        .find(|(one, ..)| one.eq_ignore_ascii_case(name));
+    if known.is_none() && !first.is("\\") {
+        return None;
+    }
     let arguments: Vec<_> = code(text).skip(1).filter(|token| !token.is(";")).collect();
+    if let Some(message) = instead(&first, &arguments, text) {
+        return Some(Err(Failure::statement(message)));
+    }
+    let (name, usage, _) = known?;
     let place = arguments
         .first()
         .zip(arguments.last())
@@ -200,7 +261,15 @@ pub(crate) fn parse(text: &str) -> Option<Result<Command, Failure>> {
     let command = interpret(name, &arguments, &text[place.clone()]);
     Some(
         command
-            .unwrap_or_else(|| Err(format!("write {usage}")))
+            .unwrap_or_else(|| {
+                let mut symbols = arguments.iter().filter(|token| token.kind == Kind::Symbol);
+                Err(
+                    match symbols.find_map(|token| Lookalike::first_in(token.text)) {
+                        Some(found) => format!("the command has {found}"),
+                        None => format!("write {usage}"),
+                    },
+                )
+            })
             .map_err(|message| Failure::Statement {
                 message,
                 place: Some(place),
@@ -231,6 +300,7 @@ fn interpret(
         ("ELAPSED", _) => return setting(arguments, switch, Command::Elapsed),
         ("EXPAND", _) => return setting(arguments, expand, Command::Expand),
         ("FORMAT", _) => return setting(arguments, format, Command::Format),
+        ("HISTORY", _) => return setting(arguments, entries, Command::History),
         ("PAGING", _) => return setting(arguments, paging, Command::Paging),
         ("TRACING", _) => return setting(arguments, switch, Command::Tracing),
         ("SERIAL", [word, rest @ ..]) if word.is("CONSISTENCY") => {
@@ -242,7 +312,7 @@ fn interpret(
         ("CLEAR" | "CLS", []) => Command::Clear,
         ("COPY", _) => Command::Copy,
         ("EXIT" | "QUIT", []) => Command::Exit,
-        ("HELP", _) => Command::Help(arguments.first().map(|word| word.text.to_ascii_uppercase())),
+        ("HELP", _) => Command::Help(arguments.first().map(|_| written.to_owned())),
         ("LOGIN", [name]) => Command::Login(role(name)?, None),
         ("LOGIN", [name, password]) => Command::Login(role(name)?, Some(password.unquoted('\'')?)),
         ("SHOW", [word]) if word.is("HOST") => Command::ShowHost,
@@ -267,7 +337,7 @@ mod tests {
         assert_eq!(parsed("SELECT * FROM paging;"), None);
         assert_eq!(
             parsed("paging 5;"),
-            Some(Ok(Command::Paging(Some(Some(5)))))
+            Some(Ok(Command::Paging(Some(Paging::Rows(5)))))
         );
         assert_eq!(
             parsed("source 'it''s'"),
@@ -279,6 +349,18 @@ mod tests {
             parsed("paging 0"),
             rejected("expected ON, OFF or a positive number of rows")
         );
+        for (text, command) in [
+            ("SHOW TABLES;", "DESCRIBE TABLES"),
+            ("show create table shop.users;", "DESCRIBE shop.users"),
+            ("\\d+ users", "DESCRIBE users"),
+        ] {
+            assert!(
+                parsed(text)
+                    .unwrap()
+                    .unwrap_err()
+                    .ends_with(&format!("mean {command}?"))
+            );
+        }
         for name in LEVELS {
             assert_eq!(cql_client::level_name(consistency(name).unwrap()), *name);
         }

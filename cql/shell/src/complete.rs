@@ -1,5 +1,6 @@
 //! Tab completion. The parser says what may come next, and the server which names there are.
 
+mod options;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -74,7 +75,8 @@ pub(crate) fn complete(line: &str, at: usize, schema: &dyn Schema) -> (usize, Ve
         .filter(|token| token.end() == at);
     let partial = match last {
         Some(token)
-            if token.kind == Kind::Word || token.kind == Kind::QuotedName && token.is_open =>
+            if token.kind == Kind::Word
+                || matches!(token.kind, Kind::QuotedName | Kind::String) && token.is_open =>
         {
             token.text
         }
@@ -110,9 +112,16 @@ struct Context<'a> {
 
 impl Context<'_> {
     fn collect(&mut self, before: &str) {
+        if let Some(literals) = options::literals(&self.before) {
+            return literals.iter().for_each(|text| self.offer(text, ""));
+        }
         match &self.before[..] {
+            _ if self.partial.starts_with(['\'', '$']) => return,
             [] => self.keywords(commands::names().filter(|name| *name != "CLS")),
-            [first] if first.is("HELP") => return self.keywords(help::topics()),
+            [first, rest @ ..] if first.is("HELP") => {
+                let words: Vec<_> = rest.iter().map(|token| token.text).collect();
+                return self.keywords(help::next_words(&words));
+            }
             [first] if first.is("LOGIN") => return self.names(&Names::Roles, " "),
             [first, ..] if first.is("COPY") => return self.copy(),
             [first, ..] if commands::names().any(|name| first.is(name)) => {
@@ -120,6 +129,11 @@ impl Context<'_> {
             }
             [.., option, equals] if option.is("replication") && equals.is("=") => {
                 return self.offer(REPLICATION, "");
+            }
+            [.., option, equals]
+                if option.is_any(&["compaction", "compression"]) && equals.is("=") =>
+            {
+                return self.offer("{'class': ", "");
             }
             _ => {}
         }
@@ -242,7 +256,7 @@ impl Context<'_> {
             text.get(..self.partial.len())
                 .is_some_and(|start| start.eq_ignore_ascii_case(self.partial))
         };
-        if begins(text) || begins(text.trim_start_matches('"')) {
+        if begins(text) || begins(text.trim_start_matches(['"', '\''])) {
             self.found.push(format!("{text}{suffix}"));
         }
     }

@@ -151,6 +151,12 @@ impl Connection {
         }
     }
 
+    /// Only Messina has this table, and every role may read it.
+    pub(crate) fn is_messina(&mut self) -> Result<bool, Failure> {
+        let query = Statement::new("SELECT area FROM system.unsupported_features LIMIT 1");
+        Ok(self.query(&query, &PagingState::start())?.is_ok())
+    }
+
     /// The cluster's name, and the versions of the server and of CQL.
     pub(crate) fn about(&mut self) -> Result<(String, String, String), Failure> {
         let query = "SELECT cluster_name, release_version, cql_version FROM system.local";

@@ -5,7 +5,6 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use cql_client::escape_controls;
 use rustyline::completion::{Completer, FilenameCompleter, Pair};
 use rustyline::error::ReadlineError;
 use rustyline::highlight::{CmdKind, Highlighter};
@@ -14,8 +13,9 @@ use rustyline::history::FileHistory;
 use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{Behavior, ColorMode, CompletionType, Config, Context, Editor};
 
-use crate::commands::PAGE_ROWS;
+use crate::commands::Paging;
 use crate::complete::{LiveSchema, complete, is_in_file_name};
+use crate::config::variable;
 use crate::failure::Failure;
 use crate::highlight::highlight;
 use crate::script::Script;
@@ -101,6 +101,10 @@ impl Highlighter for Helper {
 }
 
 fn history_path() -> Option<PathBuf> {
+    if let Some(path) = variable("CQL_HISTORY") {
+        // Saving would change the permissions of the device.
+        return (path != "/dev/null").then(|| path.into());
+    }
     let state = std::env::var_os("XDG_STATE_HOME")
         .map(PathBuf::from)
         .filter(|path| path.is_absolute());
@@ -158,7 +162,7 @@ fn open_editor(shell: &Shell) -> rustyline::Result<Editor<Helper, FileHistory>> 
 /// Runs what the user types, up to `EXIT` or Ctrl-D.
 pub(crate) fn run(shell: &mut Shell, keeps_history: bool) -> Result<(), Failure> {
     shell.settings.is_interactive = true;
-    shell.settings.paging = Some(PAGE_ROWS);
+    shell.settings.paging = Paging::Screen;
     let mut editor = open_editor(shell).map_err(broken)?;
     let unsaved =
         |path: &Path, error| format!("the history is not saved in {}: {error}", path.display());
@@ -169,22 +173,13 @@ pub(crate) fn run(shell: &mut Shell, keeps_history: bool) -> Result<(), Failure>
             .map_err(|error| shell.output.warn(&unsaved(path, error)))
             .is_err()
     });
-    terminal::note(&format!("{} Type HELP for help.", shell.host()?));
+    shell.history = editor.history().iter().cloned().collect();
+    shell.greet()?;
     while !shell.has_exited {
-        let connection = &shell.connection;
-        let role = connection
-            .options
-            .login
-            .as_ref()
-            .map(|(role, _)| format!("{role}@"));
-        let keyspace = connection.keyspace().map(|keyspace| format!(":{keyspace}"));
-        let prompt = format!(
-            "{}cql{}> ",
-            role.unwrap_or_default(),
-            keyspace.unwrap_or_default()
-        );
-        editor.set_helper(Some(Helper(LiveSchema::new(connection))));
-        let entry = match editor.readline(escape_controls(&prompt).as_ref()) {
+        let (above, prompt) = shell.prompt();
+        shell.output.prompt(&above)?;
+        editor.set_helper(Some(Helper(LiveSchema::new(&shell.connection))));
+        let entry = match editor.readline(&prompt) {
             Ok(entry) => entry,
             Err(ReadlineError::Interrupted) => continue,
             Err(ReadlineError::Eof) => break,
@@ -197,7 +192,9 @@ pub(crate) fn run(shell: &mut Shell, keeps_history: bool) -> Result<(), Failure>
             Err(error) => return Err(broken(error)),
         };
         if is_for_history(&entry) {
-            editor.add_history_entry(entry.trim_end()).map_err(broken)?;
+            if editor.add_history_entry(entry.trim_end()).map_err(broken)? {
+                shell.history.push(entry.trim_end().to_owned());
+            }
             history.take_if(|path| {
                 let saved = editor.append_history(path);
                 saved

@@ -1,10 +1,12 @@
 //! Feeds any text to all that reads what users type and what servers answer.
 
 use crate::complete::{Names, Schema, complete, is_in_file_name};
+use crate::copy_options::CopyOptions;
+use crate::ini::Ini;
 use crate::report::{Report, locate};
 use crate::split::split;
 use crate::terminal::Colors;
-use crate::{commands, highlight};
+use crate::{commands, config, help, highlight};
 
 struct OneName;
 
@@ -18,7 +20,7 @@ impl Schema for OneName {
     }
 }
 
-/// The bytes are a script, and after a `|` a server's error message.
+/// The bytes are a script, and after a `|` a server's error message or a `cqlshrc`.
 ///
 /// # Panics
 /// The shell has a fault.
@@ -27,6 +29,18 @@ pub fn input(bytes: &[u8]) {
     let (script, message) = text.split_once('|').unwrap_or((&text, ""));
     assert!(highlight::highlight(script).len() >= script.len());
     is_in_file_name(script);
+    help::topic(script);
+    config::fuzz(message.as_bytes());
+    // `CONFIGFILE` would read any file of the machine.
+    if let Ok(cqlshrc) = Ini::parse("cqlshrc", message.as_bytes())
+        && !script.to_ascii_lowercase().contains("configfile")
+    {
+        let options = CopyOptions {
+            cqlshrc,
+            time_format: None,
+        };
+        let _any = options.add_to(script, Some("k"));
+    }
     for at in [script.floor_char_boundary(script.len() / 2), script.len()] {
         assert!(complete(script, at, &OneName).0 <= at);
     }
@@ -51,7 +65,7 @@ pub fn input(bytes: &[u8]) {
         };
         assert!(
             !report
-                .render(30, Colors(false))
+                .render(Some(30), Colors(false))
                 .contains(|c: char| c.is_control() && c != '\n')
         );
     }
@@ -62,14 +76,16 @@ mod tests {
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
-    const SCRIPT: &str = "(SELECT |FROM |BEGIN BATCH |APPLY BATCH|SHOW SESSION |LOGIN |COPY |ALTER ROLE |PASSWORD |desc |\\$\\$|/\\*|\\*/|--|[;'\"\n\r\t .(a1é東\x1b]){0,16}";
+    const SCRIPT: &str = "(SELECT |FROM |BEGIN BATCH |APPLY BATCH|SHOW SESSION |LOGIN |COPY |ALTER ROLE |PASSWORD |desc |TO |WITH |SHOW CREATE |\\\\d|CREATE INDEX USING |caching = \\{|\\$\\$|/\\*|\\*/|--|[;'\"\n\r\t .(a1é東\x1b]){0,16}";
     const MESSAGE: &str = "line [0-3]:-?[0-9] x|x \\(line [0-3]:[0-9] '[a é']{0,3}'\\)(; y)?|Unknown identifier [aé]|";
+    const CQLSHRC: &str =
+        "(\\[copy\\]\n|\\[DEFAULT\\]\n|a = |%\\(a\\)s|[\\[\\]%(=:;\n\r \u{a0}afé.3]){0,16}";
 
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, cases: 2000, ..ProptestConfig::default() })]
 
         #[test]
-        fn no_input_breaks_the_shell(script in SCRIPT, message in MESSAGE) {
+        fn no_input_breaks_the_shell(script in SCRIPT, message in prop_oneof![MESSAGE, CQLSHRC]) {
             super::input(format!("{script}|{message}").as_bytes());
         }
     }

@@ -1,9 +1,10 @@
 //! The texts of `HELP`.
 
 use crate::commands::COMMANDS;
+use crate::manual;
 
 /// What the commands do.
-const PURPOSES: [(&str, &str); 15] = [
+const PURPOSES: [(&str, &str); 16] = [
     (
         "CAPTURE",
         "Append results to a file instead of showing them",
@@ -19,6 +20,7 @@ const PURPOSES: [(&str, &str); 15] = [
     ),
     ("FORMAT", "Show or set the format of results"),
     ("HELP", "Show this, or the form of a command or statement"),
+    ("HISTORY", "Show the last entries of the history"),
     ("LOGIN", "Connect as another role"),
     ("PAGING", "Pause after each page of rows"),
     ("SERIAL", "The consistency level of conditional updates"),
@@ -27,44 +29,14 @@ const PURPOSES: [(&str, &str); 15] = [
     ("TRACING", "Show the trace of each statement"),
 ];
 
-/// The usual forms of statements, by their first words.
-const STATEMENTS: [(&[&str], &str); 12] = [
-    (&["ALTER"], "\
-ALTER TABLE table ADD column type | DROP column | RENAME column TO name | WITH option = value;
-ALTER KEYSPACE keyspace WITH replication = {...};
-ALTER TYPE type ADD field type | RENAME field TO name;
-ALTER ROLE role WITH PASSWORD = 'password';"),
-    (&["BEGIN", "BATCH", "APPLY"], "\
-BEGIN [UNLOGGED | COUNTER] BATCH [USING TIMESTAMP microseconds]
-    INSERT ...; UPDATE ...; DELETE ...;
-APPLY BATCH;"),
-    (&["CREATE"], "\
-CREATE KEYSPACE name WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3};
-CREATE TABLE name (column type, ..., PRIMARY KEY ((partition key), clustering columns))
-    [WITH CLUSTERING ORDER BY (column DESC) AND option = value];
-CREATE TYPE name (field type, ...);
-CREATE INDEX [name] ON table (column) [USING 'sai'];
-CREATE MATERIALIZED VIEW name AS SELECT ... PRIMARY KEY (...);
-CREATE ROLE name WITH PASSWORD = 'password' AND LOGIN = true;"),
-    (&["DELETE"], "DELETE [columns] FROM table WHERE key = value [IF EXISTS | IF conditions];"),
-    (&["DESCRIBE", "DESC"], "\
-DESCRIBE CLUSTER | KEYSPACES | TABLES | TYPES | FUNCTIONS | AGGREGATES | [FULL] SCHEMA
-DESCRIBE [KEYSPACE | TABLE | TYPE | INDEX | MATERIALIZED VIEW] name"),
-    (&["DROP"], "DROP KEYSPACE | TABLE | TYPE | INDEX | MATERIALIZED VIEW | ROLE [IF EXISTS] name;"),
-    (&["GRANT", "REVOKE", "LIST"], "\
-GRANT permission ON resource TO role;
-REVOKE permission ON resource FROM role;
-LIST ROLES | ALL PERMISSIONS [OF role];"),
-    (&["INSERT"], "\
-INSERT INTO table (columns) VALUES (values) [IF NOT EXISTS] [USING TTL seconds];
-INSERT INTO table JSON '{...}';"),
-    (&["SELECT"], "\
-SELECT [JSON] [DISTINCT] * | selectors FROM table [WHERE relations] [GROUP BY columns]
-    [ORDER BY column [DESC | ANN OF vector]] [PER PARTITION LIMIT n] [LIMIT n] [ALLOW FILTERING];"),
-    (&["TRUNCATE"], "TRUNCATE table;"),
-    (&["UPDATE"], "UPDATE table [USING TTL seconds] SET column = value, ... WHERE key = value [IF EXISTS | IF conditions];"),
-    (&["USE"], "USE keyspace;"),
-];
+/// Each topic begins with `# ` and its names.
+const TOPICS: &str = include_str!("help/topics.txt");
+
+fn statements() -> impl Iterator<Item = (Vec<&'static str>, &'static str)> {
+    let topics = TOPICS.trim_start_matches("# ").split("\n# ");
+    let topics = topics.filter_map(|topic| topic.split_once('\n'));
+    topics.map(|(names, text)| (names.split(", ").collect(), text.trim_end()))
+}
 
 pub(crate) fn overview() -> String {
     let mut text = "CQL statements end with a semicolon. Tab completes, Ctrl-R searches the history,\nand Ctrl-C cancels.\n\n".to_owned();
@@ -72,15 +44,57 @@ pub(crate) fn overview() -> String {
     for (name, purpose) in PURPOSES {
         text.push_str(&format!("  {name:12} {purpose}\n"));
     }
-    text + "\nHELP COPY or HELP SELECT shows how one is written."
+    text + "\nHELP COPY, HELP CREATE INDEX or HELP TTL shows how one is written, with an example.\nHELP filtering explains the error code [errors#filtering]."
 }
 
-/// `name` is in capitals; cqlsh's topics, such as `CREATE_TABLE`, count by their first word.
-pub(crate) fn topic(name: &str) -> Option<String> {
-    let name = name.split('_').next()?;
-    if let Some((_, forms)) = STATEMENTS.iter().find(|(names, _)| names.contains(&name)) {
-        return Some((*forms).to_owned());
+/// The help on words such as `create index`, cqlsh's `CREATE_INDEX`, or `errors#filtering`.
+pub(crate) fn topic(words: &str) -> Option<String> {
+    let name = words
+        .trim_matches(['[', ']', '\'', '"'])
+        .replace('_', " ")
+        .to_ascii_uppercase();
+    if let Some(code) = name.strip_prefix("ERRORS#") {
+        return error(code);
     }
+    if name == "ERRORS" {
+        let codes: Vec<_> = manual::errors().map(|(code, _)| code).collect();
+        return Some(format!(
+            "HELP errors#code explains one of these codes: {}.",
+            codes.join(", ")
+        ));
+    }
+    let words: Vec<_> = name.split_whitespace().collect();
+    // `DROP TABLE` has no topic of its own, but `DROP` has.
+    let mut names = (1..=words.len().min(3))
+        .rev()
+        .filter_map(|count| Some(words.get(..count)?.join(" ")));
+    names.find_map(|name| {
+        statement(&name)
+            .or_else(|| command(&name))
+            .or_else(|| error(&name))
+    })
+}
+
+fn statement(name: &str) -> Option<String> {
+    if let Some((_, text)) = statements().find(|(names, _)| names.contains(&name)) {
+        return Some(text.to_owned());
+    }
+    let titles = statements().filter_map(|(names, _)| names.first().copied());
+    let kinds: Vec<_> = titles
+        .filter(|title| title.split(' ').next() == Some(name))
+        .collect();
+    (!kinds.is_empty()).then(|| format!("HELP {}", kinds.join("\nHELP ")))
+}
+
+fn error(name: &str) -> Option<String> {
+    let (_, text) = manual::errors().find(|(code, _)| code.eq_ignore_ascii_case(name))?;
+    Some(format!(
+        "{}\n\nAll codes are in docs/reference/errors.md, which each node serves at /errors on its REST port.",
+        manual::plain_text(text.trim())
+    ))
+}
+
+fn command(name: &str) -> Option<String> {
     let (_, usage, words) = COMMANDS.iter().find(|(one, ..)| *one == name)?;
     let mut text = (*usage).to_owned();
     if let Some((_, purpose)) = PURPOSES.iter().find(|(one, _)| *one == name) {
@@ -90,6 +104,7 @@ pub(crate) fn topic(name: &str) -> Option<String> {
     if name == "CONSISTENCY" {
         text.push_str(&format!("\nLevels: {}", list(words.to_vec())));
     } else if name == "COPY" {
+        text.push_str("\n\nExample:\n    COPY users (id, name) TO 'users.csv' WITH HEADER = true;");
         for (direction, is_import) in [("FROM", true), ("TO", false)] {
             let options = list(cql_transfer::option_names(is_import).collect());
             text.push_str(&format!("\n\nOptions of COPY {direction}: {options}"));
@@ -98,9 +113,56 @@ pub(crate) fn topic(name: &str) -> Option<String> {
     Some(text)
 }
 
-pub(crate) fn topics() -> impl Iterator<Item = &'static str> {
-    let statements = STATEMENTS
+/// The words that may follow `HELP` and these words.
+pub(crate) fn next_words(before: &[&str]) -> Vec<&'static str> {
+    let titles = statements().filter_map(|(names, _)| names.first().copied());
+    let titles = PURPOSES
         .iter()
-        .flat_map(|(names, _)| names.first().copied());
-    PURPOSES.iter().map(|(name, _)| *name).chain(statements)
+        .map(|(name, _)| *name)
+        .chain(titles)
+        .chain(["ERRORS"]);
+    let next = |title: &'static str| {
+        let mut words = title.split(' ');
+        let begins = before.iter().all(|word| {
+            words
+                .next()
+                .is_some_and(|own| own.eq_ignore_ascii_case(word))
+        });
+        words.next().filter(|_| begins)
+    };
+    titles.filter_map(next).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_topic_has_an_example_that_parses() {
+        for (names, text) in statements() {
+            let (_, examples) = text.split_once("\nExample").unwrap();
+            for example in examples.lines().skip(1) {
+                assert!(cql_syntax::parse_statement(example).is_ok(), "{example}");
+            }
+            assert!(names.iter().all(|name| topic(name).unwrap() == text));
+        }
+    }
+
+    #[test]
+    fn topics_are_found_as_people_write_them() {
+        for (words, start) in [
+            ("create  index", "CREATE INDEX"),
+            ("CREATE_TABLE", "CREATE TABLE"),
+            ("create", "HELP CREATE INDEX\n"),
+            ("drop table", "DROP KEYSPACE"),
+            ("serial consistency", "SERIAL CONSISTENCY"),
+            ("filtering", "The query would read"),
+            ("[errors#unknown-table]", "Unquoted names"),
+            ("paging", "PAGING ["),
+            ("errors#paging", "A paging state"),
+        ] {
+            assert!(topic(words).unwrap().starts_with(start), "{words}");
+        }
+        assert_eq!(topic("errors#select"), None);
+    }
 }

@@ -1,4 +1,4 @@
-//! `messina cql`, the CQL shell.
+//! `messina cql`, the CQL shell. Under the name `cqlsh`, it prints what cqlsh prints.
 //!
 //! ```text
 //! editor or script ── split ──► statement ── command ──► shell ── connection ──► output
@@ -11,12 +11,17 @@
 mod cli;
 mod commands;
 mod complete;
+mod config;
 mod connection;
+mod copy_options;
+mod dialect;
 mod editor;
 mod failure;
 pub mod fuzz;
 mod help;
 mod highlight;
+mod ini;
+mod manual;
 mod output;
 mod report;
 mod scan;
@@ -25,6 +30,10 @@ mod secret;
 mod shell;
 mod split;
 mod statement;
+mod status;
 mod terminal;
+mod trace;
+mod undo;
 
-pub use cli::{command, main};
+pub use cli::{command, cqlsh_main, main};
+pub use manual::plain_text;

@@ -1,9 +1,13 @@
 //! Where results go, and in which format.
 
+mod cqlsh;
+mod defaults;
 mod describe;
 mod page;
 mod records;
+mod results;
 pub(crate) mod table;
+pub(crate) mod values;
 
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal as _, Write};
@@ -11,10 +15,12 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::Failure;
 use crate::terminal::{self, Colors, escape_lines, style};
-use describe::Names;
+pub(crate) use describe::Description;
 pub(crate) use page::Page;
+pub(crate) use results::{Pause, Results};
 pub(crate) use table::Expand;
-use table::{Layout, Table};
+use table::{Layout, Row, Table};
+use values::Style;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
@@ -36,6 +42,7 @@ impl Format {
 pub(crate) struct Output {
     pub(crate) format: Format,
     pub(crate) expand: Expand,
+    pub(crate) style: Style,
     pub(crate) colors: Colors,
     pub(crate) error_colors: Colors,
     stdout: BufWriter<io::Stdout>,
@@ -44,15 +51,24 @@ pub(crate) struct Output {
 
 impl Output {
     /// `color` is what the flags chose.
-    pub(crate) fn new(format: Format, color: Option<bool>) -> Self {
+    pub(crate) fn new(format: Format, color: Option<bool>, style: Style) -> Self {
         Self {
             format,
-            expand: Expand::Auto,
+            expand: if style.is_cqlsh {
+                Expand::Off
+            } else {
+                Expand::Auto
+            },
+            style,
             colors: Colors::of(&io::stdout(), color),
             error_colors: Colors::of(&io::stderr(), color),
             stdout: BufWriter::new(io::stdout()),
             capture: None,
         }
+    }
+
+    pub(crate) fn is_cqlsh(&self) -> bool {
+        self.style.is_cqlsh
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
@@ -108,9 +124,25 @@ impl Output {
             ..self.layout()
         };
         let mut text = Vec::new();
-        Table::default().write(&page.columns(), &page.cells(), layout, &mut text)?;
+        Table::default().write(
+            &page.columns(&self.style),
+            &page.cells(&self.style),
+            layout,
+            &mut text,
+        )?;
         text.push(b'\n');
         self.beside_results(&text)
+    }
+
+    pub(crate) fn aside_as_cqlsh(&mut self, names: &[String], rows: &[Row]) -> io::Result<()> {
+        let mut text = Vec::new();
+        cqlsh::table(names, rows, true, self.layout().colors, &mut text)?;
+        text.push(b'\n');
+        self.beside_results(&text)
+    }
+
+    pub(crate) fn prompt(&mut self, text: &str) -> io::Result<()> {
+        self.beside_results(escape_lines(text).as_bytes())
     }
 
     fn beside_results(&mut self, text: &[u8]) -> io::Result<()> {
@@ -124,7 +156,8 @@ impl Output {
 
     pub(crate) fn warn(&self, text: &str) {
         let label = self.error_colors.paint(style::WARNING, "warning:");
-        terminal::note(&format!("{label} {}", escape_lines(text)));
+        let text = terminal::filled(&escape_lines(text), "warning: ".len(), io::stderr());
+        terminal::note(&format!("{label} {text}"));
     }
 
     pub(crate) fn clear(&mut self) -> io::Result<()> {
@@ -132,74 +165,5 @@ impl Output {
             self.stdout.write_all(b"\x1b[H\x1b[2J")?;
         }
         Ok(())
-    }
-}
-
-/// The pages of one statement, written as they arrive.
-#[derive(Default)]
-pub(crate) struct Results {
-    is_describe: bool,
-    /// `None` before the first page.
-    rows: Option<usize>,
-    table: Table,
-    names: Names,
-    /// The columns of a table that has no rows yet.
-    unshown: Option<Vec<table::Column>>,
-}
-
-impl Results {
-    pub(crate) fn new(is_describe: bool) -> Self {
-        Self {
-            is_describe,
-            ..Self::default()
-        }
-    }
-
-    pub(crate) fn repeat_header(&mut self) {
-        self.table.repeat_header();
-    }
-
-    pub(crate) fn add(&mut self, page: &Page, output: &mut Output) -> io::Result<()> {
-        let (format, layout, is_terminal) = (output.format, output.layout(), output.is_terminal());
-        let out = output.results();
-        match format {
-            Format::Csv => records::csv(page, self.rows.is_none(), is_terminal, out)?,
-            Format::Json => records::json(page, out)?,
-            Format::Table if self.is_describe => {
-                describe::write(page, &mut self.names, is_terminal, out)?
-            }
-            Format::Table if page.is_empty() => self.unshown = Some(page.columns()),
-            Format::Table => self
-                .table
-                .write(&page.columns(), &page.cells(), layout, out)?,
-        }
-        self.rows = Some(self.rows.unwrap_or(0) + page.len());
-        out.flush()
-    }
-
-    pub(crate) fn finish(mut self, is_complete: bool, output: &mut Output) -> io::Result<()> {
-        let (Some(rows), Format::Table) = (self.rows, output.format) else {
-            return Ok(());
-        };
-        let layout = output.layout();
-        let out = output.results();
-        if self.is_describe {
-            self.names.write(layout, out)?;
-        } else {
-            if let (0, Some(columns)) = (rows, &self.unshown) {
-                self.table.write(columns, &[], layout, out)?;
-            }
-            let more = if is_complete {
-                ""
-            } else {
-                " shown; there are more"
-            };
-            writeln!(
-                out,
-                "\n({rows} row{}{more})",
-                if rows == 1 { "" } else { "s" }
-            )?;
-        }
-        out.flush()
     }
 }

@@ -3,10 +3,11 @@
 use std::ops::Range;
 
 use cql_client::escape_controls;
+use cql_text::Lookalike;
 
 use crate::scan::{Kind, code};
 use crate::split::Statement;
-use crate::terminal::{Colors, escape_lines, fitting, style, width};
+use crate::terminal::{Colors, escape_lines, fill, fitting, style, width};
 use crate::{commands, secret};
 
 /// Lines of the statement above the marked one.
@@ -119,6 +120,21 @@ pub(crate) fn with_hint(message: String, text: &str) -> String {
     let Err(error) = cql_syntax::parse_statement(text) else {
         return message;
     };
+    if let Some(found) = error
+        .span
+        .text(text)
+        .chars()
+        .next()
+        .and_then(Lookalike::of)
+        .filter(|_| error.help.is_none())
+    {
+        return format!("{message}; it is {found}");
+    }
+    let is_select = code(text).next().is_some_and(|first| first.is("SELECT"));
+    let is_at_end = matches!(error.span.text(text), "" | ";");
+    if is_select && is_at_end && !code(text).any(|token| token.is("FROM")) {
+        return format!("{message}; to compute a value without a table, add FROM system.local");
+    }
     let word = error.span.text(text).to_ascii_uppercase();
     let command =
         cql_suggest::did_you_mean(&word, commands::names()).filter(|_| error.span.start == 0);
@@ -141,10 +157,9 @@ pub(crate) struct Report<'a> {
 }
 
 impl Report<'_> {
-    pub(crate) fn render(&self, columns: usize, colors: Colors) -> String {
-        let Statement {
-            text, line, column, ..
-        } = self.statement;
+    /// The message and the place without passwords, and the statement without them if it has any.
+    fn without_secrets(&self) -> (String, Option<Range<usize>>, Option<String>) {
+        let text = &self.statement.text;
         let (mut message, mut place) = (self.message.to_owned(), self.place.clone());
         let hidden = secret::hidden(text);
         if let Some(hidden) = &hidden {
@@ -164,6 +179,26 @@ impl Report<'_> {
                 .find(|token| Some(token.start) == start)
                 .map(|token| token.range());
         }
+        (message, place, hidden)
+    }
+
+    /// cqlsh gives the number of the line after the statement, and 1 for `-e`.
+    pub(crate) fn render_as_cqlsh(&self, is_interactive: bool) -> String {
+        let next = self.statement.line + self.statement.text.matches('\n').count() + 1;
+        let place = match self.file {
+            _ if is_interactive => String::new(),
+            Some(file) => format!("{file}:{next}:"),
+            None => "<stdin>:1:".to_owned(),
+        };
+        escape_lines(&(place + &self.without_secrets().0))
+    }
+
+    /// `columns` is the width of the terminal. Programs that read the message get it on one line.
+    pub(crate) fn render(&self, columns: Option<usize>, colors: Colors) -> String {
+        let Statement {
+            text, line, column, ..
+        } = self.statement;
+        let (message, place, hidden) = self.without_secrets();
         let shown = hidden.as_ref().unwrap_or(text);
         let start = place.as_ref().map_or(0, |place| place.start);
         let row = shown[..start].matches('\n').count();
@@ -174,15 +209,13 @@ impl Report<'_> {
                 shown[row_start..start].chars().count() + if row == 0 { *column } else { 0 };
             report = format!("{}:{}:{}: ", escape_controls(file), line + row, column + 1);
         }
-        report += &format!(
-            "{} {}",
-            colors.paint(style::ERROR, "error:"),
-            escape_lines(&message)
-        );
+        let used = width(&report) + "error: ".len();
+        let message = fill(&escape_lines(&message), used, columns.unwrap_or(usize::MAX));
+        report += &format!("{} {message}", colors.paint(style::ERROR, "error:"));
         let first = row.saturating_sub(CONTEXT_LINES);
         let last = if place.is_some() { row } else { CONTEXT_LINES };
         let digits = (line + last).to_string().len();
-        let room = columns.saturating_sub(digits + 5).max(20);
+        let room = columns.unwrap_or(160).saturating_sub(digits + 5).max(20);
         let margin = |number: &str| colors.paint(style::DIM, &format!(" {number:>digits$} |"));
         for (index, text) in shown.split('\n').enumerate().take(last + 1).skip(first) {
             let marked = place.as_ref().filter(|_| index == row);
@@ -223,7 +256,7 @@ fn excerpt(line: &str, marked: Range<usize>, room: usize) -> (String, usize, usi
 mod tests {
     use super::*;
 
-    fn render(message: &str, text: &str) -> String {
+    fn render(message: &str, text: &str, columns: usize) -> String {
         let (message, place) = locate(message, text);
         let statement = Statement {
             text: text.to_owned(),
@@ -237,7 +270,7 @@ mod tests {
             statement: &statement,
             file: Some("a.cql"),
         }
-        .render(50, Colors(false))
+        .render(Some(columns), Colors(false))
     }
 
     #[test]
@@ -274,14 +307,36 @@ mod tests {
                 "a.cql:7:16: error: bad (WIT PASSWORD '***')\n 7 | ALTER ROLE r '***' PASSWORD '***';\n   |              ^^^^^",
             ),
         ] {
-            assert_eq!(render(message, text), expected);
+            assert_eq!(render(message, text, 80), expected);
         }
+    }
+
+    #[test]
+    fn hints_name_what_cannot_be_seen_or_is_missing() {
+        for (text, end) in [
+            ("USE\u{a0}k;", "write a plain space"),
+            ("SELECT now();", "add FROM system.local"),
+        ] {
+            assert!(with_hint(String::new(), text).ends_with(end), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_long_message_breaks_between_words() {
+        assert_eq!(
+            render(
+                "not enough replicas for the consistency level",
+                "USE k;",
+                32
+            ),
+            "a.cql:7:3: error: not enough\nreplicas for the consistency\nlevel\n 7 | USE k;"
+        );
     }
 
     #[test]
     fn a_long_line_is_cut_around_the_place() {
         let text = format!("{0}here {0}", "word ".repeat(50));
-        let report = render("line 1:250 wrong", &text);
+        let report = render("line 1:250 wrong", &text, 50);
         let lines: Vec<_> = report.lines().collect();
         assert_eq!(lines[1].find("here"), lines[2].find("^^^^"));
         assert!(lines.iter().all(|line| line.len() <= 50), "{report}");

@@ -44,6 +44,14 @@ impl Script {
         Self::decoding("<stdin>", BufReader::new(io::stdin()))
     }
 
+    /// Reads nothing yet, since whoever writes to it may wait for the first prompt.
+    pub(crate) fn typed_stdin() -> Self {
+        Self::new(
+            Some("<stdin>".to_owned()),
+            Box::new(BufReader::new(io::stdin())),
+        )
+    }
+
     pub(crate) fn open(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let file = File::open(path).map_err(|error| unreadable(&name, error))?;

@@ -1,5 +1,6 @@
 //! Sends a CQL statement, and shows its pages, warnings and trace.
 
+use std::io::{self, IsTerminal as _};
 use std::time::Duration;
 
 use cql_client::describe_failure;
@@ -7,32 +8,63 @@ use scylla::errors::{DbError, ExecutionError, RequestAttemptError};
 use scylla::response::query_result::QueryResult;
 use scylla::response::{PagingState, PagingStateResponse};
 use scylla::statement::{Consistency, SerialConsistency, Statement};
-use uuid::Uuid;
 
+use crate::commands::Paging;
 use crate::connection::Connection;
+use crate::dialect::cqlsh_error;
 use crate::failure::Failure;
-use crate::output::{Output, Page, Results};
+use crate::output::{Description, Format, Output, Page, Pause, Results};
 use crate::report::{locate, with_hint};
 use crate::scan::code;
-use crate::terminal;
+use crate::undo::Removal;
+use crate::{terminal, trace};
 
 /// The page size when nobody looks at single pages.
 const FETCH_ROWS: i32 = 5000;
-
-/// Nodes write traces in the background.
-const TRACE_POLLS: u32 = 100;
-const TRACE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The page size of `PAGING ON` where the height of a screen does not set it.
+pub(crate) const PAGE_ROWS: i32 = 100;
 
 /// How statements run.
+#[derive(Clone, Copy)]
 pub(crate) struct Settings {
     pub(crate) consistency: Consistency,
     pub(crate) serial: SerialConsistency,
-    /// Rows per page; `None` for no pauses.
-    pub(crate) paging: Option<i32>,
+    pub(crate) paging: Paging,
     pub(crate) is_tracing: bool,
+    pub(crate) trace_wait: Duration,
     pub(crate) shows_elapsed: bool,
     /// Somebody is there to press a key.
     pub(crate) is_interactive: bool,
+}
+
+/// The rows to ask for at a time, and when to wait for a key.
+fn pages(settings: &Settings, output: &Output) -> (i32, Pause) {
+    let is_watched = settings.is_interactive && output.is_terminal();
+    let pause = if is_watched {
+        Pause::AfterPage
+    } else {
+        Pause::Never
+    };
+    // The statement stays on the screen above the rows, and the question below them.
+    let room = terminal::lines(io::stdout())
+        .filter(|_| is_watched)
+        .map(|lines| lines.saturating_sub(2));
+    match (settings.paging, room) {
+        (Paging::Off, _) => (FETCH_ROWS, Pause::Never),
+        (Paging::Rows(rows), _) => (rows, pause),
+        (Paging::Screen, None) => (PAGE_ROWS, pause),
+        (Paging::Screen, Some(room)) if output.format == Format::Table && !output.is_cqlsh() => {
+            (PAGE_ROWS, Pause::AfterLines(room))
+        }
+        // A header takes up to three lines.
+        (Paging::Screen, Some(room)) => (
+            room.saturating_sub(3)
+                .max(1)
+                .try_into()
+                .unwrap_or(PAGE_ROWS),
+            pause,
+        ),
+    }
 }
 
 pub(crate) fn run(
@@ -44,36 +76,55 @@ pub(crate) fn run(
     let is_describe = code(text)
         .next()
         .is_some_and(|first| first.is_any(&["DESC", "DESCRIBE"]));
-    let page_rows = settings.paging.filter(|_| !is_describe);
-    let pauses = page_rows.is_some() && settings.is_interactive && output.is_terminal();
-    let mut statement = Statement::new(text).with_page_size(page_rows.unwrap_or(FETCH_ROWS));
+    let description = is_describe.then(|| {
+        let has_internals = code(text).any(|word| word.is("INTERNALS"));
+        Description::new(
+            output.is_cqlsh(),
+            connection.keyspace().is_some(),
+            has_internals,
+        )
+    });
+    let (page_rows, pause) = if is_describe {
+        (FETCH_ROWS, Pause::Never)
+    } else {
+        pages(settings, output)
+    };
+    let mut statement = Statement::new(text).with_page_size(page_rows);
     statement.set_consistency(settings.consistency);
     statement.set_serial_consistency(Some(settings.serial));
     statement.set_tracing(settings.is_tracing);
-    let mut results = Results::new(is_describe);
+    let is_watched = settings.is_interactive || io::stderr().is_terminal() && !output.is_cqlsh();
+    let removal = if is_watched {
+        Removal::of(text, connection)?
+    } else {
+        None
+    };
+    let mut results = Results::new(description, pause);
     let (mut state, mut traces, mut warnings) = (PagingState::start(), Vec::new(), Vec::new());
-    let (mut elapsed, mut is_page_unread) = (Duration::ZERO, false);
+    let mut elapsed = Duration::ZERO;
     let is_complete = loop {
         let started = connection.environment.monotonic();
-        let response = connection.query(&statement, &state)?;
+        let mut response = connection.query(&statement, &state)?;
+        // `PAGING OFF` still reads in pages, to bound its memory, unless the statement cannot have any.
+        if settings.paging == Paging::Off && response.as_ref().is_err_and(cannot_be_paged) {
+            let whole = connection
+                .waiter
+                .wait(connection.session.query_unpaged(statement.clone(), ()))?;
+            response = whole.map(|result| (result, PagingStateResponse::NoMorePages));
+        }
         elapsed += connection.environment.monotonic() - started;
-        let (result, next) = response.map_err(|error| rejection(&error, text))?;
+        let (result, next) =
+            response.map_err(|error| rejection(&error, text, output.is_cqlsh() && !is_describe))?;
         traces.extend(result.tracing_id());
         for warning in result.warnings() {
             if !warnings.iter().any(|known| known == warning) {
                 warnings.push(warning.to_owned());
             }
         }
-        if let Some(page) = page(result)? {
-            // Asking only now spares the question before an empty last page.
-            if is_page_unread && !page.is_empty() {
-                if !terminal::wants_more(output.error_colors)? {
-                    break false;
-                }
-                results.repeat_header();
-            }
-            is_page_unread |= pauses && !page.is_empty();
-            results.add(&page, output)?;
+        if let Some(page) = page(result)?
+            && !results.add(&page, output)?
+        {
+            break false;
         }
         match next {
             PagingStateResponse::HasMorePages { state: next } => state = next,
@@ -81,12 +132,19 @@ pub(crate) fn run(
         }
     };
     results.finish(is_complete, output)?;
-    for warning in warnings {
-        output.warn(&warning);
+    if output.is_cqlsh() && !warnings.is_empty() {
+        output.status(&format!("\nWarnings :\n{}\n", warnings.join("\n\n")))?;
+    } else {
+        warnings.iter().for_each(|warning| output.warn(warning));
+    }
+    if let Some(removal) = removal
+        && let Some(advice) = removal.advice(connection)?
+    {
+        terminal::note(&terminal::filled(&advice, 0, io::stderr()));
     }
     for id in traces {
         // The statement has run, and must not be taken for failed.
-        match show_trace(id, connection, output) {
+        match trace::show(id, settings.trace_wait, connection, output) {
             Err(Failure::Statement { message, .. }) => output.warn(&message),
             shown => shown?,
         }
@@ -106,7 +164,15 @@ fn page(result: QueryResult) -> Result<Option<Page>, Failure> {
         .map_err(|error| Failure::statement(format!("cannot read the response: {error}")))
 }
 
-fn rejection(error: &ExecutionError, text: &str) -> Failure {
+fn cannot_be_paged(error: &ExecutionError) -> bool {
+    matches!(error, ExecutionError::LastAttemptError(RequestAttemptError::DbError(DbError::Invalid, message)) if message.starts_with("Cannot page queries"))
+}
+
+/// cqlsh begins with the class of the error, except after `DESCRIBE`.
+fn rejection(error: &ExecutionError, text: &str, has_class: bool) -> Failure {
+    if has_class {
+        return Failure::statement(cqlsh_error(error));
+    }
     let (mut message, place) = locate(&describe_failure(error), text);
     if matches!(
         error,
@@ -115,42 +181,4 @@ fn rejection(error: &ExecutionError, text: &str) -> Failure {
         message = with_hint(message, text);
     }
     Failure::Statement { message, place }
-}
-
-pub(crate) fn show_trace(
-    id: Uuid,
-    connection: &mut Connection,
-    output: &mut Output,
-) -> Result<(), Failure> {
-    let read = |connection: &mut Connection, columns: &str, table: &str| {
-        let mut statement = Statement::new(format!(
-            "SELECT {columns} FROM system_traces.{table} WHERE session_id = {id}"
-        ));
-        statement.set_consistency(Consistency::One);
-        let result = connection
-            .waiter
-            .wait(connection.session.query_unpaged(statement, ()))?;
-        let result = result.map_err(|error| {
-            Failure::statement(format!(
-                "cannot read trace {id}: {}",
-                describe_failure(&error)
-            ))
-        })?;
-        page(result)?.ok_or_else(|| Failure::statement("system_traces gave no rows"))
-    };
-    for _ in 0..TRACE_POLLS {
-        if let Some(micros) = read(connection, "duration", "sessions")?.first_text() {
-            let columns = "source_elapsed AS elapsed_us, source, thread, activity";
-            let events = read(connection, columns, "events")?;
-            output.status(&format!("Tracing session: {id}"))?;
-            output.aside(&events)?;
-            return Ok(output.status(&format!("Request complete in {micros} us"))?);
-        }
-        connection
-            .waiter
-            .wait(async { tokio::time::sleep(TRACE_POLL_INTERVAL).await })?;
-    }
-    Err(Failure::statement(format!(
-        "trace {id} is unknown, expired or not complete yet; SHOW SESSION {id} tries again"
-    )))
 }

@@ -46,6 +46,12 @@ pub(crate) fn columns(stream: impl AsFd) -> Option<usize> {
     (size.ws_col > 0).then_some(size.ws_col.into())
 }
 
+/// The height of a terminal; `None` for anything else.
+pub(crate) fn lines(stream: impl AsFd) -> Option<usize> {
+    let size = tcgetwinsize(stream).ok()?;
+    (size.ws_row > 0).then_some(size.ws_row.into())
+}
+
 /// Writes a line to standard error. If that fails, there is nowhere to say so.
 pub(crate) fn note(text: &str) {
     let _unsaid = writeln!(io::stderr(), "{text}");
@@ -92,6 +98,31 @@ pub(crate) fn wrap(mut text: &str, columns: usize) -> Vec<&str> {
         lines.push(line);
         text = &text[line.len()..];
     }
+}
+
+/// Breaks lines between words, where a terminal would break them anywhere. The first has `used` columns taken.
+pub(crate) fn fill(text: &str, mut used: usize, columns: usize) -> String {
+    let mut filled = String::new();
+    for piece in text.split_inclusive([' ', '\n']) {
+        let word = piece.trim_end_matches([' ', '\n']);
+        if used > 0 && used + width(word) > columns && width(word) <= columns {
+            filled.truncate(filled.trim_end_matches(' ').len());
+            filled.push('\n');
+            used = 0;
+        }
+        filled.push_str(piece);
+        used = if piece.ends_with('\n') {
+            0
+        } else {
+            used + width(piece)
+        };
+    }
+    filled
+}
+
+/// The same for a stream, if it is a terminal.
+pub(crate) fn filled(text: &str, used: usize, stream: impl AsFd) -> String {
+    columns(stream).map_or_else(|| text.to_owned(), |columns| fill(text, used, columns))
 }
 
 /// Waits for a key after a page of rows.

@@ -39,6 +39,13 @@ const EXIT_FAIL_STOP: i32 = 3;
 #[must_use]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     let file_limit = raise_limit();
+    let program = std::env::args_os().next().unwrap_or_default();
+    if Path::new(&program)
+        .file_stem()
+        .is_some_and(|name| name == "cqlsh")
+    {
+        return cql_shell::cqlsh_main(client_environment::system(), std::env::args_os());
+    }
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
         Some(command) if command == "local" => return run_local(engines),

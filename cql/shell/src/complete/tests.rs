@@ -64,6 +64,21 @@ fn grammar_and_schema_give_the_candidates() {
         ),
         ("COPY orders (t|", "total"),
         ("COPY orders TO 'f' WITH HEA|", "HEADER "),
+        (
+            "CREATE KEYSPACE k WITH replication = {'class': '|",
+            "'NetworkTopologyStrategy','SimpleStrategy'",
+        ),
+        (
+            "ALTER KEYSPACE k WITH replication = {'class': 'x', |",
+            "'replication_factor': ",
+        ),
+        ("ALTER TABLE orders WITH compaction = {|", "'class': "),
+        (
+            "ALTER TABLE orders WITH compaction = {'class': ti|",
+            "'TimeWindowCompactionStrategy'",
+        ),
+        ("CREATE INDEX ON orders (total) USING |", "'sai'"),
+        ("HELP CREATE I|", "INDEX "),
         ("SELECT 'sel|", ""),
         ("-- sel|", ""),
         ("nonsense FROM |", ""),

@@ -1,12 +1,12 @@
 //! A page of rows, with its values as bytes.
 
-use cql_client::escape_controls;
 use cql_transfer::value::to_text;
 use scylla::deserialize::row::ColumnIterator;
 use scylla::frame::response::result::{ColumnSpec, ColumnType, NativeType};
 use scylla::response::query_result::{QueryResult, QueryRowsResult};
 
 use super::table::{Column, Row};
+use super::values::Style;
 
 pub(crate) struct Page(QueryRowsResult);
 
@@ -54,10 +54,10 @@ impl Page {
         Some(to_text(spec.typ(), value?))
     }
 
-    pub(super) fn columns(&self) -> Vec<Column> {
+    pub(super) fn columns(&self, style: &Style) -> Vec<Column> {
         use NativeType::{BigInt, Counter, Decimal, Double, Float, Int, SmallInt, TinyInt, Varint};
         let column = |spec: &ColumnSpec<'_>| Column {
-            name: escape_controls(spec.name()).into_owned(),
+            name: style.text(spec.name()),
             is_number: matches!(
                 spec.typ(),
                 ColumnType::Native(
@@ -68,10 +68,9 @@ impl Page {
         self.specs().iter().map(column).collect()
     }
 
-    pub(super) fn cells(&self) -> Vec<Row> {
-        let cell = |(spec, value): (&ColumnSpec<'_>, Option<&[u8]>)| {
-            Some(escape_controls(&to_text(spec.typ(), value?)).into_owned())
-        };
+    pub(crate) fn cells(&self, style: &Style) -> Vec<Row> {
+        let cell =
+            |(spec, value): (&ColumnSpec<'_>, Option<&[u8]>)| Some(style.value(spec.typ(), value?));
         self.rows().map(|row| row.map(cell).collect()).collect()
     }
 }

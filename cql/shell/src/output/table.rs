@@ -46,7 +46,7 @@ pub(crate) struct Column {
 pub(crate) type Row = Vec<Option<String>>;
 
 /// What the pages of one result share.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Table {
     /// The width that each column has needed so far.
     needed: Vec<usize>,
@@ -68,13 +68,8 @@ impl Table {
         self.shown.clear();
     }
 
-    pub(crate) fn write(
-        &mut self,
-        columns: &[Column],
-        rows: &[Row],
-        layout: Layout,
-        out: &mut dyn Write,
-    ) -> io::Result<()> {
+    /// Makes room for rows that are written later.
+    pub(crate) fn measure(&mut self, columns: &[Column], rows: &[Row]) {
         self.needed.resize(columns.len(), 1);
         for (index, (needed, column)) in self.needed.iter_mut().zip(columns).enumerate() {
             let cells = rows
@@ -85,6 +80,16 @@ impl Table {
                 .map(width)
                 .fold(*needed, usize::max);
         }
+    }
+
+    pub(crate) fn write(
+        &mut self,
+        columns: &[Column],
+        rows: &[Row],
+        layout: Layout,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
+        self.measure(columns, rows);
         let before = self.rows;
         self.rows += rows.len();
         let Some(widths) = self.widths(layout) else {
