@@ -215,7 +215,7 @@ async fn start(
     }
     node.phase.publish(Phase::Serving);
     assert!(started.set(admin_api).is_ok(), "a node starts once");
-    tracing::info!(%address, "listening for CQL clients");
+    log_serving(address);
     Ok(Serving {
         read_config,
         shards,
@@ -344,6 +344,12 @@ async fn follow_wall(env: Env) {
     }
 }
 
+/// Testcontainers' modules for Cassandra and ScyllaDB wait for these three texts, the last with its full stop.
+fn log_serving(address: SocketAddr) {
+    tracing::info!(%address, "Starting listening for CQL clients");
+    tracing::info!("Startup complete: initialization completed.");
+}
+
 /// The first lines of the log: what runs here, on what, and where to ask it; then what is odd about
 /// the build and the configuration.
 fn log_startup(config: &Config) {
@@ -356,6 +362,7 @@ fn log_startup(config: &Config) {
         shards = config.shards(),
         memory = %config.memory(),
         backend = %config.options.backend,
+        console = config.api().map_or("off".to_owned(), |api| format!("http://{}/", SocketAddr::from(api))),
         rest = socket(config.api()),
         metrics = socket(config.prometheus()),
         "Messina {}",
