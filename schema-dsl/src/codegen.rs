@@ -74,6 +74,7 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
                 .iter()
                 .map(|view| ignored(view.span, &format!("the view `{}`", view.name))),
         )
+        .chain(model.rust_collisions.iter().cloned())
         .collect();
     (out.finish(), diagnostics)
 }

@@ -170,7 +170,7 @@ codes! {
     S0102 "a type is declared twice"
         "Tuples and enums share one namespace across all files; user-defined types have one per keyspace."
     S0103 "a column is declared twice"
-        "The names of columns are unique in their table, also in Rust, where `aB` and `a_b` collide."
+        "The names of columns are unique in their table."
     S0104 "a field is declared twice"
         "The names of fields are unique in their tuple or type."
     S0105 "a property is set twice"
@@ -182,7 +182,7 @@ codes! {
          \x20   enum Stage : text { streaming, cleanup, retired lost }"
     S0108 "two names collide in Rust"
         "Generated code writes fields and functions in snake case, types and values in camel case;\n\
-         names that differ only in that cannot both be generated."
+         names that differ only in that cannot both be generated. In an application's keyspace, only `rust` refuses them."
     S0109 "two tables have the same id"
         "Ids are derived from keyspace and name unless specified; stored rows name their table by its id."
     S0110 "the name of a built-in CQL type"

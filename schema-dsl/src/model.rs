@@ -9,6 +9,7 @@ use std::fmt;
 use md5::{Digest as _, Md5};
 
 use crate::ast::{Order, Role};
+use crate::diagnostic::Diagnostic;
 use crate::names;
 use crate::options::Options;
 use crate::source::Span;
@@ -33,6 +34,8 @@ pub struct Model {
     pub views: Vec<View>,
     /// Tables that once were.
     pub retired_tables: Vec<RetiredTable>,
+    /// Names in keyspaces of applications that CQL tells apart and Rust does not. Only generating Rust fails on them.
+    pub(crate) rust_collisions: Vec<Diagnostic>,
 }
 
 /// A keyspace.

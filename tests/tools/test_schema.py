@@ -147,6 +147,14 @@ def test_keyspace_options_are_imported(project, option):
     project.round_trip([KEYSPACE + option])
 
 
+def test_names_that_collide_in_rust_are_planned_and_applied(project):
+    tables = [
+        'CREATE TABLE KS."myTable" ("userId" int PRIMARY KEY, user_id int)',
+        "CREATE TABLE KS.my_table (k int PRIMARY KEY)",
+    ]
+    project.round_trip([KEYSPACE + "durable_writes = true", *tables])
+
+
 def test_extensions_are_imported_and_return_to_their_defaults(project):
     project.round_trip(EXTENSIONS)
     project.write(

@@ -99,38 +99,47 @@ impl Checker {
         }
     }
 
-    /// Reports names that are declared twice, and different names that are equal in Rust.
-    pub(super) fn distinct(
-        &mut self,
-        code: codes::Code,
-        what: &str,
-        names: &[&Name],
-        rust: fn(&str) -> String,
-    ) {
+    /// Reports names that are declared twice.
+    pub(super) fn distinct(&mut self, code: codes::Code, what: &str, names: &[&Name]) {
+        let mut seen: BTreeMap<&str, &Name> = BTreeMap::new();
+        for name in names {
+            if let Some(first) = seen.insert(&name.text, name) {
+                let message = format!("{what} `{}` is declared twice", name.text);
+                self.report(
+                    Diagnostic::error(code, name.span, message)
+                        .help("remove one of them, or rename it")
+                        .label("repeated here")
+                        .also(first.span, "first defined here"),
+                );
+            }
+        }
+    }
+
+    /// Finds different names of columns or fields that are equal in Rust.
+    pub(super) fn distinct_in_rust(&mut self, keyspace: Option<&str>, names: &[&Name]) {
         let mut seen: BTreeMap<String, &Name> = BTreeMap::new();
         for name in names {
-            let Some(first) = seen.insert(rust(&name.text), name) else {
-                continue;
-            };
-            let diagnostic = if first.text == name.text {
-                Diagnostic::error(
-                    code,
-                    name.span,
-                    format!("{what} `{}` is declared twice", name.text),
-                )
-                .help("remove one of them, or rename it")
-            } else {
+            let first = seen.insert(names::snake(&name.text), name);
+            if let Some(first) = first.filter(|first| first.text != name.text) {
                 let message = format!(
                     "`{}` and `{}` have the same name in Rust",
                     first.text, name.text
                 );
-                Diagnostic::error(codes::S0108, name.span, message).help("rename one of them")
-            };
-            self.report(
-                diagnostic
+                let diagnostic = Diagnostic::error(codes::S0108, name.span, message)
+                    .help("rename one of them")
                     .label("repeated here")
-                    .also(first.span, "first defined here"),
-            );
+                    .also(first.span, "first defined here");
+                self.rust_collision(keyspace, diagnostic);
+            }
+        }
+    }
+
+    /// A node's own tables always become Rust, but those of an application only on request.
+    pub(super) fn rust_collision(&mut self, keyspace: Option<&str>, diagnostic: Diagnostic) {
+        if keyspace.is_some_and(|keyspace| self.is_application(keyspace)) {
+            self.model.rust_collisions.push(diagnostic);
+        } else {
+            self.report(diagnostic);
         }
     }
 

@@ -338,7 +338,8 @@ impl Checker {
             .into_iter()
             .filter(|name| !taken.contains(&name.text.as_str()))
             .collect();
-        self.distinct(codes::S0103, "the column", &names, names::snake);
+        self.distinct(codes::S0103, "the column", &names);
+        self.distinct_in_rust(Some(keyspace), &names);
 
         let mut checked: Vec<Column> = Vec::new();
         for column in columns {
@@ -537,11 +538,6 @@ impl Checker {
             .iter()
             .find(|other| same_name(&other.keyspace, &other.name));
         let same_id = self.model.tables.iter().find(|other| other.id == table.id);
-        let rust_name = (names::snake(&table.keyspace), names::snake(&table.name));
-        let same_rust = self
-            .rust_names
-            .get(&rust_name)
-            .and_then(|place| self.model.tables.get(*place));
         let full = table.full_name();
         let (code, message, place, remark, hint) = if let Some(retired) = retired {
             let message = format!("the name `{full}` belongs to a retired table");
@@ -574,28 +570,34 @@ impl Checker {
                 "the other table",
                 "give one of them a different `id`",
             )
-        } else if let Some(other) = same_rust {
-            let message = format!(
-                "`{}` and `{full}` have the same name in Rust",
-                other.full_name()
-            );
-            (
-                codes::S0108,
-                message,
-                other.span,
-                "the other table",
-                "rename one of them",
-            )
         } else {
-            self.rust_names.insert(rust_name, self.model.tables.len());
-            self.model.tables.push(table);
-            return;
+            return self.add_table(table);
         };
         self.report(
             Diagnostic::error(code, table.span, message)
                 .also(place, remark)
                 .help(hint),
         );
+    }
+
+    fn add_table(&mut self, table: Table) {
+        let rust_name = (names::snake(&table.keyspace), names::snake(&table.name));
+        let place = *self
+            .rust_names
+            .entry(rust_name)
+            .or_insert(self.model.tables.len());
+        if let Some(other) = self.model.tables.get(place) {
+            let message = format!(
+                "`{}` and `{}` have the same name in Rust",
+                other.full_name(),
+                table.full_name()
+            );
+            let diagnostic = Diagnostic::error(codes::S0108, table.span, message)
+                .also(other.span, "the other table")
+                .help("rename one of them");
+            self.rust_collision(Some(&table.keyspace), diagnostic);
+        }
+        self.model.tables.push(table);
     }
 }
 

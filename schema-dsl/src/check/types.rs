@@ -107,7 +107,11 @@ impl Checker {
             .iter()
             .map(|field| &field.name)
             .collect();
-        self.distinct(codes::S0104, "the field", &names, names::snake);
+        self.distinct(codes::S0104, "the field", &names);
+        self.distinct_in_rust(
+            fields.keyspace.as_ref().map(|name| name.text.as_str()),
+            &names,
+        );
         if names.is_empty() && !fields.block.is_torn {
             let message = format!("`{}` has no fields", fields.name.text);
             self.report(

@@ -25,7 +25,7 @@ pub(super) fn check(checker: &mut Checker, written: &ast::View) {
         }
     }
     let names: Vec<&Name> = columns.iter().map(|column| &column.name).collect();
-    checker.distinct(codes::S0103, "the column", &names, str::to_owned);
+    checker.distinct(codes::S0103, "the column", &names);
     let Checker {
         model, diagnostics, ..
     } = checker;

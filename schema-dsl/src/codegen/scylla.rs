@@ -92,7 +92,10 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
     out.open("pub mod support");
     SUPPORT.lines().for_each(|line| out.line(line));
     out.close();
-    (out.finish(), long_tuples(model))
+    (
+        out.finish(),
+        [long_tuples(model), model.rust_collisions.clone()].concat(),
+    )
 }
 
 /// The name of a keyspace's or table's module, which stands beside ours.

@@ -70,6 +70,21 @@ fn code_for_a_node_refuses_indexes_views_and_masks() {
 }
 
 #[test]
+fn only_generated_code_refuses_names_that_collide_in_rust() {
+    let text = "keyspace k { replication = 1 }\ntype k.u {\n\"aB\" int?\na_b int?\n}\n\
+        table k.\"myTable\" {\npartition \"userId\" int\ncolumn user_id u\n}\ntable k.my_table {\npartition p int\n}";
+    let mut sources = Sources::new();
+    sources.add("a.tables", text);
+    let (model, found) = compile(&sources);
+    assert!(!has_errors(&found), "{}", render(&sources, &found));
+    assert_eq!(model.tables.len(), 2);
+    for generate in [codegen::generate, codegen::scylla::generate] {
+        let text = render(&sources, &generate(&model).1);
+        assert_eq!(text.matches("error[S0108]").count(), 3, "{text}");
+    }
+}
+
+#[test]
 fn a_bad_file_does_not_stop_the_checking_of_a_good_one() {
     let mut sources = Sources::new();
     sources.add("bad.tables", "table a.b {\n    home locl\n");
