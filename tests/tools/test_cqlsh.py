@@ -3,6 +3,7 @@
 import os
 import re
 import subprocess
+import time
 
 import pytest
 from conftest import TIMEOUT
@@ -195,6 +196,10 @@ def test_an_old_cqlshrc_does_not_send_a_script_to_cassandra(cqlsh, save, cassand
 def test_what_testcontainers_waits_for(start, cqlsh, authenticator):
     with start(authenticator=authenticator) as cluster:
         node = cluster.nodes[0]
+        deadline = time.monotonic() + TIMEOUT / 3
+        while "Startup complete" not in node.log():
+            assert time.monotonic() < deadline, node.log()
+            time.sleep(0.01)
         query = "SELECT release_version FROM system.local;"
         cqlsh("-u", "cassandra", "-p", "cassandra", "-e", query, CQLSH_HOST=node.address, CQLSH_PORT=str(node.port))
         lines = node.log().splitlines()

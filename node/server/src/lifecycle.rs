@@ -82,6 +82,16 @@ pub(crate) async fn announce_ready(node: NodeShared) {
     systemd::notify_ready();
 }
 
+/// Logs the line that Testcontainers' modules wait for, with its full stop, once a client can log in.
+pub(crate) async fn log_complete(node: NodeShared) -> std::convert::Infallible {
+    // The first superuser is created in the background.
+    if node.config.load().options.authenticator != node_config::Authenticator::AllowAll {
+        wait_until(&node, |state| state.access.has_roles()).await;
+    }
+    tracing::info!("Startup complete: initialization completed.");
+    std::future::pending().await
+}
+
 /// Waits until the node was decommissioned, and should stop.
 pub(crate) async fn left(node: NodeShared) {
     let mut has_left = node.group0.reports().has_left.subscribe();

@@ -110,6 +110,7 @@ pub(crate) async fn run(
         serving = starting => serving?,
     };
     let node = serving.node.clone();
+    let mut completing = pin!(lifecycle::log_complete(node.clone()));
     let mut membership = pin!(async move {
         announce_ready(node.clone()).await;
         lifecycle::left(node).await;
@@ -118,6 +119,7 @@ pub(crate) async fn run(
         tokio::select! {
             biased;
             () = signals.stop.cancelled() => break,
+            never = &mut completing => match never {},
             () = &mut membership => break,
             () = signals.reload.notified() => drop(serving.node.reload_options(&serving.read_config)),
         }
@@ -215,7 +217,7 @@ async fn start(
     }
     node.phase.publish(Phase::Serving);
     assert!(started.set(admin_api).is_ok(), "a node starts once");
-    log_serving(address);
+    tracing::info!(%address, "Starting listening for CQL clients");
     Ok(Serving {
         read_config,
         shards,
@@ -342,12 +344,6 @@ async fn follow_wall(env: Env) {
             env.clock.follow_wall();
         }
     }
-}
-
-/// Testcontainers' modules for Cassandra and ScyllaDB wait for these three texts, the last with its full stop.
-fn log_serving(address: SocketAddr) {
-    tracing::info!(%address, "Starting listening for CQL clients");
-    tracing::info!("Startup complete: initialization completed.");
 }
 
 /// The first lines of the log: what runs here, on what, and where to ask it; then what is odd about
