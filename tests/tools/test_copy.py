@@ -263,6 +263,15 @@ def test_a_keyspace_is_copied_with_write_times_and_ttls(messina, source, target,
         assert difference in output
 
 
+def test_odd_names_and_nested_types_are_copied(messina, source, target, keyspace):
+    (source_address, old), (target_address, new) = source, target
+    schema = """CREATE TABLE {ks}.t ("true" int PRIMARY KEY, v vector<frozen<list<int>>, 1>);
+        INSERT INTO {ks}.t ("true", v) VALUES (1, [[2]])"""
+    execute(old, schema, keyspace)
+    assert "with no difference" in messina("copy", "--from", source_address, "--to", target_address, "--jobs", "1", keyspace)
+    assert rows(new, f"{keyspace}.t", "v") == ['{"v": [[2]]}']
+
+
 def test_a_copy_survives_timeouts_and_kills(binary, messina, address, session, target, keyspace, tmp_path):
     session.execute(f"CREATE TABLE {keyspace}.a (k int PRIMARY KEY, l list<int>)")
     session.execute(f"CREATE TABLE {keyspace}.b (k int PRIMARY KEY, n counter)")

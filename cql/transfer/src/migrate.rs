@@ -2,6 +2,7 @@
 //!
 //! Writing a row again changes nothing, so progress is saved only now and then, and a run may be killed at any moment.
 
+mod booleans;
 mod compare;
 mod rows;
 mod schema;

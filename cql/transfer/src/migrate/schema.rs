@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use cql_client::{describe_failure, quote_identifier, quote_literal};
+use cql_types::CqlType;
 use scylla::value::{CqlValue, Row};
 
+use super::booleans::with_quoted_names;
 use super::source::Cluster;
 use crate::error::{Error, excerpt, say};
 use crate::request::{Retry, WriteOutcome};
@@ -110,11 +112,48 @@ pub(super) async fn warn_of_masks(from: &Cluster, table: &Table) {
     }
 }
 
+/// Servers differ in whether they tell a driver that a part of a type is frozen. Every part is.
+fn is_same_type(a: &CqlType, b: &CqlType) -> bool {
+    use CqlType::{List, Map, Set, Tuple, Udt, Vector};
+    match (a, b) {
+        (List { element: a, .. }, List { element: b, .. })
+        | (Set { element: a, .. }, Set { element: b, .. }) => is_same_type(a, b),
+        (
+            Map {
+                key: k, value: a, ..
+            },
+            Map {
+                key: l, value: b, ..
+            },
+        ) => is_same_type(k, l) && is_same_type(a, b),
+        (
+            Vector {
+                element: a,
+                dimensions: m,
+            },
+            Vector {
+                element: b,
+                dimensions: n,
+            },
+        ) => m == n && is_same_type(a, b),
+        (Tuple(a), Tuple(b)) => {
+            a.len() == b.len() && a.iter().zip(b.iter()).all(|(a, b)| is_same_type(a, b))
+        }
+        (Udt { def: a, .. }, Udt { def: b, .. }) => {
+            let mut pairs = a.fields.iter().zip(&b.fields);
+            (&a.name, a.fields.len()) == (&b.name, b.fields.len())
+                && pairs.all(|(a, b)| a.0 == b.0 && is_same_type(&a.1, &b.1))
+        }
+        _ => a == b,
+    }
+}
+
 /// Checks that the target's table can hold the source's rows. It may have more columns.
 pub(super) fn check_fit(from: &Table, to: &Table) -> Result<(), Error> {
     let same = |a: &Column, b: &Column| {
-        (&a.name, &a.ty, a.kind, a.is_descending, a.is_multi_cell)
-            == (&b.name, &b.ty, b.kind, b.is_descending, b.is_multi_cell)
+        (&a.name, a.kind, a.is_descending, a.is_multi_cell)
+            == (&b.name, b.kind, b.is_descending, b.is_multi_cell)
+            && is_same_type(&a.ty, &b.ty)
     };
     let mut columns = from
         .columns
@@ -200,7 +239,7 @@ pub(super) async fn copy(
         if statement.contains(MASK) {
             say(&format!("{name}.{object}: {HAS_MASKS}"));
         }
-        let statement = if_not_exists(statement);
+        let statement = with_quoted_names(&if_not_exists(statement));
         let Err(why) = execute(to, &statement).await? else {
             continue;
         };
@@ -369,6 +408,22 @@ mod tests {
             .collect();
         let nodes = [("a".to_owned(), 4), ("b".to_owned(), 2)].into();
         assert_eq!(literal(&fitted(&source, &nodes)), expected);
+    }
+
+    #[rstest]
+    #[case("vector<frozen<list<int>>, 1>", "vector<list<int>, 1>", true)]
+    #[case("vector<frozen<list<int>>, 1>", "vector<frozen<set<int>>, 1>", false)]
+    #[case("vector<frozen<list<int>>, 1>", "vector<frozen<list<int>>, 2>", false)]
+    #[case("map<int, frozen<place>>", "map<text, frozen<place>>", false)]
+    fn types_are_compared_without_what_is_frozen(
+        #[case] a: &str,
+        #[case] b: &str,
+        #[case] is_same: bool,
+    ) {
+        assert_eq!(
+            is_same_type(&crate::fuzz::ty(a), &crate::fuzz::ty(b)),
+            is_same
+        );
     }
 
     #[test]
