@@ -24,6 +24,7 @@ mod ini;
 mod manual;
 mod output;
 mod report;
+mod rows;
 mod scan;
 mod script;
 mod secret;

@@ -5,8 +5,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read as _};
 use std::path::Path;
 
+use cql_transfer::{InlineRows, Lines};
+
 use crate::failure::Failure;
-use crate::scan::code;
+use crate::scan::{code, scan};
 use crate::split::{Splitter, Statement};
 
 /// The protocol's limit for a frame.
@@ -15,7 +17,9 @@ const STATEMENT_BYTES_MAX: usize = 256 << 20;
 pub(crate) struct Script {
     /// `None` for statements that were typed.
     pub(crate) name: Option<String>,
-    lines: Box<dyn BufRead>,
+    /// Whether the rows of `COPY FROM STDIN` follow the statement.
+    pub(crate) has_rows: bool,
+    lines: Lines<Box<dyn BufRead>>,
     line: usize,
     /// `None` at the end.
     splitter: Option<Splitter>,
@@ -28,8 +32,9 @@ pub(crate) type Next = (Statement, Option<String>);
 impl Script {
     fn new(name: Option<String>, lines: Box<dyn BufRead>) -> Self {
         Self {
+            has_rows: name.is_some(),
             name,
-            lines,
+            lines: Lines::new(lines, false),
             line: 0,
             splitter: Some(Splitter::default()),
             ready: VecDeque::new(),
@@ -37,7 +42,10 @@ impl Script {
     }
 
     pub(crate) fn inline(text: &str) -> Self {
-        Self::new(None, Box::new(Cursor::new(text.to_owned())))
+        Self {
+            has_rows: text.lines().any(|line| line.trim_ascii_end() == "\\."),
+            ..Self::new(None, Box::new(Cursor::new(text.to_owned())))
+        }
     }
 
     pub(crate) fn stdin() -> Result<Self, Failure> {
@@ -61,7 +69,11 @@ impl Script {
     fn decoding(name: &str, mut input: impl BufRead + 'static) -> Result<Self, Failure> {
         let start = input.fill_buf().map_err(|error| unreadable(name, error))?;
         if !matches!(start, [0xfe | 0xff | 0, ..] | [_, 0, ..]) {
-            return Ok(Self::new(Some(name.to_owned()), Box::new(input)));
+            let ends_at_cr = ends_lines_with_cr(&String::from_utf8_lossy(start));
+            return Ok(Self {
+                lines: Lines::new(Box::new(input), ends_at_cr),
+                ..Self::new(Some(name.to_owned()), Box::new(io::empty()))
+            });
         }
         let mut bytes = Vec::new();
         let read = input
@@ -87,15 +99,11 @@ impl Script {
     /// `held` bytes of the same statement have been read before.
     fn read_line(&mut self, held: usize) -> Result<Option<String>, Failure> {
         let room = STATEMENT_BYTES_MAX.saturating_sub(held);
-        let mut bytes = Vec::new();
-        let read = self
-            .lines
-            .by_ref()
-            .take(room as u64)
-            .read_until(b'\n', &mut bytes);
+        let read = self.lines.read(room);
         self.line += 1;
-        match read.map_err(|error| self.unreadable(error))? {
-            length if length == room => {
+        let bytes = read.map_err(|error| self.unreadable(error))?;
+        match bytes.len() {
+            length if length >= room => {
                 let why = format!(
                     "the statement at line {} exceeds 256 MiB; a semicolon or quote may be missing",
                     self.line
@@ -121,7 +129,7 @@ impl Script {
             };
             let line = line
                 .strip_suffix("\r\n")
-                .or(line.strip_suffix('\n'))
+                .or(line.strip_suffix(['\n', '\r']))
                 .unwrap_or(&line);
             // Files that were joined have a byte order mark each.
             self.ready
@@ -142,20 +150,42 @@ impl Script {
         (statement, (!may_run).then_some(problem))
     }
 
-    /// The lines up to `\.`, which follow `COPY FROM STDIN` in a file or a pipe.
-    pub(crate) fn rows(&mut self) -> Result<String, Failure> {
-        let mut rows = String::new();
-        while let Some(line) = self.read_line(rows.len())? {
-            if let Some(splitter) = &mut self.splitter {
-                splitter.skip_line();
-            }
-            if line.trim_ascii_end() == "\\." {
-                break;
-            }
-            rows.push_str(&line);
+    /// The rows that follow a `COPY FROM STDIN`.
+    pub(crate) fn rows(&mut self, statement: &str) -> Result<InlineRows, Failure> {
+        let read = InlineRows::read(statement, &mut self.lines);
+        if !read.as_ref().is_ok_and(|rows| !rows.is_unclosed) {
+            self.end();
+        }
+        let rows = read.map_err(|error| self.unreadable(error))?;
+        self.line += rows.lines;
+        if let Some(splitter) = &mut self.splitter {
+            (0..rows.lines).for_each(|_| splitter.skip_line());
         }
         Ok(rows)
     }
+
+    /// What is left may be rows, so none of it runs.
+    fn end(&mut self) {
+        self.splitter = None;
+        self.ready.clear();
+    }
+}
+
+/// Whether the first line end outside of strings is a CR alone. In other scripts such a CR is text.
+fn ends_lines_with_cr(start: &str) -> bool {
+    let mut end = 0;
+    let starts = scan(start, 0)
+        .map(|token| token.range())
+        .chain(std::iter::once(start.len()..start.len()));
+    let mut gaps = starts.map(|range| {
+        (
+            &start[std::mem::replace(&mut end, range.end)..range.start],
+            range.start,
+        )
+    });
+    // The LF of a CRLF may not have been read yet.
+    gaps.find(|(gap, _)| gap.contains(['\r', '\n']))
+        .is_some_and(|(gap, next)| !gap.contains('\n') && next < start.len())
 }
 
 fn unreadable(name: &str, why: impl std::fmt::Display) -> Failure {

@@ -1,11 +1,9 @@
 //! Runs scripts, and the commands in them.
 
-use std::io::{Cursor, Read};
 use std::ops::Range;
 use std::path::Path;
 
 use cql_client::{Options, escape_controls, level_name};
-use rustyline::error::ReadlineError;
 use scylla::statement::{Consistency, SerialConsistency};
 
 use crate::commands::{self, Command, Paging};
@@ -16,7 +14,6 @@ use crate::dialect::CQLSH_VERSION;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::report::Report;
-use crate::scan::code;
 use crate::script::Script;
 use crate::split::Statement;
 use crate::statement::{self, PAGE_ROWS, Settings};
@@ -46,28 +43,6 @@ pub(crate) struct Shell {
 fn set<T: Copy>(setting: &mut T, value: Option<T>) -> T {
     *setting = value.unwrap_or(*setting);
     *setting
-}
-
-/// The rows of `COPY FROM STDIN` at the prompt. Were `COPY` to read them itself, it would go on taking keys after Ctrl-C.
-fn typed_rows() -> Result<String, Failure> {
-    terminal::note("Enter rows, and end with \\. on a line of its own.");
-    let broken = |error| Failure::statement(format!("cannot read the rows: {error}"));
-    let mut editor = rustyline::DefaultEditor::new().map_err(broken)?;
-    let mut rows = String::new();
-    loop {
-        // A paste arrives as one entry.
-        let entry = match editor.readline("[copy] ") {
-            Err(ReadlineError::Eof) => return Ok(rows),
-            Err(ReadlineError::Interrupted) => return Err(Failure::Interrupted),
-            entry => entry.map_err(broken)?,
-        };
-        for line in entry.split('\n') {
-            if line.trim_ascii_end() == "\\." {
-                return Ok(rows);
-            }
-            rows.extend([line, "\n"]);
-        }
-    }
 }
 
 impl Shell {
@@ -380,18 +355,9 @@ impl Shell {
     }
 
     fn copy(&mut self, text: &str, script: &mut Script) -> Result<(), Failure> {
-        let mut words = code(text).zip(code(text).skip(1));
-        // Also the rows of a mistyped COPY must not be run as statements.
-        let rows = if script.name.is_some()
-            && words.any(|(from, stdin)| from.is("FROM") && stdin.is("STDIN"))
-        {
-            Some(script.rows()?)
-        } else if self.settings.is_interactive && cql_transfer::reads_stdin(text) {
-            Some(typed_rows()?)
-        } else {
-            None
-        };
-        let input = rows.map(|rows| -> Box<dyn Read + Send> { Box::new(Cursor::new(rows)) });
+        let rows = crate::rows::read(text, script, self.settings.is_interactive)?;
+        let is_unclosed = rows.as_ref().is_some_and(|rows| rows.is_unclosed);
+        let input = rows.map(|rows| rows.rows);
         let keyspace = self.connection.keyspace();
         let Connection {
             environment,
@@ -414,6 +380,10 @@ impl Shell {
             .map_err(|error| Failure::statement(error.to_string()))?;
         status::count_as_cqlsh(text, &summary, &mut self.output)?;
         terminal::note(&summary.to_string());
-        Ok(())
+        if is_unclosed {
+            Err(Failure::Reported)
+        } else {
+            Ok(())
+        }
     }
 }

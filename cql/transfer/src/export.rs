@@ -5,6 +5,7 @@ mod output;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use cql_client::{Environment, offload};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -17,6 +18,7 @@ use tokio::sync::Semaphore;
 use crate::error::Error;
 use crate::options::Options;
 use crate::progress::Progress;
+use crate::rate_file::RateFile;
 use crate::request::{RING, Retry, Scan, binds_tokens, each_row, prepare, split};
 use crate::statement::Statement;
 use crate::summary::Summary;
@@ -33,6 +35,8 @@ struct Writer {
     output: Mutex<Output>,
     threads: Semaphore,
     rows: AtomicU64,
+    started: Duration,
+    rates: Mutex<RateFile>,
 }
 
 impl Writer {
@@ -41,16 +45,39 @@ impl Writer {
         let this = Arc::clone(self);
         let work = offload(self.environment, move || {
             let mut text = String::with_capacity(page.rows_bytes_size() * 2);
+            let mut ends = Vec::with_capacity(page.rows_num());
             each_row(&page, |row| {
                 this.encoder.row(row, &mut text);
+                ends.push(text.len());
                 Ok(())
             })?;
-            this.output.lock().write(&text)?;
-            this.rows
-                .fetch_add(page.rows_num() as u64, Ordering::Relaxed);
+            this.output.lock().write_rows(&text, &ends)?;
+            let count = ends.len() as u64;
+            let rows = this.rows.fetch_add(count, Ordering::Relaxed) + count;
+            this.rates
+                .lock()
+                .report(this.environment.monotonic() - this.started, rows);
             Ok(())
         });
         work.await?
+    }
+
+    fn finish(&self, result: Result<(), Error>, mut notes: Vec<String>) -> Result<Summary, Error> {
+        let mut output = self.output.lock();
+        // A reader such as `head` has all that it wants.
+        if !output.is_closed() {
+            result?;
+            notes.extend(output.finish()?);
+        }
+        let rows = self.rows.load(Ordering::Relaxed);
+        let elapsed = self.environment.monotonic() - self.started;
+        notes.extend(self.rates.lock().finish(elapsed, rows));
+        Ok(Summary {
+            is_import: false,
+            rows,
+            elapsed,
+            notes,
+        })
     }
 }
 
@@ -90,12 +117,13 @@ pub(crate) async fn run(
         return Err("BEGINTOKEN and ENDTOKEN need a table with Murmur3 tokens".into());
     }
 
-    let mut output = Output::create(statement.file.as_deref())?;
+    let mut output = Output::create(statement.file.as_deref(), &options)?;
     let progress = if output.is_terminal() {
         Progress::hidden()
     } else {
         let ranges = (options.requests * RANGES_PER_REQUEST) as u64;
         Progress::new(&table.quoted(), ranged.as_ref().map(|_| ranges))
+            .every(options.report_interval)
     };
     let encoder = Encoder::new(columns, &options);
     output.write(&encoder.header())?;
@@ -105,6 +133,8 @@ pub(crate) async fn run(
         output: Mutex::new(output),
         threads: Semaphore::new(options.threads),
         rows: AtomicU64::new(0),
+        started,
+        rates: Mutex::new(RateFile::create(&options)?),
     });
     let retry = Retry(options.attempts);
     let scans = match &ranged {
@@ -130,18 +160,7 @@ pub(crate) async fn run(
         .buffer_unordered(options.requests)
         .try_collect::<()>()
         .await;
-    let mut output = writer.output.lock();
-    // A reader such as `head` has all that it wants.
-    if !output.is_closed() {
-        result?;
-        output.finish()?;
-    }
-    Ok(Summary {
-        is_import: false,
-        rows: writer.rows.load(Ordering::Relaxed),
-        elapsed: environment.monotonic() - started,
-        notes: options.notes,
-    })
+    writer.finish(result, options.notes)
 }
 
 async fn export(

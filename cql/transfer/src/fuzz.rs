@@ -41,6 +41,10 @@ pub fn copy(bytes: &[u8]) {
     }
     let table = table("id int, day date, name text, price double");
     let _ = crate::import::dry_run(&table, "COPY t FROM STDIN", bytes);
+    // The first line may be a statement, whose options then apply to the others.
+    let (statement, rows) = text.split_once('\n').unwrap_or(("", &text));
+    let _ = crate::import::dry_run(&table, statement, rows.as_bytes());
+    let _ = crate::InlineRows::read(statement, &mut crate::Lines::new(rows.as_bytes(), true));
 }
 
 /// The type of a name, which may use the user type `place`.

@@ -5,14 +5,19 @@
 mod convert;
 mod detect;
 mod files;
+mod header;
 mod input;
 mod layout;
 mod reader;
 mod readings;
-mod records;
+pub(crate) mod records;
 mod rejects;
 mod send;
+mod stdin;
+mod target;
 
+#[cfg(test)]
+mod round_trip_tests;
 #[cfg(test)]
 mod tests;
 
@@ -31,14 +36,15 @@ use scylla::statement::Consistency;
 use crate::error::{Error, counted, printable};
 use crate::options::Options;
 use crate::progress::Progress;
+use crate::rate_file::RateFile;
 use crate::statement::{Statement, path};
 use crate::summary::Summary;
 use crate::table::Table;
 use convert::{Converted, batches, convert};
-use detect::Target;
 use files::{Files, Message};
 use rejects::Rejects;
 use send::Sender;
+use target::Target;
 
 /// How many keys are remembered to find rows that replace others. Their table has 36 MiB.
 const KEYS_MAX: usize = 3_500_000;
@@ -49,6 +55,7 @@ type Batch = (Arc<Converted>, i64, Vec<usize>);
 /// What has become of the rows so far.
 struct Tally {
     rejects: Rejects,
+    rates: RateFile,
     written: u64,
     admitted: u64,
     parse_errors: u64,
@@ -88,16 +95,17 @@ pub(crate) async fn run(
     let started = environment.monotonic();
     let target = Arc::new(Target::new(table, &statement.columns, options)?);
     let options = &target.options;
-    let files = Files::new(statement.file.as_deref(), input)?;
+    let files = Files::new(statement, input)?;
     let default_file = format!("import_{}_{}.err", table.keyspace, table.name).replace('/', "_");
     let import = Import {
         target: Arc::clone(&target),
         sender: Sender::new(session, consistency, &target).await?,
-        progress: Progress::new(&table.quoted(), files.bytes()),
+        progress: Progress::new(&table.quoted(), files.bytes()).every(options.report_interval),
         environment,
         started,
         tally: Mutex::new(Tally {
             rejects: Rejects::new(path(options.error_file.as_ref().unwrap_or(&default_file))),
+            rates: RateFile::create(options)?,
             written: 0,
             admitted: 0,
             parse_errors: 0,
@@ -179,6 +187,10 @@ impl Import<'_> {
         let mut tally = self.tally.lock();
         tally.written += (rows.len() - failed.len()) as u64;
         tally.insert_errors += failed.len() as u64;
+        let written = tally.written;
+        tally
+            .rates
+            .report(self.environment.monotonic() - self.started, written);
         for (row, why) in failed
             .iter()
             .filter_map(|(at, why)| Some((converted.rows.get(*at)?, why)))
@@ -226,10 +238,14 @@ impl Import<'_> {
                 "Stopped after {place}, and read no later row: {why}"
             )),
         }));
+        let elapsed = self.environment.monotonic() - self.started;
+        tally
+            .notes
+            .extend(tally.rates.finish(elapsed, tally.written));
         let summary = Summary {
             is_import: true,
             rows: tally.written,
-            elapsed: self.environment.monotonic() - self.started,
+            elapsed,
             notes: tally.notes,
         };
         match problems.join("\n") {
@@ -315,6 +331,7 @@ pub(crate) fn dry_run(
         "file",
         Box::new(std::io::Cursor::new(file.to_vec())),
         &target,
+        reader::Limits::new(&target.options),
     )?;
     let mut outcomes = Vec::new();
     while let Some(chunk) = reader.chunk()? {

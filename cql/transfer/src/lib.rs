@@ -3,13 +3,18 @@
 //! Values stay the bytes of the native protocol from end to end; [`value`] turns them into text and back.
 //! Everything needs a Tokio runtime with timers. Dropping a future stops its transfer.
 
+mod charset;
+mod compress;
 mod error;
 mod export;
+mod extension;
 pub mod fuzz;
 mod import;
+mod inline;
 mod migrate;
 mod options;
 mod progress;
+mod rate_file;
 mod request;
 mod statement;
 mod summary;
@@ -23,6 +28,7 @@ use scylla::client::session::Session;
 use scylla::statement::Consistency;
 
 pub use error::Error;
+pub use inline::{InlineRows, Lines};
 pub use migrate::{command, main};
 use options::Options;
 use statement::Statement;

@@ -3,29 +3,29 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use cql_types::{CqlType, parse_scalar};
-use encoding_rs::Encoding;
-use jiff::Timestamp;
-use jiff::fmt::strtime::BrokenDownTime;
-
+use crate::charset::Charset;
 use crate::error::{Error, excerpt};
+use crate::extension::{self, Compression};
 use crate::statement::Statement;
+use crate::value::date_format::DateFormat;
 use crate::value::style::{DateOrder, DecimalSeparator, Epoch, Style};
+use crate::value::zone::Zone;
 
 const BOTH: &str = "FORMAT HEADER DELIMITER QUOTE ESCAPE NULL ENCODING DATETIMEFORMAT DECIMALSEP THOUSANDSSEP \
-    BOOLSTYLE ESCAPEFORMULAS NUMPROCESSES MAXREQUESTS MAXATTEMPTS REQUESTTIMEOUT";
+    BOOLSTYLE ESCAPEFORMULAS NUMPROCESSES MAXREQUESTS MAXATTEMPTS REQUESTTIMEOUT RATEFILE REPORTFREQUENCY";
 const IMPORT: &str = "DATEORDER TIMEZONE EPOCHUNIT TRIM KEEPCR SHORTROWS SKIPROWS SKIPCOLS MAXROWS TTL ERRFILE MAXPARSEERRORS \
     MAXINSERTERRORS MAXBATCHSIZE CHUNKSIZE INGESTRATE";
-const EXPORT: &str = "PAGESIZE PAGETIMEOUT BEGINTOKEN ENDTOKEN";
-/// They tune cqlsh's processes, or round numbers. Scripts that have them still run, with a note.
-const WITHOUT_EFFECT: &str = "MINBATCHSIZE REPORTFREQUENCY PREPAREDSTATEMENTS MAXINFLIGHTMESSAGES \
-    MAXBACKOFFATTEMPTS MAXPENDINGCHUNKS CHILDTIMEOUT FLOATPRECISION DOUBLEPRECISION";
-/// A script that has them would miss a file, or options.
-const UNSUPPORTED: &str = "CONFIGFILE RATEFILE MAXOUTPUTSIZE";
+const EXPORT: &str =
+    "PAGESIZE PAGETIMEOUT BEGINTOKEN ENDTOKEN MAXOUTPUTSIZE FLOATPRECISION DOUBLEPRECISION";
+/// They tune cqlsh's processes. Scripts that have them still run, with a note.
+const WITHOUT_EFFECT: &str = "MINBATCHSIZE PREPAREDSTATEMENTS MAXINFLIGHTMESSAGES MAXBACKOFFATTEMPTS MAXPENDINGCHUNKS CHILDTIMEOUT";
+/// A script that has it would miss options.
+const UNSUPPORTED: &str = "CONFIGFILE";
 /// What only CSV has.
 const CSV: &str = "HEADER DELIMITER QUOTE ESCAPE NULL TRIM KEEPCR SHORTROWS ESCAPEFORMULAS";
 /// What only an import can apply to JSON, to the inside of its strings.
-const SPELLING: &str = "DATETIMEFORMAT DECIMALSEP THOUSANDSSEP BOOLSTYLE";
+const SPELLING: &str =
+    "DATETIMEFORMAT DECIMALSEP THOUSANDSSEP BOOLSTYLE FLOATPRECISION DOUBLEPRECISION";
 
 pub(crate) fn names(is_import: bool) -> impl Iterator<Item = &'static str> {
     (BOTH.split(' ')).chain(if is_import { IMPORT } else { EXPORT }.split(' '))
@@ -44,11 +44,13 @@ pub(crate) enum Format {
 pub(crate) struct Options {
     pub(crate) format: Option<Format>,
     pub(crate) header: Option<bool>,
-    pub(crate) delimiter: Option<u8>,
+    pub(crate) delimiter: Option<char>,
     pub(crate) quote: u8,
     pub(crate) escape: Option<u8>,
     pub(crate) null: Option<String>,
-    pub(crate) encoding: Option<&'static Encoding>,
+    pub(crate) encoding: Option<Charset>,
+    /// Of an export; an import goes by the first bytes.
+    pub(crate) compression: Option<Compression>,
     pub(crate) style: Style,
     pub(crate) escape_formulas: bool,
     pub(crate) keep_cr: bool,
@@ -68,6 +70,10 @@ pub(crate) struct Options {
     pub(crate) page_rows: i32,
     pub(crate) begin_token: Option<i64>,
     pub(crate) end_token: Option<i64>,
+    /// `MAXOUTPUTSIZE`.
+    pub(crate) file_rows: Option<u64>,
+    pub(crate) rate_file: Option<String>,
+    pub(crate) report_interval: Option<Duration>,
     pub(crate) threads: usize,
     pub(crate) requests: usize,
     pub(crate) attempts: u32,
@@ -101,22 +107,22 @@ impl Options {
             } else if has(UNSUPPORTED, name) {
                 return Err(format!("{name} is not supported; leave it out").into());
             } else if names(!is_import).any(|known| known == name) {
+                // cqlsh accepts them, so scripts have one list of options for both directions.
                 let other = if is_import { "TO" } else { "FROM" };
-                return Err(format!("{name} is an option of COPY {other} only").into());
+                (options.notes).push(format!(
+                    "{name} has no effect: it is an option of COPY {other} only"
+                ));
             } else {
                 let hint = cql_suggest::did_you_mean(name, names(is_import))
                     .map_or_else(String::new, |known| format!("; did you mean {known}?"));
                 return Err(format!("COPY has no option {name}{hint}").into());
             }
         }
-        let file = statement.file.as_deref().unwrap_or("").to_lowercase();
-        match file.rsplit_once('.') {
-            Some((_, "jsonl" | "ndjson" | "json")) => {
-                _ = options.format.get_or_insert(Format::JsonLines)
-            }
-            Some((_, "tsv")) if !is_import => _ = options.delimiter.get_or_insert(b'\t'),
-            _ => {}
+        if let Some(file) = &statement.file {
+            options.follow_name(file, is_import)?;
         }
+        options.style.is_cqlsh = options.format == Some(Format::Cqlsh);
+        options.style.null.clone_from(&options.null);
         let mut given = statement.options.iter().map(|(name, _)| name);
         if options.format == Some(Format::JsonLines) {
             let unused = given.filter(|name| has(CSV, name) || !is_import && has(SPELLING, name));
@@ -129,9 +135,36 @@ impl Options {
         Ok(options)
     }
 
+    /// What the extensions of the files settle, unless an option has.
+    fn follow_name(&mut self, file: &str, is_import: bool) -> Result<(), Error> {
+        let is_json = |name: &str| {
+            ["jsonl", "ndjson", "json"].contains(&extension::split(name.trim()).0.as_str())
+        };
+        if is_import {
+            // Otherwise each file shows its format by its first line.
+            if file.split(',').all(is_json) {
+                self.format.get_or_insert(Format::JsonLines);
+            }
+            return Ok(());
+        }
+        let (extension, compression) = extension::split(file);
+        extension::check(&extension, self.format.is_some())?;
+        self.compression = compression;
+        if self.format.is_none() && is_json(file) {
+            self.format = Some(Format::JsonLines);
+            let note =
+                "wrote JSON Lines, one object on each line; `jq -s .` makes an array of them";
+            self.notes
+                .extend((extension == "json").then(|| note.to_owned()));
+        } else if extension == "tsv" {
+            self.delimiter.get_or_insert('\t');
+        }
+        Ok(())
+    }
+
     fn check(&mut self, is_import: bool) -> Result<(), Error> {
-        let delimiter = self.delimiter.unwrap_or(b',');
-        if delimiter == self.quote || Some(delimiter) == self.escape {
+        let (delimiter, quote) = (self.delimiter.unwrap_or(','), char::from(self.quote));
+        if delimiter == quote || Some(delimiter) == self.escape.map(char::from) {
             return Err("DELIMITER must differ from QUOTE and ESCAPE".into());
         }
         match (self.style.decimal, self.style.thousands) {
@@ -152,19 +185,12 @@ impl Options {
         if is_import {
             return Ok(());
         }
-        let breaks_rows = |byte| [delimiter, self.quote, b'\n', b'\r'].contains(&byte);
-        if self
-            .null
-            .as_ref()
-            .is_some_and(|null| null.bytes().any(breaks_rows))
-        {
+        let null = self.null.as_deref().unwrap_or("");
+        if null.contains([delimiter, quote, '\n', '\r']) {
             return Err("NULL must not contain the delimiter, the quote or a line break".into());
         }
-        if self
-            .encoding
-            .is_some_and(|encoding| encoding != encoding_rs::UTF_8)
-        {
-            return Err("COPY TO writes only UTF-8; convert the file with iconv".into());
+        if null.trim() == "\\." {
+            return Err("NULL must not be \\., which ends the rows of STDIN".into());
         }
         if self.format == Some(Format::Cqlsh) {
             return Err(
@@ -176,7 +202,7 @@ impl Options {
 
     /// The error says what the option takes.
     fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
-        let limit = || Ok::<_, String>(u64::try_from(number(value, -1..=i64::MAX)?).ok());
+        let limit = || Ok::<_, String>(u64::try_from(number(value, i64::MIN..=i64::MAX)?).ok());
         match name {
             "FORMAT" => {
                 let formats = [
@@ -191,19 +217,13 @@ impl Options {
             "TRIM" => self.trim = Some(boolean(value)?),
             "KEEPCR" => self.keep_cr = boolean(value)?,
             "SHORTROWS" => self.short_rows = boolean(value)?,
-            "DELIMITER" => self.delimiter = Some(mark(value)?),
+            "DELIMITER" => self.delimiter = Some(delimiter(value)?),
             "QUOTE" => self.quote = mark(value)?,
             "ESCAPE" => self.escape = Some(mark(value)?),
             "NULL" => self.null = Some(value.to_owned()),
             "ENCODING" => {
-                let labels = [
-                    value.to_owned(),
-                    value.replace('-', ""),
-                    value.replace("-sig", ""),
-                ];
-                let find = |label: &String| Encoding::for_label_no_replacement(label.as_bytes());
-                let encoding = labels.iter().find_map(find);
-                self.encoding = Some(encoding.ok_or("a name such as 'utf-8' or 'windows-1252'")?);
+                let charset = Charset::named(value);
+                self.encoding = Some(charset.ok_or("a name such as 'utf-8' or 'windows-1252'")?);
             }
             "SKIPROWS" => self.skip_rows = number(value, 0..=u64::MAX)?,
             "SKIPCOLS" => {
@@ -215,20 +235,31 @@ impl Options {
             }
             "MAXROWS" => self.max_rows = limit()?,
             "TTL" => self.ttl = u64::try_from(number(value, -1..=630_720_000)?).ok(),
-            "ERRFILE" => self.error_file = Some(value.to_owned()),
+            "ERRFILE" => self.error_file = (!value.is_empty()).then(|| value.to_owned()),
+            "RATEFILE" => self.rate_file = (!value.is_empty()).then(|| value.to_owned()),
+            "REPORTFREQUENCY" => {
+                self.report_interval =
+                    Some(Duration::from_secs_f64(number(value, 0.0..=86_400.0)?));
+            }
+            "MAXOUTPUTSIZE" => self.file_rows = limit()?.filter(|rows| *rows > 0),
             "MAXPARSEERRORS" => self.max_parse_errors = limit()?,
             "MAXINSERTERRORS" => self.max_insert_errors = limit()?,
             "MAXBATCHSIZE" => self.batch_rows = number(value, 1..=10_000)?,
             "CHUNKSIZE" => self.chunk_rows = number(value, 1..=1_000_000)?,
             "INGESTRATE" => self.rate = Some(number(value, 1..=1_000_000_000)?),
             "PAGESIZE" => self.page_rows = number(value, 1..=1_000_000)?,
+            "BEGINTOKEN" | "ENDTOKEN" if value.is_empty() => {}
             "BEGINTOKEN" => self.begin_token = Some(number(value, i64::MIN..=i64::MAX)?),
             "ENDTOKEN" => self.end_token = Some(number(value, i64::MIN..=i64::MAX)?),
             "NUMPROCESSES" => self.threads = number(value, 1..=256)?,
             "MAXREQUESTS" => self.requests = number(value, 1..=1_024)?,
             "MAXATTEMPTS" => self.attempts = number(value, 1..=1_000)?,
             "REQUESTTIMEOUT" | "PAGETIMEOUT" => {
-                self.timeout = Some(Duration::from_secs(number(value, 1..=86_400)?));
+                let timeout = Duration::from_secs(number(value, 1..=86_400)?);
+                self.timeout = self
+                    .timeout
+                    .filter(|_| name != "PAGETIMEOUT")
+                    .or(Some(timeout));
             }
             _ => set_style(&mut self.style, name, value)?,
         }
@@ -239,13 +270,16 @@ impl Options {
 fn set_style(style: &mut Style, name: &str, value: &str) -> Result<(), String> {
     match name {
         "DATETIMEFORMAT" => {
-            // A timestamp has milliseconds, and cqlsh prints no more.
-            let format = value.replace("%f", "%3f");
-            let example = BrokenDownTime::from(Timestamp::UNIX_EPOCH).to_string(&format);
-            if example.is_err() || !format.contains('%') {
-                return Err("a format of strftime, such as '%d.%m.%Y %H:%M'".to_owned());
-            }
-            style.format = Some(format);
+            let format = DateFormat::new(value);
+            style.format = Some(format.ok_or("a format of strftime, such as '%d.%m.%Y %H:%M'")?);
+        }
+        "FLOATPRECISION" | "DOUBLEPRECISION" => {
+            let [float, double] = &mut style.precisions;
+            *(if name == "FLOATPRECISION" {
+                float
+            } else {
+                double
+            }) = Some(number(value, 0..=100)?);
         }
         "DATEORDER" => {
             let orders = [
@@ -257,9 +291,8 @@ fn set_style(style: &mut Style, name: &str, value: &str) -> Result<(), String> {
             style.order_is_given = true;
         }
         "TIMEZONE" => {
-            parse_scalar(&CqlType::Timestamp, &format!("2000-01-01 00:00 {value}"))
-                .map_err(|_| "a zone such as 'Europe/Rome' or '+01:00'")?;
-            style.zone = Some(value.to_owned());
+            style.zone =
+                Some(Zone::parse(value).ok_or("a zone such as 'Europe/Rome' or '+01:00'")?);
         }
         "EPOCHUNIT" => {
             let units = [
@@ -284,9 +317,12 @@ fn set_style(style: &mut Style, name: &str, value: &str) -> Result<(), String> {
                 return Err("one character that is no part of a number".to_owned());
             }
             style.thousands = value.chars().next();
+            style.is_ungrouped = value.is_empty();
         }
         "BOOLSTYLE" => match value.split(',').map(str::trim).collect::<Vec<_>>()[..] {
-            [yes, no] if !yes.eq_ignore_ascii_case(no) && !yes.is_empty() && !no.is_empty() => {
+            [yes, no]
+                if yes.to_lowercase() != no.to_lowercase() && !yes.is_empty() && !no.is_empty() =>
+            {
                 style.booleans = Some([yes.to_owned(), no.to_owned()]);
             }
             _ => return Err("two different words, such as 'yes,no'".to_owned()),
@@ -318,7 +354,16 @@ where
     number.ok_or_else(|| format!("a number from {} to {}", range.start(), range.end()))
 }
 
-fn mark(value: &str) -> Result<u8, String> {
+pub(crate) fn delimiter(value: &str) -> Result<char, String> {
+    match value.parse::<char>() {
+        Ok(c) if !c.is_ascii() => Ok(c),
+        _ => mark(value)
+            .map(char::from)
+            .map_err(|takes| takes.replace("ASCII ", "")),
+    }
+}
+
+pub(crate) fn mark(value: &str) -> Result<u8, String> {
     match value.as_bytes() {
         b"\\t" => Ok(b'\t'),
         b"\\\\" => Ok(b'\\'),
@@ -341,8 +386,12 @@ mod tests {
     #[case("FROM 'f' WITH headr = true", "did you mean HEADER?")]
     #[case("FROM 'f' WITH header = 1", "HEADER takes 'true' or 'false', not '1'")]
     #[case("FROM 'f' WITH ttl = 1 AND TTL = 2", "TTL is given twice")]
-    #[case("FROM 'f' WITH pagesize = 1", "COPY TO only")]
-    #[case("TO 'f' WITH maxoutputsize = 1", "not supported")]
+    #[case("TO 'f.XLSX'", "does not write .xlsx")]
+    #[case("TO 'f.tar.gz'", "does not write .tar")]
+    #[case("TO 'f.csv.bz2' WITH format = 'csv'", "does not write .bz2")]
+    #[case("TO 'f' WITH null = '\\.'", "ends the rows")]
+    #[case("FROM 'f' WITH timezone = 'BST'", "TIMEZONE takes a zone")]
+    #[case("FROM 'f' WITH reportfrequency = nan", "takes a number")]
     #[case("TO 'f' WITH null = 'a,b'", "must not contain the delimiter")]
     #[case("FROM 'f' WITH timezone = 'Mars'", "TIMEZONE takes a zone")]
     #[case("FROM 'f' WITH decimalsep = ',' AND thousandssep = ','", "must differ")]
@@ -353,9 +402,11 @@ mod tests {
 
     #[test]
     fn options_without_effect_are_noted() {
-        let options = parse("TO 'f.jsonl' WITH header = true AND floatprecision = 3").unwrap();
+        let options =
+            parse("TO 'f.jsonl' WITH header = true AND childtimeout = 3 AND ttl = 1").unwrap();
         let notes = [
-            "FLOATPRECISION has no effect here",
+            "CHILDTIMEOUT has no effect here",
+            "TTL has no effect: it is an option of COPY FROM only",
             "HEADER has no effect on JSON Lines",
         ];
         assert_eq!(options.notes, notes);
@@ -364,7 +415,7 @@ mod tests {
     #[test]
     fn every_listed_option_checks_its_value() {
         for name in names(true).chain(names(false)) {
-            let takes_any_text = ["NULL", "SKIPCOLS", "ERRFILE"].contains(&name);
+            let takes_any_text = ["NULL", "SKIPCOLS", "ERRFILE", "RATEFILE"].contains(&name);
             assert_eq!(
                 Options::default().set(name, "what").is_ok(),
                 takes_any_text,

@@ -1,6 +1,8 @@
 //! The progress bar, drawn only if standard error is a terminal.
 
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 
 use crate::error::printable;
 use crate::request::TokenRange;
@@ -26,6 +28,18 @@ impl Progress {
             .with_prefix(printable(label))
             .with_finish(ProgressFinish::AndClear);
         Self(bar)
+    }
+
+    /// `REPORTFREQUENCY`. The bar is drawn at least once a second.
+    pub(crate) fn every(self, interval: Option<Duration>) -> Self {
+        if let Some(interval) = interval {
+            let hertz = (1..=20)
+                .rev()
+                .find(|hertz| interval * u32::from(*hertz) <= Duration::from_secs(1));
+            self.0
+                .set_draw_target(ProgressDrawTarget::stderr_with_hz(hertz.unwrap_or(1_u8)));
+        }
+        self
     }
 
     pub(crate) fn hidden() -> Self {

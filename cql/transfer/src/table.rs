@@ -131,6 +131,44 @@ impl Table {
     }
 }
 
+fn simple_chars(name: &str) -> impl Iterator<Item = char> {
+    name.chars()
+        .filter(|c| c.is_alphanumeric())
+        .flat_map(char::to_lowercase)
+}
+
+/// A name without its case, spaces and punctuation.
+pub(crate) fn simplified(name: &str) -> String {
+    simple_chars(name).collect()
+}
+
+/// The [`simplified`] names of columns, to find values that a header could have.
+pub(crate) struct Names {
+    all: Vec<String>,
+    /// In bytes.
+    longest: usize,
+}
+
+impl Names {
+    pub(crate) fn new(columns: &[Column]) -> Self {
+        let all: Vec<String> = columns
+            .iter()
+            .map(|column| simplified(&column.name))
+            .collect();
+        let longest = all.iter().map(String::len).max().unwrap_or(0);
+        Self { all, longest }
+    }
+
+    /// It runs for every text of an export, so it allocates only for text that begins like a name.
+    pub(crate) fn resemble(&self, text: &str) -> bool {
+        let is_first = |first| self.all.iter().any(|name| name.starts_with(first));
+        simple_chars(text).next().is_some_and(is_first)
+            && self
+                .all
+                .contains(&simple_chars(text).take(self.longest + 1).collect())
+    }
+}
+
 /// A list for a statement or a message.
 pub(crate) fn joined<T>(
     items: impl IntoIterator<Item = T>,

@@ -1,13 +1,15 @@
 //! Values of any CQL type, as the bytes of the native protocol, to text and JSON and back.
 
 pub(crate) mod date;
+pub(crate) mod date_format;
 pub(crate) mod number;
 pub(crate) mod read;
 pub(crate) mod style;
 pub(crate) mod write;
+pub(crate) mod zone;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
 //! Rows as lines of CSV or JSON, such that an import without options reads them back exactly.
 
 use crate::options::{Format, Options};
-use crate::table::Column;
+use crate::table::{Column, Names};
 use crate::value::number::is_number;
+use crate::value::read::is_text;
 use crate::value::write;
 
 /// Whether a spreadsheet would run the cell, or would once the apostrophes before it are gone.
@@ -14,6 +15,7 @@ pub(crate) fn is_formula(text: &str) -> bool {
 
 pub(crate) struct Encoder {
     columns: Vec<Column>,
+    names: Names,
     options: Options,
     /// For each column: `{"name": ` or `, "name": `.
     json_keys: Vec<String>,
@@ -30,11 +32,13 @@ impl Encoder {
                 serde_json::Value::from(column.name.as_str())
             )
         });
-        let own = [Some(options.quote), options.delimiter, options.escape];
+        let delimiter = options.delimiter.and_then(|c| c.to_string().bytes().next());
+        let own = [Some(options.quote), delimiter, options.escape];
         let is_special = |byte| b",;|\t\r\n\"\\\0\x1a".contains(&byte) || own.contains(&Some(byte));
         Self {
             json_keys: json_keys.collect(),
             needs_quotes: (0..=u8::MAX).map(is_special).collect(),
+            names: Names::new(&columns),
             columns,
             options: options.clone(),
         }
@@ -49,7 +53,7 @@ impl Encoder {
         if is_last {
             '\n'
         } else {
-            self.options.delimiter.unwrap_or(b',').into()
+            self.options.delimiter.unwrap_or(',')
         }
     }
 
@@ -60,7 +64,7 @@ impl Encoder {
             for (at, column) in self.columns.iter().enumerate() {
                 let start = out.len();
                 out.push_str(&column.name);
-                self.protect(start, true, &mut out);
+                self.protect(start, true, false, &mut out);
                 out.push(self.separator(at));
             }
         }
@@ -75,34 +79,48 @@ impl Encoder {
             }
             return out.push_str("}\n");
         }
+        let mut is_marked = false;
         for (at, (column, value)) in self.columns.iter().zip(row).enumerate() {
             let start = out.len();
             if let Some(value) = value {
                 write::text(&column.ty, value, &self.options.style, out);
                 let is_number = is_number(&column.ty) && !out.ends_with("Infinity");
-                self.protect(start, !is_number, out);
+                // Needless quotes around one name tell an import that the row is no header.
+                let is_name =
+                    !is_marked && is_text(&column.ty) && self.names.resemble(&out[start..]);
+                is_marked |= is_name && !out[start..].contains(' ');
+                self.protect(start, !is_number, is_name, out);
             } else {
-                out.push_str(self.options.null.as_deref().unwrap_or(""));
+                self.null(out);
             }
             out.push(self.separator(at));
         }
     }
 
+    fn null(&self, out: &mut String) {
+        let escape = self.options.escape.map(char::from);
+        for c in self.options.null.iter().flat_map(|null| null.chars()) {
+            out.extend(escape.filter(|escape| *escape == c));
+            out.push(c);
+        }
+    }
+
     /// Makes the end of `out` one field that is read as it is.
-    fn protect(&self, start: usize, may_be_formula: bool, out: &mut String) {
+    fn protect(&self, start: usize, may_be_formula: bool, is_name: bool, out: &mut String) {
         if self.options.escape_formulas && may_be_formula && is_formula(&out[start..]) {
             out.insert(start, '\'');
         }
         let text = &out[start..];
         let is_blank = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}');
-        if text.is_empty()
+        if is_name
+            || text.is_empty()
             || text
                 .bytes()
                 .any(|byte| self.needs_quotes.get(usize::from(byte)) == Some(&true))
             || text.starts_with(|c| is_blank(c) || matches!(c, '#' | '{'))
             || text.ends_with(is_blank)
             || text.eq_ignore_ascii_case("null")
-            || text == "sep="
+            || text.starts_with("sep=")
             || self.options.null.as_deref() == Some(text)
         {
             self.quote(start, out);

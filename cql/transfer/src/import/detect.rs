@@ -1,110 +1,33 @@
 //! Works out from the beginning of a file what the options leave open: format, delimiter, header and spellings.
 
+use std::collections::BTreeSet;
+
 use cql_types::CqlType;
 
-use super::layout::{Cell, Layout, Slot, find, simplified};
+use super::header::{Header, Top};
+use super::layout::{Cell, Layout, Slot, keys};
 use super::readings::Readings;
-use super::records::{Dialect, Escapes, Record, Records, detect_escapes};
-use crate::error::{Error, excerpt};
+use super::records::{Dialect, Escapes, Record, Records, detect_escapes, unprint};
+use super::target::{Target, meant};
+use crate::error::excerpt;
 use crate::options::{Format, Options};
-use crate::table::{Column, Table, joined};
 use crate::value::read::{is_text, trimmed};
 use crate::value::style::{DateOrder, DecimalSeparator};
 use crate::value::{date, number};
 
 const DELIMITERS: [u8; 4] = *b",;\t|";
-/// How many records may stand above the header.
-const TITLE_RECORDS: usize = 50;
 /// How many records choose the delimiter.
 const TRIAL_RECORDS: usize = 200;
 
-/// What the statement says about every file.
-#[derive(Clone, Debug)]
-pub(super) struct Target {
-    pub(super) table: Table,
-    /// The columns to write, the primary key first.
-    pub(super) columns: Vec<Column>,
-    /// The fields of a file without a header.
-    positions: Vec<Slot>,
-    is_listed: bool,
-    pub(super) options: Options,
-}
-
-impl Target {
-    pub(super) fn new(table: &Table, listed: &[String], options: Options) -> Result<Self, Error> {
-        let all = table.columns.iter().map(|column| column.name.clone());
-        let names = if listed.is_empty() {
-            all.collect()
-        } else {
-            listed.to_vec()
-        };
-        let mut kept = names.clone();
-        kept.retain(|name| {
-            !options
-                .skip_columns
-                .iter()
-                .any(|s| s.eq_ignore_ascii_case(name))
-        });
-        table.select(&kept)?;
-        let (columns, left): (Vec<_>, Vec<_>) = table
-            .columns
-            .iter()
-            .cloned()
-            .partition(|column| kept.contains(&column.name));
-        if let Some(key) = left.iter().find(|column| column.is_key()) {
-            return Err(format!("the primary key column {} must be imported", key.quoted()).into());
-        }
-        let slot = |name| columns.iter().position(|column| column.name == name);
-        let mut positions: Vec<Slot> = names
-            .into_iter()
-            .map(|name| slot(name).map_or(Slot::Skipped, Slot::Column))
-            .collect();
-        for at in 0..4_096 {
-            if at <= positions.len() && options.skip_columns.contains(&(at + 1).to_string()) {
-                positions.insert(at, Slot::Skipped);
-            }
-        }
-        let (table, is_listed) = (table.clone(), !listed.is_empty());
-        Ok(Self {
-            table,
-            columns,
-            positions,
-            is_listed,
-            options,
-        })
-    }
-
-    fn skips(&self, name: &str, at: usize) -> bool {
-        let is_named = |skipped: &String| {
-            *skipped == (at + 1).to_string()
-                || !name.is_empty() && simplified(skipped) == simplified(name)
-        };
-        self.options.skip_columns.iter().any(is_named)
-    }
-
-    fn layout(&self, slots: Option<Vec<Slot>>) -> Layout {
-        let left_out = self.table.columns.iter().map(|column| &column.name);
-        let skipped = self.options.skip_columns.iter().chain(left_out);
-        Layout {
-            columns: self.columns.clone(),
-            styles: vec![self.options.style.clone(); self.columns.len()],
-            slots,
-            skipped: skipped.map(|name| simplified(name)).collect(),
-            nulls: vec![self.options.null.clone().unwrap_or_default()],
-            is_all_quoted: false,
-            takes_short_rows: self.options.short_rows,
-            trims: self.options.trim == Some(true),
-            has_escaped_formulas: self.options.escape_formulas,
-        }
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct Header {
-    pub(super) line: u64,
-    /// In fields.
-    pub(super) width: usize,
-    pub(super) raw: Vec<u8>,
+/// What a trial of one delimiter needs to know.
+#[derive(Clone, Copy)]
+struct File<'a> {
+    window: (&'a [u8], bool),
+    target: &'a Target,
+    /// The lines up to this one are not imported, by `HEADER` and `SKIPROWS`.
+    skipped: u64,
+    /// The lines up to this one describe the file, as `sep=;` does.
+    after: u64,
 }
 
 /// How to read a file.
@@ -130,7 +53,12 @@ impl Detected {
     }
 }
 
-pub(super) fn detect(window: (&[u8], bool), target: &Target) -> Result<Detected, String> {
+/// The options skip the lines up to `skipped`.
+pub(super) fn detect(
+    window: (&[u8], bool),
+    target: &Target,
+    skipped: u64,
+) -> Result<Detected, String> {
     let options = &target.options;
     let lines = Dialect {
         delimiter: None,
@@ -138,53 +66,107 @@ pub(super) fn detect(window: (&[u8], bool), target: &Target) -> Result<Detected,
         escapes: Escapes::Doubled,
         skips_spaces: false,
         line_break: None,
+        null_letter: match options.null.as_deref().map(str::as_bytes) {
+            Some([b'\\', letter]) if letter.is_ascii_alphanumeric() => Some(*letter),
+            _ => None,
+        },
     };
-    let top = Records::sample(window, lines, 1);
-    let first = top
-        .records
-        .first()
-        .map_or(&[][..], |record| top.raw(record).trim_ascii());
-    let is_object = || serde_json::from_slice::<serde_json::Map<_, _>>(first).is_ok();
+    let top = Records::sample(window, lines, TRIAL_RECORDS);
+    let text =
+        |record: Option<&Record>| record.map_or(&[][..], |record| top.raw(record).trim_ascii());
+    let first = text(top.records.first());
+    let unskipped = text(top.records.iter().find(|record| record.line > skipped));
+    let is_object = |line| serde_json::from_slice::<serde_json::Map<_, _>>(line).is_ok();
+    // COPY TO puts a value `sep=;` in quotes, and delimiters that are blanks may follow it.
+    let is_padded = |record| top.raw(record).iter().any(|byte| b" \t".contains(byte));
+    let is_value = first.starts_with(b"\"")
+        && (target.positions.len() == 1 || top.records.first().is_some_and(is_padded));
     let readings = Readings::find(window)?;
     let known = readings.as_ref().and_then(Readings::delimiter);
+    let mut file = File {
+        window,
+        target,
+        skipped,
+        after: u64::from(readings.is_some()),
+    };
     let mut detected = match (options.format, first) {
-        (None | Some(Format::JsonLines), b"{" | b"[") | (Some(Format::JsonLines), [b'[', ..]) => {
+        (None | Some(Format::JsonLines), b"{" | b"[") | (Some(Format::JsonLines), [b'[', ..])
+            if first == unskipped =>
+        {
             return Err("JSON Lines has one object on each line; `jq -c .` makes that of indented objects, and `jq -c '.[]'` of an array".to_owned());
         }
-        (Some(Format::JsonLines), _) => json(lines, target),
-        _ if known.is_some_and(|known| known != options.quote) => {
+        (Some(Format::JsonLines), _) => json(lines, file),
+        _ if known.is_some_and(|known| known != char::from(options.quote)) => {
             let delimiter = options.delimiter.or(known);
-            csv(window, Dialect { delimiter, ..lines }, 0, target).1?
+            csv(Dialect { delimiter, ..lines }, file).1?
         }
-        (None, _) if is_object() => json(lines, target),
+        (None, _) if is_object(first) || is_object(unskipped) => json(lines, file),
         (
             _,
             [b's', b'e', b'p', b'=', delimiter] | [b'"', b's', b'e', b'p', b'=', delimiter, b'"'],
-        ) => {
-            let line = top.records.first().map_or(0, |record| record.line);
-            let delimiter = options.delimiter.or(Some(*delimiter));
-            csv(window, Dialect { delimiter, ..lines }, line, target).1?
+        ) if is_separator(*delimiter, options) && !is_value => {
+            file.after = top.records.first().map_or(0, |record| record.line);
+            let delimiter = options.delimiter.or(Some(char::from(*delimiter)));
+            csv(Dialect { delimiter, ..lines }, file).1?
         }
-        _ => choose_delimiter(window, lines, target)?,
+        _ => choose_delimiter(lines, file)?,
     };
     let sample = Records::sample(window, detected.dialect, usize::MAX);
     if let Some(readings) = readings {
         readings.apply(&mut detected, options);
     } else {
         learn_nulls(&sample, &mut detected, options);
-        learn_spellings(&sample, &mut detected);
+        learn_spellings(&sample, &mut detected, options);
     }
     if options.trim.is_none() {
         note_blanks(&sample, &mut detected);
     }
     if detected.has_open_escapes {
         detected.dialect.escapes = Escapes::Doubled;
+    } else if options.format != Some(Format::Cqlsh) {
+        note_printed(&sample, &mut detected);
     }
     Ok(detected)
 }
 
-fn json(dialect: Dialect, target: &Target) -> Detected {
-    let (layout, notes) = (target.layout(None), Vec::new());
+const fn is_separator(byte: u8, options: &Options) -> bool {
+    byte.is_ascii() && !byte.is_ascii_alphanumeric() && byte != options.quote
+}
+
+/// The keys of the first objects show what the names in `SKIPCOLS` mean.
+fn json(dialect: Dialect, File { window, target, .. }: File<'_>) -> Detected {
+    let (mut layout, mut notes) = (target.layout(None), Vec::new());
+    let sample = Records::sample(window, dialect, TRIAL_RECORDS);
+    let names: BTreeSet<String> = sample
+        .records
+        .iter()
+        .flat_map(|record| keys(sample.raw(record)))
+        .collect();
+    let names = Vec::from_iter(names);
+    let skipped = target
+        .options
+        .skip_columns
+        .iter()
+        .flat_map(|skipped| meant(skipped, &names));
+    let skipped: Vec<&String> = skipped.filter_map(|at| names.get(at)).collect();
+    for name in &names {
+        match target.column(name) {
+            _ if skipped.contains(&name) => layout.skipped.push(name.clone()),
+            Some(column) if target.index(column).is_none() => {
+                layout.skipped.push(name.clone());
+                notes.push(format!(
+                    "left out {}, which the statement does not import",
+                    excerpt(name)
+                ));
+            }
+            Some(column) if column.name != *name => notes.push(format!(
+                "read the key {} as {}",
+                excerpt(name),
+                column.quoted()
+            )),
+            _ => {}
+        }
+    }
     Detected {
         dialect,
         has_open_escapes: false,
@@ -198,36 +180,36 @@ fn json(dialect: Dialect, target: &Target) -> Detected {
 /// Compared field by field: the names in a header, the records that are valid, and those that have the right length.
 type Score = (usize, usize, usize);
 
-fn choose_delimiter(
-    window: (&[u8], bool),
-    lines: Dialect,
-    target: &Target,
-) -> Result<Detected, String> {
-    let delimiters = match target.options.delimiter {
+fn choose_delimiter(lines: Dialect, file: File<'_>) -> Result<Detected, String> {
+    let options = &file.target.options;
+    let is_possible = |d: &u8| {
+        *d == b',' || file.window.0.contains(d) && *d != options.quote && Some(*d) != options.escape
+    };
+    let delimiters = match options.delimiter {
         Some(given) => vec![given],
         // Any other would only keep a row with a comma too many from being rejected.
-        None if target.positions.len() == 1 => vec![b','],
+        None if file.target.positions.len() == 1 => {
+            vec![',']
+        }
         None => DELIMITERS
             .into_iter()
-            .filter(|d| *d == b',' || window.0.contains(d))
+            .filter(is_possible)
+            .map(char::from)
             .collect(),
     };
-    let mut trials: Vec<_> = (delimiters.into_iter())
-        .map(|d| {
-            (
-                char::from(d),
-                csv(
-                    window,
-                    Dialect {
-                        delimiter: Some(d),
-                        ..lines
-                    },
-                    0,
-                    target,
-                ),
-            )
-        })
-        .collect();
+    let trial = |d| {
+        (
+            d,
+            csv(
+                Dialect {
+                    delimiter: Some(d),
+                    ..lines
+                },
+                file,
+            ),
+        )
+    };
+    let mut trials: Vec<_> = delimiters.into_iter().map(trial).collect();
     trials.sort_by_key(|(_, (score, _))| std::cmp::Reverse(*score));
     if let [(one, (best, _)), (other, (second, _)), ..] = trials.as_slice()
         && best == second
@@ -241,17 +223,22 @@ fn choose_delimiter(
     detected
 }
 
-/// Tries one delimiter on what follows a line.
+/// Tries one delimiter.
 fn csv(
-    window: (&[u8], bool),
     mut dialect: Dialect,
-    after: u64,
-    target: &Target,
+    File {
+        window,
+        target,
+        skipped,
+        after,
+    }: File<'_>,
 ) -> (Score, Result<Detected, String>) {
     let options = &target.options;
-    let has_open_escapes = options.escape.is_none() && options.format != Some(Format::Cqlsh);
+    let is_cqlsh = options.format == Some(Format::Cqlsh);
+    let has_open_escapes = options.escape.is_none() && !is_cqlsh;
     dialect.escapes = match options.escape {
-        _ if options.format == Some(Format::Cqlsh) => Escapes::Cqlsh,
+        None if is_cqlsh => Escapes::Cqlsh,
+        Some(escape) if is_cqlsh => Escapes::CqlshWith(escape),
         Some(escape) if escape != options.quote => Escapes::Given(escape),
         None if window.0.contains(&b'\\') => detect_escapes(window, dialect),
         _ => Escapes::Doubled,
@@ -267,30 +254,32 @@ fn csv(
         .into_iter()
         .find(|end| first.ends_with(end) && !options.keep_cr);
 
-    let (known, header) = find_header(&sample, target).unzip();
-    let mut notes = Vec::new();
+    let mut top = Top::new(&sample, target, after + 1, skipped);
+    let (known, header) = top.find().unzip();
     let slots = match header {
-        Some(header) => slots(&names(&sample, header), target, &mut notes)
+        Some(header) => top
+            .slots(header)
             .map_err(|why| format!("line {}: {why}", header.line)),
         None => Ok(target.positions.clone()),
     };
-    let slots = match slots {
-        Ok(slots) => slots,
+    let layout = match slots {
+        Ok(slots) => target.layout(Some(slots)),
         Err(why) => return ((known.unwrap_or(0), 0, 0), Err(why)),
     };
     let mut detected = Detected {
         dialect,
         has_open_escapes,
-        layout: target.layout(Some(slots)),
         header: header.map(|header| Header {
             line: header.line,
             width: sample.fields(header).len(),
             raw: sample.raw(header).to_vec(),
+            is_valid_row: layout.bind(&sample, header, &mut Vec::new()).is_ok(),
         }),
+        layout,
         preamble: header.map_or(after, |header| header.line),
-        notes,
+        notes: top.notes,
     };
-    learn_shape(&sample, &mut detected);
+    learn_shape(&sample, &mut detected, target);
     let layout = &detected.layout;
     let rows = || detected.rows(&sample);
     let score = (
@@ -305,130 +294,9 @@ fn csv(
     (score, Ok(detected))
 }
 
-/// The fields of a record as names.
-pub(super) fn names(records: &Records, record: &Record) -> Vec<String> {
-    let name = |field| trimmed(&String::from_utf8_lossy(records.text(field))).to_owned();
-    records.fields(record).iter().map(name).collect()
-}
-
-/// The header, and how many columns it names.
-fn find_header<'a>(sample: &'a Records, target: &Target) -> Option<(usize, &'a Record)> {
-    let is_promised = match target.options.header {
-        Some(false) => return None,
-        header => header.is_some(),
-    };
-    let top = || sample.records.iter().take(TITLE_RECORDS);
-    let layout = target.layout(Some(target.positions.clone()));
-    let is_valid = |record: &Record| layout.bind(sample, record, &mut Vec::new()).is_ok();
-    let candidates = top().enumerate().filter_map(|(at, record)| {
-        let mut names = names(sample, record);
-        names.retain(|name| !name.is_empty());
-        let mut known: Vec<_> = names
-            .iter()
-            .filter_map(|name| find(&target.table.columns, name))
-            .collect();
-        known.sort_unstable();
-        known.dedup();
-        // A row of text may have a value that happens to be a column's name.
-        let is_header = if is_valid(record) {
-            known.len() * 2 > names.len()
-                && (at == 0 || known.len() == names.len() && known.len() > 1)
-        } else {
-            known.len() > 1
-                || known.len() == 1 && (at == 0 || is_promised) && names.len() > 1
-                || known.len() == 1 && target.columns.len() == 1
-        };
-        is_header.then_some((known.len(), record))
-    });
-    let best = candidates.min_by_key(|(known, _)| std::cmp::Reverse(*known));
-    let is_wide = |record: &&Record| {
-        let filled = names(sample, record)
-            .iter()
-            .filter(|name| !name.is_empty())
-            .count();
-        filled * 2 > target.positions.len()
-    };
-    let unnamed = || {
-        top()
-            .find(is_wide)
-            .or(top().next())
-            .map(|record| (0, record))
-    };
-    best.or_else(|| unnamed().filter(|_| is_promised))
-}
-
-fn slots(names: &[String], target: &Target, notes: &mut Vec<String>) -> Result<Vec<Slot>, String> {
-    let (mut slots, mut unknown) = (Vec::new(), None);
-    for (at, name) in names.iter().enumerate() {
-        let column = find(&target.table.columns, name).and_then(|at| target.table.columns.get(at));
-        let imported = column.and_then(|c| target.columns.iter().position(|t| t.name == c.name));
-        slots.push(match imported.map(Slot::Column) {
-            _ if target.skips(name, at) => Slot::Skipped,
-            Some(slot) if slots.contains(&slot) => {
-                let (name, number) = (excerpt(name), at + 1);
-                return Err(format!(
-                    "the header has {name} twice; SKIPCOLS = '{number}' leaves the second out"
-                ));
-            }
-            Some(slot) => slot,
-            None if name.is_empty() => Slot::Empty,
-            None if column.is_some() => {
-                notes.push(format!(
-                    "left out {}, which the statement does not list",
-                    excerpt(name)
-                ));
-                Slot::Skipped
-            }
-            None => {
-                unknown.get_or_insert((at, name));
-                Slot::Empty
-            }
-        });
-    }
-    if let Some((at, name)) = unknown {
-        // cqlsh never looks at the header, so its users' files have any names.
-        let width = names
-            .iter()
-            .rposition(|name| !name.is_empty())
-            .map_or(0, |at| at + 1);
-        let agrees = |(slot, position): (&Slot, &Slot)| *slot == Slot::Empty || slot == position;
-        let fits =
-            width == target.positions.len() && slots.iter().zip(&target.positions).all(agrees);
-        if fits && target.options.header.is_some() {
-            let name = excerpt(name);
-            notes.push(format!(
-                "{name} in the header is no column, so the fields are taken in their order"
-            ));
-            return Ok(target.positions.clone());
-        }
-        return Err(format!(
-            "{}; rename it in the header, leave it out with SKIPCOLS = '{}', or list the columns in the file's order and set HEADER = true",
-            target.table.no_column(name),
-            at + 1,
-        ));
-    }
-    let columns = target.columns.iter().enumerate();
-    let missing: Vec<&Column> = columns
-        .filter(|(at, _)| !slots.contains(&Slot::Column(*at)))
-        .map(|(_, c)| c)
-        .collect();
-    if let Some(column) = missing
-        .iter()
-        .find(|column| column.is_key() || target.is_listed)
-    {
-        return Err(format!("the header lacks the column {}", column.quoted()));
-    }
-    if !missing.is_empty() {
-        notes.push(format!(
-            "the file has no values for {}",
-            joined(missing, ", ", Column::quoted)
-        ));
-    }
-    Ok(slots)
-}
-
 /// What all rows have in common: trailing delimiters, a space after each delimiter, quotes around everything.
-fn learn_shape(sample: &Records, detected: &mut Detected) {
+fn learn_shape(sample: &Records, detected: &mut Detected, target: &Target) {
+    let options = &target.options;
     let rows: Vec<_> = detected
         .rows(sample)
         .map(|row| sample.fields(row))
@@ -469,21 +337,44 @@ fn learn_shape(sample: &Records, detected: &mut Detected) {
         .map(|field| sample.text(field))
         .filter(|text| !text.is_empty())
         .collect();
-    if !bare.is_empty() && bare.iter().all(|text| text.starts_with(b" ")) {
+    let keeps_spaces = options.trim == Some(false) || options.format == Some(Format::Cqlsh);
+    if !keeps_spaces && !bare.is_empty() && bare.iter().all(|text| text.starts_with(b" ")) {
         detected.dialect.skips_spaces = true;
         detected
             .notes
-            .push("left out the spaces after each delimiter".to_owned());
+            .push("left out the spaces after each delimiter; TRIM = false keeps them".to_owned());
     }
-    // COPY TO quotes only what needs it.
+    // COPY TO quotes only what needs it, and what could be taken for a null or a header.
+    let null = options.null.as_deref().unwrap_or_default();
     let is_plain = |text: &[u8]| {
         !text.is_empty()
             && text.iter().all(u8::is_ascii_alphanumeric)
             && !text.eq_ignore_ascii_case(b"null")
+            && text != null.as_bytes()
     };
-    let all = || fields().chain(header.into_iter().flat_map(|header| sample.fields(header)));
-    detected.layout.is_all_quoted =
-        all().all(|field| field.is_quoted) && all().any(|field| is_plain(sample.text(field)));
+    let is_name = |text| target.column(&String::from_utf8_lossy(text)).is_some();
+    let names = || header.into_iter().flat_map(|header| sample.fields(header));
+    let has_needless = fields().any(|field| {
+        field.is_quoted && is_plain(sample.text(field)) && !is_name(sample.text(field))
+    });
+    let layout = &mut detected.layout;
+    layout.is_all_quoted = fields().chain(names()).all(|field| field.is_quoted)
+        && (has_needless || names().any(|field| is_plain(sample.text(field))));
+    // To cqlsh quotes make no difference. They do where a file has its null without them.
+    let has_null = |is_quoted| {
+        !null.is_empty()
+            && fields()
+                .any(|field| field.is_quoted == is_quoted && sample.text(field) == null.as_bytes())
+    };
+    let needs_quotes =
+        null.contains(|c| Some(c) == detected.dialect.delimiter || c == char::from(options.quote));
+    layout.quotes_nulls = needs_quotes || has_needless && !has_null(false);
+    if has_null(true) && !layout.quotes_nulls && !layout.is_all_quoted {
+        detected.notes.push(format!(
+            "read {} as null only where it has no quotes",
+            excerpt(null)
+        ));
+    }
 }
 
 /// The texts of one column of the sample.
@@ -538,6 +429,34 @@ fn note_blanks(sample: &Records, detected: &mut Detected) {
     }
 }
 
+/// With `ESCAPE`, cqlsh imports the escapes in its own export as they are.
+fn note_printed(sample: &Records, detected: &mut Detected) {
+    let is_printed = |text| unprint(text, detected.dialect.null_letter, &mut Vec::new()).is_some();
+    let texts = sample
+        .records
+        .iter()
+        .flat_map(|record| sample.fields(record))
+        .map(|field| sample.text(field));
+    let mut texts = texts
+        .filter(|text| {
+            text.contains(&b'\\')
+                && !detected
+                    .layout
+                    .nulls
+                    .iter()
+                    .any(|null| null.as_bytes() == *text)
+        })
+        .peekable();
+    let has_crlf = sample
+        .records
+        .first()
+        .is_some_and(|first| sample.raw(first).ends_with(b"\r\n"));
+    if has_crlf && texts.peek().is_some() && texts.all(is_printed) {
+        let note = "kept \\n and \\\\ in text, as cqlsh does; if cqlsh wrote the file, FORMAT = 'cqlsh' restores the line breaks and backslashes";
+        detected.notes.push(note.to_owned());
+    }
+}
+
 /// The one thing that all the evidence shows; `Err` if it shows several.
 fn agreed<T: PartialEq>(mut evidence: impl Iterator<Item = T>) -> Result<Option<T>, ()> {
     let first = evidence.next();
@@ -548,7 +467,7 @@ fn agreed<T: PartialEq>(mut evidence: impl Iterator<Item = T>) -> Result<Option<
 }
 
 /// Values with one reading, such as `1,5` and `25/12/2026`, settle the others of their column.
-fn learn_spellings(sample: &Records, detected: &mut Detected) {
+fn learn_spellings(sample: &Records, detected: &mut Detected, options: &Options) {
     let rows = cells(sample, detected);
     let Layout {
         columns, styles, ..
@@ -562,16 +481,20 @@ fn learn_spellings(sample: &Records, detected: &mut Detected) {
         ty.into_iter()
             .flat_map(move |ty| texts(rows, at).filter_map(move |text| number::evidence(ty, text)))
     };
+    let has_semicolons = detected.dialect.delimiter == Some(';');
     let of_file = agreed((0..columns.len()).flat_map(separators));
     for (at, (column, style)) in columns.iter().zip(styles).enumerate() {
         let name = column.quoted();
-        if number::is_number(&column.ty) && style.decimal == DecimalSeparator::Assumed {
+        let is_open = style.decimal == DecimalSeparator::Assumed;
+        if number::is_number(&column.ty) && is_open {
             style.decimal = match agreed(separators(at))
                 .and_then(|own| own.map_or(of_file, |own| Ok(Some(own))))
             {
                 Ok(Some(separator)) => separator,
                 // Spreadsheets write semicolons where the comma is the decimal separator.
-                Ok(None) if detected.dialect.delimiter != Some(b';') => DecimalSeparator::Assumed,
+                Ok(None) if !has_semicolons || options.delimiter.is_some() || style.is_cqlsh => {
+                    DecimalSeparator::Assumed
+                }
                 Ok(None) | Err(()) => DecimalSeparator::Unknown,
             };
             if style.decimal == DecimalSeparator::Comma
@@ -581,6 +504,27 @@ fn learn_spellings(sample: &Records, detected: &mut Detected) {
                     .notes
                     .push(format!("read {name} with a decimal comma"));
             }
+        }
+        let is_unsettled = number::is_number(&column.ty)
+            && !number::is_integer(&column.ty)
+            && style.thousands.is_none()
+            && !style.is_ungrouped;
+        let reading = match style.decimal {
+            DecimalSeparator::Assumed if has_semicolons => {
+                Some("a decimal point, as cqlsh does; DECIMALSEP = ',' makes it separate thousands")
+            }
+            DecimalSeparator::Comma if !is_open => Some(
+                "a separator of thousands; THOUSANDSSEP = '' makes it a decimal point, as in cqlsh",
+            ),
+            _ => None,
+        };
+        if let Some(reading) = reading.filter(|_| is_unsettled)
+            && let Some(text) = texts(&rows, at).find(|text| number::has_ambiguous_point(text))
+        {
+            detected.notes.push(format!(
+                "read the point in {} of {name} as {reading}",
+                excerpt(text)
+            ));
         }
         if matches!(column.ty, CqlType::Date | CqlType::Timestamp)
             && style.order.is_none()

@@ -1,18 +1,19 @@
 //! The files of an import, and the thread that reads them.
 
+use std::collections::HashSet;
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cql_client::Environment;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
-use super::detect::Target;
-use super::input::Stdin;
-use super::reader::{Chunk, Reader};
+use super::reader::{Chunk, Limits, Reader};
+use super::stdin::Stdin;
+use super::target::Target;
 use crate::error::Error;
-use crate::statement::path;
+use crate::statement::{Statement, path};
 
 pub(super) enum Message<T> {
     Chunk(T),
@@ -31,33 +32,30 @@ impl<T> Message<T> {
     }
 }
 
-pub(super) struct Files {
-    paths: Vec<PathBuf>,
-    stdin: Option<Box<dyn Read + Send>>,
+pub(super) enum Files {
+    Paths(Vec<PathBuf>),
+    /// The rows behind the statement in a script.
+    Inline(Box<dyn Read + Send>),
+    /// With the options of the statement.
+    Stdin(Vec<(String, String)>),
 }
 
 impl Files {
-    /// As in cqlsh, `names` may have several, between commas or by a `*`.
+    /// As in cqlsh, the statement may name several files, between commas or by patterns.
     pub(super) fn new(
-        names: Option<&str>,
+        statement: &Statement,
         input: Option<Box<dyn Read + Send>>,
     ) -> Result<Self, Error> {
-        let Some(names) = names else {
-            let stdin = input.or_else(|| Some(Box::new(Stdin::default())));
-            return Ok(Self {
-                paths: Vec::new(),
-                stdin,
-            });
+        let Some(names) = &statement.file else {
+            return Ok(input.map_or_else(|| Self::Stdin(statement.options.clone()), Self::Inline));
         };
         if path(names).exists() {
-            return Ok(Self {
-                paths: vec![path(names)],
-                stdin: None,
-            });
+            return Ok(Self::Paths(vec![path(names)]));
         }
         let mut paths = Vec::new();
         for name in names.split(',').map(str::trim) {
-            let found = matching(&path(name));
+            let found =
+                matching(&path(name)).map_err(|why| format!("cannot list '{name}': {why}"))?;
             if found.is_empty() {
                 let here = std::env::current_dir().unwrap_or_default();
                 return Err(format!(
@@ -68,7 +66,7 @@ impl Files {
             }
             paths.extend(found);
         }
-        Ok(Self { paths, stdin: None })
+        Ok(Self::Paths(paths))
     }
 
     /// `None` for a pipe.
@@ -79,11 +77,10 @@ impl Files {
                 .filter(fs::Metadata::is_file)
                 .map(|file| file.len())
         };
-        self.paths
-            .iter()
-            .map(len)
-            .sum::<Option<u64>>()
-            .filter(|_| self.stdin.is_none())
+        match self {
+            Self::Paths(paths) => paths.iter().map(len).sum(),
+            Self::Inline(_) | Self::Stdin(_) => None,
+        }
     }
 
     /// The thread ends with the files, or when the receiver is dropped.
@@ -107,67 +104,76 @@ impl Files {
     }
 
     fn send(self, target: &Target, sender: &Sender<Message<Chunk>>) -> Result<(), String> {
-        let has_several = self.paths.len() > 1;
-        let stdin = self.stdin.map(|stdin| ("STDIN".to_owned(), Ok(stdin)));
-        let files = self.paths.iter().map(|path| {
-            let file = File::open(path).map(|file| Box::new(file) as Box<dyn Read + Send>);
-            (path.display().to_string(), file)
-        });
-        let mut limits = None;
-        for (name, source) in stdin.into_iter().chain(files) {
-            let failure = |why: String| format!("cannot import {name}: {why}");
-            let source = source.map_err(|error| failure(error.to_string()))?;
-            let mut reader = Reader::new(&name, source, target).map_err(failure)?;
-            (reader.skip, reader.left) = limits.unwrap_or((reader.skip, reader.left));
-            while let Some(chunk) = reader.chunk().map_err(failure)? {
-                sender
-                    .blocking_send(Message::Chunk(chunk))
-                    .map_err(|e| e.to_string())?;
-            }
-            limits = Some((reader.skip, reader.left));
-            let named = |note| {
-                if has_several {
-                    format!("{name}: {note}")
-                } else {
-                    note
-                }
+        let send = |message| sender.blocking_send(message).map_err(|e| e.to_string());
+        let mut limits = Limits::new(&target.options);
+        let mut import =
+            |name: &str, source: io::Result<Box<dyn Read>>, target: &Target, prefix: &str| {
+                let failure = |why: String| format!("cannot import {name}: {why}");
+                let source = source.map_err(|error| failure(error.to_string()))?;
+                let mut reader = Reader::new(name, source, target, limits).map_err(failure)?;
+                let outcome = loop {
+                    match reader.chunk() {
+                        Ok(Some(chunk)) => send(Message::Chunk(chunk))?,
+                        last => break last.map(drop).map_err(failure),
+                    }
+                };
+                limits = reader.limits;
+                let notes = reader
+                    .notes()
+                    .into_iter()
+                    .map(|note| format!("{prefix}{note}"));
+                send(Message::Notes(notes.collect())).and(outcome)
             };
-            let notes = reader.notes().into_iter().map(named).collect();
-            sender
-                .blocking_send(Message::Notes(notes))
-                .map_err(|e| e.to_string())?;
+        match self {
+            Self::Inline(rows) => import("STDIN", Ok(rows), target, ""),
+            Self::Stdin(options) => {
+                import("STDIN", Stdin::open(&options).map(boxed), target, "")?;
+                send(Message::Notes(Vec::from_iter(Stdin::note())))
+            }
+            Self::Paths(paths) => {
+                // Only the first of the files that MAXOUTPUTSIZE splits an export into has the header.
+                let mut of_later = target.clone();
+                of_later.options.header.take_if(|is_declared| *is_declared);
+                let all: HashSet<&Path> = paths.iter().map(PathBuf::as_path).collect();
+                paths.iter().try_for_each(|path| {
+                    let is_numbered = path
+                        .extension()
+                        .is_some_and(|end| end.to_string_lossy().parse::<u64>().is_ok());
+                    let is_later = is_numbered && all.contains(path.with_extension("").as_path());
+                    let name = path.display().to_string();
+                    let prefix = if paths.len() > 1 {
+                        format!("{name}: ")
+                    } else {
+                        String::new()
+                    };
+                    import(
+                        &name,
+                        File::open(path).map(boxed),
+                        if is_later { &of_later } else { target },
+                        &prefix,
+                    )
+                })
+            }
         }
-        Ok(())
     }
 }
 
-/// The file itself, or those whose names match its name with `*`.
-fn matching(pattern: &Path) -> Vec<PathBuf> {
+fn boxed(source: impl Read + 'static) -> Box<dyn Read> {
+    Box::new(source)
+}
+
+/// The file itself, or those that match its name as a pattern of a shell.
+fn matching(pattern: &Path) -> Result<Vec<PathBuf>, String> {
     if pattern.exists() {
-        return vec![pattern.to_owned()];
+        return Ok(vec![pattern.to_owned()]);
     }
-    let name = pattern.file_name().unwrap_or_default().to_string_lossy();
-    let Some((start, (middle, end))) = (name.split_once('*'))
-        .map(|(start, rest)| (start, rest.rsplit_once('*').unwrap_or(("", rest))))
-    else {
-        return Vec::new();
+    let options = glob::MatchOptions {
+        require_literal_leading_dot: true,
+        ..glob::MatchOptions::new()
     };
-    let matches = |name: &str| {
-        let inner = name.strip_prefix(start)?.strip_suffix(end)?;
-        let after = middle
-            .split('*')
-            .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1));
-        after
-            .filter(|_| !name.starts_with('.') || start.starts_with('.'))
-            .map(drop)
-    };
-    let entries = fs::read_dir(pattern.with_file_name("."))
-        .into_iter()
-        .flatten()
-        .flatten();
-    let names = entries.map(|entry| entry.file_name());
-    let names = names.filter(|name| matches(&name.to_string_lossy()).is_some());
-    let mut paths: Vec<PathBuf> = names.map(|name| pattern.with_file_name(name)).collect();
-    paths.sort();
+    let paths =
+        glob::glob_with(&pattern.to_string_lossy(), options).map_err(|error| error.to_string())?;
     paths
+        .map(|path| path.map_err(|error| error.to_string()))
+        .collect()
 }

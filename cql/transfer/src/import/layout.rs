@@ -6,11 +6,11 @@ use std::fmt;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::records::{Record, Records};
+use super::records::{FIELDS_MAX, Record, Records};
 use crate::error::excerpt;
 use crate::export::encode::is_formula;
 use crate::request::{push_unset, push_value};
-use crate::table::{Column, Kind};
+use crate::table::{Column, Kind, simplified};
 use crate::value::read::{self, is_text, trimmed};
 use crate::value::style::Style;
 
@@ -46,24 +46,25 @@ pub(super) struct Layout {
     pub(super) styles: Vec<Style>,
     /// For each field; `None` for JSON Lines.
     pub(super) slots: Option<Vec<Slot>>,
-    /// Keys of JSON objects that are not imported, [`simplified`].
+    /// Keys of JSON objects that are not imported.
     pub(super) skipped: Vec<String>,
     /// What stands for null, without quotes.
     pub(super) nulls: Vec<String>,
     pub(super) takes_short_rows: bool,
     /// Whether every field has quotes, so that they do not tell empty text from null.
     pub(super) is_all_quoted: bool,
+    /// Whether the value of `NULL` means null in quotes too.
+    pub(super) quotes_nulls: bool,
     pub(super) has_escaped_formulas: bool,
     /// Whether blanks around text without quotes are no part of it.
     pub(super) trims: bool,
 }
 
-/// A name without its case, spaces and punctuation.
-pub(super) fn simplified(name: &str) -> String {
-    name.chars()
-        .filter(|c| c.is_alphanumeric())
-        .flat_map(char::to_lowercase)
-        .collect()
+/// The keys of a line of JSON; none if it is no object.
+pub(super) fn keys(line: &[u8]) -> Vec<String> {
+    let members = serde_json::Deserializer::from_slice(line).deserialize_map(Members);
+    let keys = members.unwrap_or_default().into_iter();
+    keys.map(|(Key(name), _)| name.into_owned()).collect()
 }
 
 /// The column of this name, or else the only one whose name differs in case, spaces and punctuation alone.
@@ -129,13 +130,13 @@ impl Layout {
             };
             if let Some((column, cell)) = self.columns.get(at).zip(cells.get_mut(at)) {
                 let text = str::from_utf8(bytes).map_err(|_| self.failure(at, NOT_UTF8))?;
-                *cell = self.cell(column, text, field.is_quoted);
+                *cell = self.cell(at, column, text, field.is_quoted);
             }
         }
         Ok(cells)
     }
 
-    fn cell<'a>(&self, column: &Column, text: &'a str, is_quoted: bool) -> Cell<'a> {
+    fn cell<'a>(&self, at: usize, column: &Column, text: &'a str, is_quoted: bool) -> Cell<'a> {
         let is_marker = |text: &str| self.nulls.iter().any(|null| null == text);
         let may_be_marker = !is_quoted || self.is_all_quoted;
         let text = if self.trims && may_be_marker {
@@ -143,11 +144,18 @@ impl Layout {
         } else {
             text
         };
+        let may_be_marker = may_be_marker || self.quotes_nulls && !text.is_empty();
         let is_null = if is_text(&column.ty) {
             may_be_marker && is_marker(text)
         } else {
-            let text = trimmed(text);
-            text.is_empty() || may_be_marker && is_marker(text)
+            let is_value = || {
+                (self.styles.get(at)).is_some_and(|style| {
+                    read::text(&column.ty, text, style, &mut Vec::new()).is_ok()
+                })
+            };
+            let bare = trimmed(text);
+            bare.is_empty()
+                || (is_marker(bare) || is_marker(text)) && (may_be_marker || !is_value())
         };
         match text.strip_prefix('\'') {
             _ if is_null => Cell::Null,
@@ -169,13 +177,35 @@ impl Layout {
             let why = why.split(" at line ").next().unwrap_or_default();
             format!(", column {}: not a JSON object: {why}", error.column())
         })?;
-        for (Key(name), json) in members {
-            match find(&self.columns, &name).and_then(|at| cells.get_mut(at)) {
-                Some(cell @ Cell::Unset) => *cell = Cell::Json(json.get()),
-                Some(_) => return Err(format!(": {} is given twice", excerpt(&name))),
-                None if self.skipped.contains(&simplified(&name)) => {}
+        for (Key(name), json) in &members {
+            if self.skipped.iter().any(|skipped| skipped == name) {
+                continue;
+            }
+            let at = find(&self.columns, name);
+            let is_like_skipped = || {
+                self.skipped
+                    .iter()
+                    .any(|skipped| simplified(skipped) == simplified(name))
+            };
+            match at.and_then(|at| self.columns.get(at).zip(cells.get_mut(at))) {
+                Some((_, cell @ Cell::Unset)) => *cell = Cell::Json(json.get()),
+                Some((column, _)) => {
+                    let mut names = members
+                        .iter()
+                        .map(|(Key(name), _)| name)
+                        .filter(|name| **name != column.name && find(&self.columns, name) == at);
+                    let remedy = names
+                        .next()
+                        .map(|other| format!("; SKIPCOLS = {} leaves one out", excerpt(other)));
+                    return Err(format!(
+                        ": {} is given twice{}",
+                        excerpt(&column.name),
+                        remedy.unwrap_or_default()
+                    ));
+                }
+                None if is_like_skipped() => {}
                 None => {
-                    let name = excerpt(&name);
+                    let name = excerpt(name);
                     return Err(format!(
                         ": there is no column {name}; SKIPCOLS = {name} leaves it out"
                     ));
@@ -295,6 +325,13 @@ impl<'de> Visitor<'de> for Members {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+        let mut members = Vec::new();
+        while let Some(member) = map.next_entry()? {
+            if members.len() == FIELDS_MAX {
+                return Err(serde::de::Error::custom("it has more than 65,535 keys"));
+            }
+            members.push(member);
+        }
+        Ok(members)
     }
 }

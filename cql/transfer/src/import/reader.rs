@@ -1,20 +1,21 @@
-//! Cuts a file into chunks of records, without its titles, header and empty rows.
+//! Cuts a file into chunks of records, without its titles, header and empty rows. Each line that it leaves out is in a note.
 
 use std::io::Read;
 use std::sync::Arc;
 
-use super::detect::{Detected, Target, detect, names};
+use super::detect::{Detected, detect};
+use super::header::filled;
 use super::input::Input;
 use super::layout::Layout;
 use super::readings::Readings;
-use super::records::{Escapes, Record, Records, detect_escapes};
+use super::records::{Escapes, RECORD_BYTES_MAX, Record, Records, detect_escapes, is_reason};
+use super::target::Target;
 use crate::error::{counted, excerpt};
+use crate::options::{Format, Options};
 
 /// How much of a file shows how it is written.
 const SAMPLE_BYTES: usize = 1 << 20;
 const CHUNK_BYTES: usize = 1 << 20;
-/// A value of 16 MiB in hex digits fits.
-const RECORD_BYTES_MAX: usize = 64 << 20;
 
 /// What the chunks of a file share.
 #[derive(Debug)]
@@ -38,6 +39,38 @@ pub(super) struct Chunk {
     pub(super) progress: u64,
 }
 
+/// What is left of `SKIPROWS` and `MAXROWS`. As in cqlsh, both count the lines of all files from their top.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    skip: u64,
+    left: u64,
+}
+
+impl Limits {
+    pub(super) fn new(options: &Options) -> Self {
+        Self {
+            skip: options.skip_rows,
+            left: options.max_rows.unwrap_or(u64::MAX),
+        }
+    }
+}
+
+/// How many lines of one kind there were, and the first.
+#[derive(Clone, Copy, Default)]
+struct Count {
+    lines: u64,
+    first: u64,
+}
+
+impl Count {
+    const fn add(&mut self, record: &Record) {
+        if self.lines == 0 {
+            self.first = record.line;
+        }
+        self.lines += record.lines;
+    }
+}
+
 pub(super) struct Reader {
     input: Input,
     detected: Detected,
@@ -45,34 +78,52 @@ pub(super) struct Reader {
     /// Of the next record.
     line: u64,
     chunk_rows: usize,
-    empty_rows: u64,
-    repeated_headers: u64,
+    /// 1 if `HEADER = true` declares the first line to be the header, and else 0.
+    declared: u64,
+    /// The lines up to this one are not imported, by `HEADER` and `SKIPROWS`.
+    last_skipped: u64,
+    /// Whether a row of blanks can be data: the options show that an empty field is no null, or that cqlsh wrote it.
+    takes_blank_rows: bool,
+    skipped: Count,
+    empty_rows: Count,
+    reasons: Count,
+    repeated_headers: Count,
+    /// Rows that equal the header.
+    like_header: Count,
+    /// The first line behind `MAXROWS`.
+    unread: Option<u64>,
     has_changed_breaks: bool,
     has_doubled_quotes: bool,
-    /// What is left of `SKIPROWS`.
-    pub(super) skip: u64,
-    /// What is left of `MAXROWS`.
-    pub(super) left: u64,
+    pub(super) limits: Limits,
 }
 
 impl Reader {
     pub(super) fn new(
         name: &str,
-        source: Box<dyn Read + Send>,
+        source: Box<dyn Read>,
         target: &Target,
+        limits: Limits,
     ) -> Result<Self, String> {
         let options = &target.options;
-        let mut input = Input::new(source, options.encoding).map_err(|e| e.to_string())?;
+        let given = options.encoding.map(|charset| charset.encoding);
+        let mut input = Input::new(source, given).map_err(|e| e.to_string())?;
         input.fill(SAMPLE_BYTES).map_err(|e| e.to_string())?;
-        let detected = detect(input.window(), target)?;
+        let declared =
+            u64::from(options.header == Some(true) && options.format != Some(Format::JsonLines));
+        let last_skipped = limits.skip.saturating_add(declared);
+        let mut detected = detect(input.window(), target, last_skipped)?;
+        if given.is_some_and(|given| given != input.encoding) {
+            let name = input.encoding.name();
+            detected.notes.push(format!(
+                "read the file as {name}, which its first bytes declare"
+            ));
+        }
         let source = Source {
             name: name.to_owned(),
             layout: detected.layout.clone(),
             readings: Readings::line(&detected),
             needs_bom: input.is_transcoded()
-                || options
-                    .encoding
-                    .is_some_and(|given| given != encoding_rs::UTF_8),
+                || given.is_some_and(|given| given != encoding_rs::UTF_8),
             header: detected
                 .header
                 .iter()
@@ -90,12 +141,19 @@ impl Reader {
                     .chunk_rows
                     .min(usize::try_from(rate / 10 + 1).unwrap_or(usize::MAX))
             }),
-            empty_rows: 0,
-            repeated_headers: 0,
+            declared,
+            last_skipped,
+            takes_blank_rows: options.format == Some(Format::Cqlsh)
+                || options.null.as_ref().is_some_and(|null| !null.is_empty()),
+            skipped: Count::default(),
+            empty_rows: Count::default(),
+            reasons: Count::default(),
+            repeated_headers: Count::default(),
+            like_header: Count::default(),
+            unread: None,
             has_changed_breaks: false,
             has_doubled_quotes: false,
-            skip: options.skip_rows,
-            left: options.max_rows.unwrap_or(u64::MAX),
+            limits,
         })
     }
 
@@ -104,10 +162,11 @@ impl Reader {
         let mut records = Records::default();
         while records.records.len() < self.chunk_rows
             && records.bytes() < CHUNK_BYTES
-            && self.left > 0
+            && self.unread.is_none()
         {
             match self.push(&mut records) {
                 Ok(true) => self.sift(&mut records),
+                Err(_) if self.limits.left == 0 => self.unread = Some(self.line),
                 // The next call fails in the same place, after these records are written.
                 Err(why) if records.records.is_empty() => {
                     return Err(format!("line {}: {why}", self.line));
@@ -120,7 +179,7 @@ impl Reader {
             source: Arc::clone(&self.source),
             records,
             escapes: self.detected.dialect.escapes,
-            progress: std::mem::take(&mut self.input.unreported),
+            progress: self.input.unreported.take(),
         }))
     }
 
@@ -132,6 +191,14 @@ impl Reader {
             else {
                 if is_at_end {
                     return Ok(false);
+                }
+                // The quotes may seem open only because a backslash escapes one.
+                if self.detected.has_open_escapes
+                    && window.len() >= SAMPLE_BYTES
+                    && window.contains(&b'\\')
+                {
+                    self.settle_escapes();
+                    continue;
                 }
                 if window.len() >= RECORD_BYTES_MAX {
                     return Err(
@@ -170,7 +237,7 @@ impl Reader {
         let whose = match dialect.escapes {
             Escapes::Cqlsh => "the escapes of cqlsh",
             Escapes::Backslash => "escapes",
-            Escapes::Doubled | Escapes::Given(_) => return,
+            Escapes::Doubled | Escapes::Given(_) | Escapes::CqlshWith(_) => return,
         };
         notes.push(format!(
             "read backslashes as {whose}; ESCAPE = '\"' keeps them as text"
@@ -182,70 +249,120 @@ impl Reader {
         let Some(record) = records.records.last() else {
             return;
         };
-        let layout = &self.detected.layout;
-        let is_blank = |field| records.text(field).is_empty();
-        if records.is_empty(record)
-            || layout.is_all_quoted
-                && record.problem.is_none()
-                && records.fields(record).iter().all(is_blank)
-        {
-            self.empty_rows += u64::from(records.fields(record).len() > 1);
-        } else if record.line <= self.detected.preamble {
-            let header = self.detected.header.as_ref();
-            let width = header.map_or(usize::MAX, |header| header.width);
-            let filled = names(records, record)
-                .iter()
-                .filter(|name| !name.is_empty())
-                .count();
-            if record.line < self.detected.preamble {
-                // It may be a row; a title has few fields.
-                if filled > width / 2 && layout.bind(records, record, &mut Vec::new()).is_ok() {
-                    if let Some(record) = records.records.last_mut() {
-                        record.problem = Some(
-                            "a row above the header; move the header up, or set HEADER = false",
-                        );
-                    }
-                    return;
-                }
-                let title = excerpt(String::from_utf8_lossy(records.raw(record)).trim());
-                self.detected.notes.push(format!(
-                    "skipped line {} above the header: {title}",
-                    record.line
-                ));
+        if is_reason(records.raw(record)) {
+            self.reasons.add(record);
+            return records.pop();
+        }
+        let is_skipped = record.line <= self.last_skipped;
+        let is_preamble = record.line <= self.detected.preamble;
+        // cqlsh would fail on a title or a header that no option skips, so no script has counted those.
+        if record.line > self.declared && (is_skipped || !is_preamble) {
+            if self.limits.left == 0 {
+                self.unread = Some(record.line);
+                return records.pop();
             }
-        } else if self.is_header(records, record) {
-            self.repeated_headers += 1;
-        } else if self.skip > 0 {
-            self.skip -= 1;
+            self.limits.left = self.limits.left.saturating_sub(record.lines);
+            self.limits.skip = self.limits.skip.saturating_sub(record.lines);
+        }
+        let header = self.detected.header.as_ref();
+        if header.is_some_and(|header| header.line == record.line) {
+            return records.pop();
+        }
+        if is_skipped {
+            self.skipped.add(record);
+        } else if self.is_empty(records, record) {
+            self.empty_rows.add(record);
+        } else if is_preamble {
+            // It may be a row; a title has few fields.
+            let is_wide = header.is_some_and(|header| filled(records, record) > header.width / 2);
+            if is_wide && self.is_valid(records, record) {
+                if let Some(record) = records.records.last_mut() {
+                    record.problem =
+                        Some("a row above the header; move the header up, or set HEADER = false");
+                }
+                return;
+            }
+            let title = excerpt(String::from_utf8_lossy(records.raw(record)).trim());
+            let place = if header.is_some() { "header" } else { "rows" };
+            (self.detected.notes).push(format!(
+                "skipped line {} above the {place}: {title}",
+                record.line
+            ));
+        } else if let Some(header) = header.filter(|header| header.width > 1)
+            && records.raw(record).trim_ascii_end() == header.raw.trim_ascii_end()
+        {
+            // Files that were joined repeat their header, but `HEADER = true` declares only one.
+            if header.is_valid_row && self.declared > 0 {
+                return self.like_header.add(record);
+            }
+            self.repeated_headers.add(record);
         } else {
-            self.left -= 1;
             return;
         }
         records.pop();
     }
 
-    /// Files that were joined repeat their header.
-    fn is_header(&self, records: &Records, record: &Record) -> bool {
-        self.detected.header.as_ref().is_some_and(|header| {
-            header.width > 1 && records.raw(record).trim_ascii_end() == header.raw.trim_ascii_end()
-        })
+    fn is_valid(&self, records: &Records, record: &Record) -> bool {
+        self.detected
+            .layout
+            .bind(records, record, &mut Vec::new())
+            .is_ok()
+    }
+
+    fn is_empty(&self, records: &Records, record: &Record) -> bool {
+        let fields = records.fields(record);
+        let has_no_text = || fields.iter().all(|field| records.text(field).is_empty());
+        if records.is_empty(record) {
+            return has_no_text() || !self.takes_blank_rows || !self.is_valid(records, record);
+        }
+        self.detected.layout.is_all_quoted && record.problem.is_none() && has_no_text()
     }
 
     /// What was detected and skipped.
     pub(super) fn notes(self) -> Vec<String> {
         let mut notes = Vec::new();
-        notes.extend(
-            self.detected
-                .header
-                .map(|header| format!("line {} is the header", header.line)),
-        );
+        notes.extend(self.detected.header.map(|header| {
+            let is_open = header.is_valid_row && header.line > self.last_skipped;
+            let remedy = if is_open {
+                "; HEADER = false imports it as a row"
+            } else {
+                ""
+            };
+            format!("line {} is the header{remedy}", header.line)
+        }));
         notes.extend(self.detected.notes);
-        for (count, what) in [
-            (self.empty_rows, "empty row"),
-            (self.repeated_headers, "repeated header"),
+        for (count, verb, noun, why) in [
+            (self.skipped, "skipped", "line", " as the options say"),
+            (self.empty_rows, "skipped", "empty row", ""),
+            (
+                self.reasons,
+                "skipped",
+                "line",
+                " of reasons for rejected rows",
+            ),
+            (self.repeated_headers, "skipped", "repeated header", ""),
+            (
+                self.like_header,
+                "imported",
+                "row",
+                " with the same text as the header",
+            ),
         ] {
-            notes.extend((count > 0).then(|| format!("skipped {}", counted(count, what))));
+            let first = if count.lines > 1 { "first " } else { "" };
+            let note = || {
+                format!(
+                    "{verb} {}{why}, {first}at line {}",
+                    counted(count.lines, noun),
+                    count.first
+                )
+            };
+            notes.extend((count.lines > 0).then(note));
         }
+        notes.extend(
+            self.unread.map(|line| {
+                format!("did not read line {line} and those behind it, as MAXROWS says")
+            }),
+        );
         if self.has_changed_breaks {
             notes.push(
                 "line breaks inside fields became LF; KEEPCR = true keeps them as they are"

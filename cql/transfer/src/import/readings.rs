@@ -15,6 +15,8 @@ pub(super) struct Readings {
     delimiter: Option<char>,
     skips_spaces: bool,
     all_quoted: bool,
+    #[serde(default)]
+    quotes_nulls: bool,
     nulls: Vec<String>,
     /// By the names of columns.
     decimals: BTreeMap<String, DecimalSeparator>,
@@ -33,9 +35,10 @@ impl Readings {
         };
         let decimals = styles().map(|(name, style)| (name, style.decimal));
         let readings = Self {
-            delimiter: detected.dialect.delimiter.map(char::from),
+            delimiter: detected.dialect.delimiter,
             skips_spaces: detected.dialect.skips_spaces,
             all_quoted: layout.is_all_quoted,
+            quotes_nulls: layout.quotes_nulls,
             nulls: layout.nulls.clone(),
             decimals: decimals
                 .filter(|(_, decimal)| *decimal != DecimalSeparator::Assumed)
@@ -72,16 +75,16 @@ impl Readings {
         })
     }
 
-    pub(super) fn delimiter(&self) -> Option<u8> {
-        let is_mark =
-            |c: &char| c.is_ascii() && !c.is_ascii_alphanumeric() && !matches!(c, '\r' | '\n');
-        u8::try_from(self.delimiter.filter(is_mark)?).ok()
+    pub(super) fn delimiter(&self) -> Option<char> {
+        self.delimiter
+            .filter(|c| !c.is_ascii_alphanumeric() && !matches!(c, '\r' | '\n'))
     }
 
     /// Options go first.
     pub(super) fn apply(self, detected: &mut Detected, options: &Options) {
         let layout = &mut detected.layout;
-        detected.dialect.skips_spaces = self.skips_spaces;
+        detected.dialect.skips_spaces = self.skips_spaces && options.trim != Some(false);
+        layout.quotes_nulls |= self.quotes_nulls;
         layout.is_all_quoted = self.all_quoted;
         if options.null.is_none() {
             layout.nulls = self.nulls;

@@ -7,6 +7,10 @@ use std::ops::Range;
 
 /// Begins the line above each row in a file of rejected rows, which can be imported again.
 pub(super) const REASON_MARK: &str = "# rejected: ";
+/// A value of 16 MiB in hex digits fits.
+pub(crate) const RECORD_BYTES_MAX: usize = 64 << 20;
+/// No table has so many columns, and each field takes many times the memory of its delimiter.
+pub(super) const FIELDS_MAX: usize = 65_535;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// How a field contains a quote.
@@ -20,18 +24,22 @@ pub(super) enum Escapes {
     Backslash,
     /// As `Backslash`, around text that has `\n` for a line break and `\\` for a backslash.
     Cqlsh,
+    /// As `Cqlsh`, with this byte of `ESCAPE` in the place of the outer backslash. The quote stands for `Doubled`.
+    CqlshWith(u8),
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dialect {
     /// `None` for JSON Lines, whose records have no fields.
-    pub(super) delimiter: Option<u8>,
+    pub(super) delimiter: Option<char>,
     pub(super) quote: u8,
     pub(super) escapes: Escapes,
     /// Whether spaces before a field are no part of it.
     pub(super) skips_spaces: bool,
     /// The file's line end, if a line break in quotes is spelled so too and means LF.
     pub(super) line_break: Option<&'static [u8]>,
+    /// What follows the backslash in a null such as `\N`, which is no escape.
+    pub(super) null_letter: Option<u8>,
 }
 
 #[derive(Clone, Debug)]
@@ -44,6 +52,8 @@ pub(super) struct Field {
 pub(super) struct Record {
     /// Of its beginning, counted from one.
     pub(super) line: u64,
+    /// How many it has.
+    pub(super) lines: u64,
     raw: Range<usize>,
     fields: Range<usize>,
     /// Why it is malformed; it then has no fields.
@@ -77,6 +87,16 @@ pub(super) fn line_end(bytes: &[u8]) -> Option<&'static [u8]> {
         [b'\r', ..] => Some(b"\r"),
         _ => None,
     }
+}
+
+/// Whether the bytes begin with one of the lines that a file of rejected rows has between its rows.
+pub(crate) fn is_reason(bytes: &[u8]) -> bool {
+    bytes
+        .strip_prefix(REASON_MARK.as_bytes())
+        .is_some_and(|rest| {
+            rest.starts_with(b"read with ")
+                || first_line(rest).0.windows(7).any(|part| part == b", line ")
+        })
 }
 
 fn until(bytes: &[u8], is_end: impl Fn(u8) -> bool) -> (&[u8], &[u8]) {
@@ -136,9 +156,7 @@ impl Records {
     pub(super) fn is_empty(&self, record: &Record) -> bool {
         let is_blank = |bytes: &[u8]| bytes.iter().all(|byte| b" \t\r\n\0\x1a".contains(byte));
         match self.fields(record) {
-            [] => {
-                is_blank(self.raw(record)) || self.raw(record).starts_with(REASON_MARK.as_bytes())
-            }
+            [] => is_blank(self.raw(record)) || is_reason(self.raw(record)),
             fields => fields
                 .iter()
                 .all(|field| !field.is_quoted && is_blank(self.text(field))),
@@ -169,9 +187,7 @@ impl Records {
         }
         let (text_len, first_field) = (self.text.len(), self.fields.len());
         let split = match dialect.delimiter {
-            Some(delimiter) if !input.starts_with(REASON_MARK.as_bytes()) => {
-                self.split(input, delimiter, dialect)
-            }
+            Some(delimiter) if !is_reason(input) => self.split(input, delimiter, dialect),
             _ => Ok(first_line(input).1),
         };
         let (rest, problem) = match split {
@@ -192,14 +208,17 @@ impl Records {
         let rest = rest.len() - line_end(rest).map_or(0, <[u8]>::len);
         let (raw, start) = (input.split_at(input.len() - rest).0, self.raw.len());
         self.raw.extend_from_slice(raw);
+        let end = if raw.ends_with(b"\r") { b'\r' } else { b'\n' };
+        let lines = raw.iter().filter(|byte| **byte == end).count() as u64
+            + u64::from(!raw.ends_with(&[end]));
         self.records.push(Record {
             line: *line,
+            lines,
             raw: start..self.raw.len(),
             fields: first_field..self.fields.len(),
             problem,
         });
-        let end = if raw.ends_with(b"\r") { b'\r' } else { b'\n' };
-        *line += raw.iter().filter(|byte| **byte == end).count() as u64;
+        *line += lines;
         Some(whole.len() - rest)
     }
 
@@ -207,42 +226,64 @@ impl Records {
     fn split<'a>(
         &mut self,
         mut input: &'a [u8],
-        delimiter: u8,
+        delimiter: char,
         dialect: Dialect,
     ) -> Result<&'a [u8], Stop> {
-        let skip_spaces = |bytes| until(bytes, |byte| byte != b' ' || byte == delimiter).1;
-        let is_end = |byte| byte == delimiter || matches!(byte, b'\r' | b'\n');
-        loop {
+        let skip_spaces = |bytes| until(bytes, |byte| byte != b' ' || delimiter == ' ').1;
+        let mut buffer = [0; 4];
+        let delimiter = delimiter.encode_utf8(&mut buffer).as_bytes();
+        let is_end =
+            |rest: &[u8]| matches!(rest, [] | [b'\r' | b'\n', ..]) || rest.starts_with(delimiter);
+        let lead = delimiter.first().copied();
+        let may_end = |byte| Some(byte) == lead || matches!(byte, b'\r' | b'\n');
+        for _ in 0..FIELDS_MAX {
             let start = self.text.len();
             let quoted = skip_spaces(input).strip_prefix(&[dialect.quote]);
             if let Some(inside) = quoted {
                 input = skip_spaces(self.quoted(inside, dialect)?);
-                if input.first().is_some_and(|byte| !is_end(*byte)) {
+                if !is_end(input) && delimiter.starts_with(input) {
+                    return Err(Stop::Incomplete);
+                }
+                if !is_end(input) {
                     return Err(Stop::Malformed(
                         "a quote is not closed, or one inside a field is not doubled; if a backslash escapes it, set ESCAPE = '\\'",
                     ));
                 }
             } else {
-                let bare = if dialect.skips_spaces {
-                    skip_spaces(input)
-                } else {
-                    input
-                };
-                input = self.unescape(bare, dialect, is_end)?;
+                if dialect.skips_spaces {
+                    input = skip_spaces(input);
+                }
+                if let [b'\\', letter, rest @ ..] = input
+                    && Some(*letter) == dialect.null_letter
+                    && is_end(rest)
+                {
+                    self.text.extend([b'\\', *letter]);
+                    input = rest;
+                }
+                input = self.unescape(input, dialect, may_end)?;
+                // Other characters begin with the same byte as a delimiter that is not ASCII.
+                while let Some((byte, rest)) = input.split_first().filter(|_| !is_end(input)) {
+                    self.text.push(*byte);
+                    input = self.unescape(rest, dialect, may_end)?;
+                }
             }
-            if dialect.escapes == Escapes::Cqlsh && self.text.split_at(start).1.contains(&b'\\') {
+            if matches!(dialect.escapes, Escapes::Cqlsh | Escapes::CqlshWith(_))
+                && self.text.split_at(start).1.contains(&b'\\')
+            {
                 let printed = self.text.split_off(start);
-                unprint(&printed, &mut self.text).ok_or(Stop::Malformed(STRAY_BACKSLASH))?;
+                unprint(&printed, dialect.null_letter, &mut self.text)
+                    .ok_or(Stop::Malformed(STRAY_BACKSLASH))?;
             }
             self.fields.push(Field {
                 text: start..self.text.len(),
                 is_quoted: quoted.is_some(),
             });
-            match input.strip_prefix(&[delimiter]) {
+            match input.strip_prefix(delimiter) {
                 Some(rest) => input = rest,
                 None => return Ok(input),
             }
         }
+        Err(Stop::Malformed("the row has more than 65,535 fields"))
     }
 
     /// Adds what stands before the closing quote, and returns what follows it.
@@ -260,7 +301,7 @@ impl Records {
                 }
                 [_, second, rest @ ..]
                     if *second == quote
-                        && matches!(dialect.escapes, Escapes::Doubled | Escapes::Given(_)) =>
+                        && !matches!(dialect.escapes, Escapes::Backslash | Escapes::Cqlsh) =>
                 {
                     self.has_doubled_quotes = true;
                     self.text.push(quote);
@@ -280,7 +321,9 @@ impl Records {
     ) -> Result<&'a [u8], Stop> {
         let (escape, takes_any) = match dialect.escapes {
             Escapes::Doubled => (None, false),
-            Escapes::Given(escape) => (Some(escape), true),
+            Escapes::Given(escape) | Escapes::CqlshWith(escape) => {
+                (Some(escape).filter(|byte| *byte != dialect.quote), true)
+            }
             Escapes::Backslash | Escapes::Cqlsh => (Some(b'\\'), false),
         };
         loop {
@@ -304,7 +347,7 @@ const STRAY_BACKSLASH: &str =
     "a backslash escapes nothing; if the file's backslashes are plain text, set ESCAPE = '\"'";
 
 /// Appends text without the escapes that cqlsh prints it with; `None` if it has others.
-fn unprint(mut text: &[u8], out: &mut Vec<u8>) -> Option<()> {
+pub(super) fn unprint(mut text: &[u8], null_letter: Option<u8>, out: &mut Vec<u8>) -> Option<()> {
     loop {
         let (plain, rest) = until(text, |byte| byte == b'\\');
         out.extend_from_slice(plain);
@@ -317,6 +360,10 @@ fn unprint(mut text: &[u8], out: &mut Vec<u8>) -> Option<()> {
             [_, b'x', high, low, rest @ ..] => {
                 let digit = |byte: &u8| char::from(*byte).to_digit(16);
                 (char::from_u32(digit(high)? * 16 + digit(low)?)?, rest)
+            }
+            // cqlsh writes the null field of a user type without escapes.
+            [_, rest @ ..] if null_letter.is_some_and(|letter| rest.starts_with(&[letter])) => {
+                ('\\', rest)
             }
             _ => return None,
         };
@@ -351,7 +398,13 @@ pub(super) fn detect_escapes(window: (&[u8], bool), dialect: Dialect) -> Escapes
         malformed(&sample(Escapes::Cqlsh)),
     );
     // cqlsh ends its lines with CRLF, and puts no field in quotes for a backslash. COPY TO does neither.
-    let is_like_cqlsh = plain.raw.ends_with(b"\r\n") || bare().any(|text| text.contains(&b'\\'));
+    let is_null = |text: &[u8]| {
+        dialect
+            .null_letter
+            .is_some_and(|letter| text == [b'\\', letter])
+    };
+    let is_like_cqlsh = !bare().any(is_null)
+        && (plain.raw.ends_with(b"\r\n") || bare().any(|text| text.contains(&b'\\')));
     if cqlsh == 0 && is_like_cqlsh || cqlsh == backslash && cqlsh < against_plain {
         Escapes::Cqlsh
     } else if backslash < against_plain {

@@ -52,7 +52,7 @@ impl Rejects {
                 Escapes::Cqlsh => Some("FORMAT = 'cqlsh'"),
                 Escapes::Backslash => Some("ESCAPE = '\\'"),
                 Escapes::Doubled => Some("ESCAPE = '\"'"),
-                Escapes::Given(_) => None,
+                Escapes::Given(_) | Escapes::CqlshWith(_) => None,
             };
         }
         if self.header != chunk.source.header || self.readings != chunk.source.readings {

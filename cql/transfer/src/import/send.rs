@@ -13,7 +13,7 @@ use scylla::statement::Consistency;
 use scylla::statement::prepared::PreparedStatement;
 
 use super::convert::Converted;
-use super::detect::Target;
+use super::target::Target;
 use crate::error::Error;
 use crate::request::{Bound, Retry, WriteOutcome, prepare, write};
 use crate::table::{Column, Kind, joined};

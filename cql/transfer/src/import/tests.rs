@@ -4,11 +4,13 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use rstest::rstest;
 
-use super::detect::Target;
 use super::dry_run;
-use super::reader::Reader;
+use super::reader::{Limits, Reader};
 use super::rejects::Rejects;
+use super::target::Target;
+use crate::compress::Compressor;
 use crate::export::encode::Encoder;
+use crate::extension::Compression;
 use crate::fuzz::table;
 use crate::options::Options;
 use crate::request::values;
@@ -24,7 +26,7 @@ const ROWS: [&str; 3] = [
 const CLEAN: &str = "id,first_day,name,price\n1,2026-03-04,\"Zoë, \"\"Z\"\"\",1234.5\n2,2026-03-25,\"two\nlines\",1.234\n3,,,\n";
 
 /// Each row as JSON values, or why it is rejected; or else why the file is.
-fn read(columns: &str, rest: &str, file: impl AsRef<[u8]>) -> Vec<String> {
+pub(super) fn read(columns: &str, rest: &str, file: impl AsRef<[u8]>) -> Vec<String> {
     let table = table(columns);
     let show = |row: Vec<u8>| {
         let cells = table
@@ -53,7 +55,13 @@ fn rejected_rows_are_read_as_they_were_in_their_file() {
     let file = b"1;25/03/2026;a;1,5\n2;NULL;b;NULL\n3;03/04/2026;Zo\xeb;1.234\n4;;NULL;\n";
     let statement = Statement::parse(&format!("COPY t FROM STDIN {with}")).unwrap();
     let target = Target::new(&table(COLUMNS), &[], Options::parse(&statement).unwrap()).unwrap();
-    let mut reader = Reader::new("file", Box::new(&file[..]), &target).unwrap();
+    let mut reader = Reader::new(
+        "file",
+        Box::new(&file[..]),
+        &target,
+        Limits::new(&target.options),
+    )
+    .unwrap();
     let chunk = reader.chunk().unwrap().unwrap();
     let path = std::env::temp_dir().join(format!("messina-rejects-{}.err", std::process::id()));
     let mut rejects = Rejects::new(path.clone());
@@ -145,8 +153,32 @@ fn what_is_not_certain_is_rejected_with_its_place(#[case] file: &str, #[case] st
 #[case("WITH NULL = '-'", "a,-\nb,\"-\"\nc,\n", &[r#""a" null"#, r#""b" "-""#, r#""c" """#])]
 #[case("WITH HEADER = true", "Key,Text\na,b\n", &[r#""a" "b""#])]
 #[case("WITH HEADER = false", "k,v\n", &[r#""k" "v""#])]
-#[case("WITH SKIPCOLS = '2' AND SKIPROWS = 1 AND MAXROWS = 1", "a,x,b\nc,x,d\ne,x,f\n", &[r#""c" "d""#])]
+#[case("WITH SKIPCOLS = '2' AND SKIPROWS = 1 AND MAXROWS = 2", "a,x,b\nc,x,d\ne,x,f\n", &[r#""c" "d""#])]
 #[case("", "a;b,c\n", &["the delimiter could be ',' or ';': set DELIMITER"])]
+#[case("WITH SKIPROWS = 1", "k,v\na,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPROWS = 3", "Stock\n\nk,v\na,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPROWS = 1", "k,remark\na,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPROWS = 1 AND HEADER = true", "Stock\nk,v\na,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPROWS = 1 AND HEADER = true", "v,k\nb,a\nd,c\n", &[r#""c" "d""#])]
+#[case("WITH MAXROWS = 1", "k,v\na,b\nc,d\n", &[r#""a" "b""#])]
+#[case("WITH HEADER = true", "Stock\na,b\n", &[r#""a" "b""#])]
+#[case("WITH HEADER = true", "\na,b\n", &[r#""a" "b""#])]
+#[case("WITH HEADER = true", "k,v\nk,v\n", &[r#""k" "v""#])]
+#[case("WITH HEADER = true", "Key,Text\nk,v\n", &[r#""k" "v""#])]
+#[case("", "a,b\r\nk,v\r\n", &[r#""a" "b""#, r#""k" "v""#])]
+#[case("", "\"k\",\"v\"\n\"a\",\"b\"\n", &[r#""a" "b""#])]
+#[case("", "# rejected: a,b\n", &[r##""# rejected: a" "b""##])]
+#[case("WITH SKIPCOLS = '__v'", "k,__v,v\na,0,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPCOLS = '__v'", "k,v\na,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPCOLS = 'V'", "k,V,v\na,0,b\n", &[r#""a" "b""#])]
+#[case("WITH SKIPCOLS = 'V'", "k,v\na,b\n", &[r#""a" null"#])]
+#[case("WITH SKIPCOLS = '__v, _k'", "{\"_k\": 0, \"k\": \"a\", \"__v\": 0}", &[r#""a" null"#])]
+#[case("WITH TRIM = false", "a, b\n", &[r#""a" " b""#])]
+#[case("WITH DELIMITER = '§'", "°§\"§\"\n", &[r#""°" "§""#])]
+#[case("WITH NULL = 'NA'", "\"a\",\"NA\"\nb,c\n", &[r#""a" null"#, r#""b" "c""#])]
+#[case("WITH NULL = 'x,y'", "a,\"x,y\"\n", &[r#""a" null"#])]
+#[case("WITH NULL = '\\N' AND ESCAPE = '\\'", "a,\\N\n", &[r#""a" null"#])]
+#[case("WITH FORMAT = 'cqlsh' AND ESCAPE = '^'", "a,^\"\\n\r\n", &[r#""a" "\"\n""#])]
 fn text_is_read_as_the_file_and_the_options_say(
     #[case] with: &str,
     #[case] file: &str,
@@ -179,9 +211,88 @@ fn what_was_skipped_or_chosen_is_noted() {
         "read price with a decimal comma",
         "kept the blanks around text, first in line 4; TRIM = true removes them",
         "skipped line 1 above the header: 'Sales'",
-        "skipped 1 empty row",
+        "skipped 1 empty row, at line 3",
     ];
     assert_eq!(notes, expected);
+}
+
+#[test]
+fn a_header_that_contradicts_the_listed_columns_is_refused_if_both_readings_work() {
+    let run = |columns, file: &str| {
+        dry_run(
+            &table(columns),
+            "COPY t (k, v) FROM STDIN WITH HEADER = true",
+            file.as_bytes(),
+        )
+    };
+    let error = run("k text, v text", "v,k\na,b\n").unwrap_err().to_string();
+    assert!(error.contains("HEADER = false AND SKIPROWS = 1"), "{error}");
+    let rows = ["v,k\n1,a\n", "v,k\na,1\n", "k,v\n1,a\n"]
+        .map(|file| run("k int, v text", file).unwrap().0);
+    assert!(
+        rows[2][0].is_ok() && rows.iter().all(|read| *read == rows[2]),
+        "{rows:?}"
+    );
+}
+
+#[test]
+fn every_line_is_a_row_or_in_a_note() {
+    let file = "Stock\nid,name\n1,a\n\n,\nid,name\n2,b\n3,c\n";
+    let statement = "COPY t FROM STDIN WITH SKIPROWS = 3 AND MAXROWS = 7";
+    let (rows, notes) = dry_run(&table("id int, name text"), statement, file.as_bytes()).unwrap();
+    let expected = [
+        "line 2 is the header",
+        "skipped 2 lines as the options say, first at line 1",
+        "skipped 2 empty rows, first at line 4",
+        "skipped 1 repeated header, at line 6",
+        "did not read line 8 and those behind it, as MAXROWS says",
+    ];
+    assert_eq!(
+        (rows.len(), notes),
+        (1, expected.map(String::from).to_vec())
+    );
+}
+
+#[test]
+fn a_line_of_commas_is_not_split() {
+    let rows = read(
+        "k int, v text",
+        "",
+        format!("{}\n1,a\n", ",".repeat(70_000)),
+    );
+    assert_eq!(
+        rows,
+        ["line 1: the row has more than 65,535 fields", r#"1 "a""#]
+    );
+}
+
+#[rstest]
+#[case("cp932", b"\x87\x40", "①")]
+#[case("CP949", b"\x81\x41", "갂")]
+#[case("iso8859_15", b"\xa4", "€")]
+fn encodings_have_their_python_names(#[case] name: &str, #[case] file: &[u8], #[case] text: &str) {
+    assert_eq!(
+        read("k text", &format!("WITH ENCODING = '{name}'"), file),
+        [format!("\"{text}\"")]
+    );
+}
+
+#[rstest]
+fn compressed_files_are_read_unless_they_are_cut_off(
+    #[values(Compression::Gzip, Compression::Zstd)] compression: Compression,
+) {
+    let pack = |text: &str| {
+        let mut compressor = Compressor::new(Vec::new(), Some(compression)).unwrap();
+        compressor.write(text.as_bytes()).unwrap();
+        compressor.finish().unwrap()
+    };
+    let first = pack(&CLEAN[..40]);
+    let file = [first.clone(), pack(&CLEAN[40..])].concat();
+    assert_eq!(read(COLUMNS, "", &file), ROWS);
+    for len in (4..file.len()).filter(|len| *len != first.len()) {
+        let rows = read(COLUMNS, "", &file[..len]);
+        assert!(rows[0].contains("damaged or cut off"), "{len}: {rows:?}");
+    }
 }
 
 const TRICKY: &str = "([,;|\t\r\n\"'\\\\ #={\u{feff}anxé]|NULL|\\\\\\\\n){0,5}";

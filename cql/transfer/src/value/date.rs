@@ -1,9 +1,9 @@
-//! Dates, times and timestamps as people spell them. Each is respelled as CQL, which knows the calendar and the zones.
+//! Dates, times and timestamps as people spell them. Each is respelled as CQL, which knows the calendar.
 
 use cql_types::{CqlType, parse_scalar};
-use jiff::fmt::strtime;
 
 use super::style::{DateOrder, Epoch, Style};
+use super::zone;
 use crate::error::excerpt;
 
 const MILLIS_PER_DAY: i64 = 86_400_000;
@@ -31,6 +31,9 @@ pub(crate) fn timestamp(text: &str, style: &Style) -> Result<Vec<u8>, String> {
     // CQL moves the 31st of a short month to its last day, so the date is checked by itself.
     let is_cql = style.format.is_none()
         && style.zone.is_none()
+        && !(text.strip_suffix('Z').unwrap_or(text).bytes())
+            .any(|b| b.is_ascii_alphabetic() && b != b'T')
+        && !text.ends_with('T')
         && (text.get(..10)).is_some_and(|date| {
             date.as_bytes().get(4) == Some(&b'-') && parse_scalar(&CqlType::Date, date).is_ok()
         });
@@ -42,13 +45,11 @@ pub(crate) fn timestamp(text: &str, style: &Style) -> Result<Vec<u8>, String> {
         Err(_) if is_numeric(text) => return Ok(millis(text, style)?.to_be_bytes().to_vec()),
         Err(error) => return Err(error),
     };
-    let zone = match zone.as_str() {
-        "" => style.zone.as_deref().unwrap_or("UTC"),
-        "Z" | "z" => "UTC",
-        zone => zone,
-    };
-    parse_scalar(&CqlType::Timestamp, &format!("{date} {clock} {zone}"))
-        .map_err(|_| format!("{} has an unknown time zone, or year 0", excerpt(text)))
+    let no_year = || format!("{} is in the year 0", excerpt(text));
+    let local = format!("{date}T{clock}").parse().map_err(|_| no_year())?;
+    let offset = zone::resolve(&zone, local, style.zone.as_ref())
+        .map_err(|why| format!("{} {why}", excerpt(text)))?;
+    parse_scalar(&CqlType::Timestamp, &format!("{date} {clock} {offset}")).map_err(|_| no_year())
 }
 
 /// The serialized `date` of a trimmed text.
@@ -57,11 +58,17 @@ pub(crate) fn date(text: &str, style: &Style) -> Result<Vec<u8>, String> {
         Ok(days) => style.epoch.is_none() && (days - DATE_EPOCH).abs() < 1 << 22,
         Err(_) => true,
     };
-    if is_cql
-        && style.format.is_none()
-        && let Ok(bytes) = parse_scalar(&CqlType::Date, text)
-    {
-        return Ok(bytes);
+    // An export writes dates in this form whatever the format of its timestamps is.
+    if is_cql && let Ok(bytes) = parse_scalar(&CqlType::Date, text) {
+        let other = formatted(text, style).filter(|other| other.date != text);
+        return match other {
+            Some(other) if style.order != Some(DateOrder::Ymd) => Err(format!(
+                "{} is ambiguous, as DATETIMEFORMAT makes it {}: write that, or set DATEORDER = 'YMD'",
+                excerpt(text),
+                other.date
+            )),
+            _ => Ok(bytes),
+        };
     }
     let has_time = || {
         let shown = excerpt(text);
@@ -114,6 +121,28 @@ fn is_numeric(text: &str) -> bool {
     text.parse().is_ok_and(f64::is_finite)
 }
 
+/// Whether the digits spell a recent date and a time of day, as `yyyymmddhhmm[ss[fff]]`.
+fn is_compact(text: &str) -> bool {
+    let ranges = [19..=20, 0..=99, 1..=12, 1..=31, 0..=23, 0..=59, 0..=59];
+    let fits = |(at, range): (usize, std::ops::RangeInclusive<u8>)| {
+        let pair = text.get(at * 2..at * 2 + 2);
+        pair.is_none_or(|pair| pair.parse().is_ok_and(|number| range.contains(&number)))
+    };
+    matches!(text.len(), 12 | 14 | 17)
+        && text.bytes().all(|byte| byte.is_ascii_digit())
+        && ranges.into_iter().enumerate().all(fits)
+}
+
+/// Whether a number more likely counts something else than milliseconds.
+pub(super) fn is_ambiguous(number: i64) -> bool {
+    // As milliseconds these are within three years of 1970, or thousands of years from now.
+    let size = number.unsigned_abs();
+    (1..100_000_000_000).contains(&size)
+        || (1..4).contains(&(size / 10_u64.pow(15)))
+        || (1..4).contains(&(size / 10_u64.pow(18)))
+        || size >= 10_u64.pow(16) && is_compact(&number.to_string())
+}
+
 /// Milliseconds since the Unix epoch of a bare number.
 #[expect(clippy::cast_possible_truncation, reason = "the range is checked")]
 fn millis(text: &str, style: &Style) -> Result<i64, String> {
@@ -122,23 +151,26 @@ fn millis(text: &str, style: &Style) -> Result<i64, String> {
         (millis.abs() < 9e15).then_some(millis as i64)
     };
     let integer = text.parse::<i64>().ok();
-    // As milliseconds these are within three years of 1970, or thousands of years from now.
-    let is_other_unit = |number: &i64| {
-        let size = number.unsigned_abs();
-        (1..100_000_000_000).contains(&size)
-            || (1..4).contains(&(size / 10_u64.pow(15)))
-            || (1..4).contains(&(size / 10_u64.pow(18)))
-    };
     let millis = match style.epoch {
         Some(Epoch::Seconds) => scaled(0.0, 1e3),
         Some(Epoch::Spreadsheet) => scaled(SPREADSHEET_EPOCH, 864e5),
         Some(Epoch::Millis) => integer,
         Some(Epoch::Micros) => integer.map(|micros| micros.div_euclid(1_000)),
         Some(Epoch::Nanos) => integer.map(|nanos| nanos.div_euclid(1_000_000)),
+        None if is_compact(text) && text.len() < 15 => {
+            return Err(format!(
+                "{} is ambiguous: set DATETIMEFORMAT = '{}' for a date, or EPOCHUNIT = 'ms' for milliseconds",
+                excerpt(text),
+                &"%Y%m%d%H%M%S"[..text.len() - 2],
+            ));
+        }
         None => {
-            return integer.filter(|n| !is_other_unit(n)).ok_or_else(|| {
+            // An export puts a zero before the milliseconds of a distant year.
+            let digits = text.trim_start_matches('-');
+            let is_marked = digits.len() > 15 && digits.starts_with('0');
+            return integer.filter(|n| is_marked || !is_ambiguous(*n)).ok_or_else(|| {
                 format!(
-                    "{} is ambiguous as a date: set EPOCHUNIT to 's', 'ms', 'us', 'ns' or 'spreadsheet'",
+                    "{} is ambiguous as a date: set EPOCHUNIT to 's', 'ms', 'us', 'ns' or 'spreadsheet', or set DATETIMEFORMAT",
                     excerpt(text)
                 )
             });
@@ -148,17 +180,26 @@ fn millis(text: &str, style: &Style) -> Result<i64, String> {
 }
 
 fn written(text: &str, style: &Style) -> Result<Written, String> {
-    if let Some(written) = (style.format.as_deref()).and_then(|format| formatted(text, format)) {
+    if let Some(written) = formatted(text, style) {
         return Ok(written);
     }
     let shown = excerpt(text);
-    let unknown = || format!("{shown} is not a date: write yyyy-mm-dd, or set DATETIMEFORMAT");
+    let unknown = || match style.format {
+        Some(_) => format!("{shown} does not match DATETIMEFORMAT, and is not yyyy-mm-dd"),
+        None => format!("{shown} is not a date: write yyyy-mm-dd, or set DATETIMEFORMAT"),
+    };
     let (date, clock, zone) = split(text)
         .filter(|_| style.epoch.is_none() || !is_numeric(text))
         .ok_or_else(unknown)?;
     let (numbers, month) = parts(&date).ok_or_else(unknown)?;
     // POSIX's rule.
     let century = |year: u32| year + if year < 69 { 2000 } else { 1900 };
+    let short_year = |shown: &str| match style.format {
+        Some(_) => format!("{shown} has a year of two digits, for which DATETIMEFORMAT needs %y"),
+        None => format!(
+            "{shown} is ambiguous, with a year of two digits: set DATEORDER to 'DMY', 'MDY' or 'YMD'"
+        ),
+    };
     let given = style.order.filter(|_| style.order_is_given);
     let (year, month, day) = match (numbers.as_slice(), month) {
         (&[(all @ 10_000_000..30_000_000, 8)], None) => (all / 10_000, all / 100 % 100, all % 100),
@@ -167,7 +208,15 @@ fn written(text: &str, style: &Style) -> Result<Written, String> {
             (year, month, day)
         }
         (&[(first, ..=2), (second, ..=2), (year, 4)], None) => {
-            match style.order.or_else(|| evidence(text)) {
+            let order = match &style.format {
+                // A value against the format's order shows that the format is wrong for the file.
+                Some(format) => {
+                    let fits = |order: &DateOrder| evidence(text).is_none_or(|own| own == *order);
+                    Some(given.or(format.order).filter(fits).ok_or_else(unknown)?)
+                }
+                None => style.order.or_else(|| evidence(text)),
+            };
+            match order {
                 Some(DateOrder::Dmy) => (year, second, first),
                 Some(DateOrder::Mdy) => (year, first, second),
                 _ if first == second || first.min(second) > 12 => (year, first, second),
@@ -199,19 +248,12 @@ fn written(text: &str, style: &Style) -> Result<Written, String> {
     Ok(Written { date, clock, zone })
 }
 
-fn short_year(shown: &str) -> String {
-    format!(
-        "{shown} is ambiguous, with a year of two digits: set DATEORDER to 'DMY', 'MDY' or 'YMD'"
-    )
-}
-
-fn formatted(text: &str, format: &str) -> Option<Written> {
-    let parsed = strtime::parse(format, text).ok()?;
-    let moment = parsed.to_datetime().ok()?;
+fn formatted(text: &str, style: &Style) -> Option<Written> {
+    let (local, zone) = style.format.as_ref()?.read(text)?;
     Some(Written {
-        date: moment.date().to_string(),
-        clock: format!("{:.9}", moment.time()),
-        zone: parsed.offset().map(|o| o.to_string()).unwrap_or_default(),
+        date: local.date().to_string(),
+        clock: format!("{:.9}", local.time()),
+        zone,
     })
 }
 
@@ -230,6 +272,15 @@ fn split(text: &str) -> Option<(String, String, String)> {
             &time[2..4],
             &time[4..]
         ));
+    }
+    // CQL allows a zone without a time of day.
+    if let Some((date, zone)) = text.split_once(' ')
+        && zone.starts_with(|c: char| c.is_ascii_uppercase())
+        && (zone.contains('/') || zone.bytes().all(|byte| byte.is_ascii_uppercase()))
+        && date.len() == 10
+        && date.get(4..5) == Some("-")
+    {
+        return Some((date.to_owned(), MIDNIGHT.to_owned(), zone.to_owned()));
     }
     let Some((before, _)) = text.split_once(':') else {
         return Some((text.to_owned(), MIDNIGHT.to_owned(), String::new()));
@@ -302,7 +353,7 @@ fn parts(mut text: &str) -> Option<(Vec<Digits>, Option<u32>)> {
             names.find_map(|(name, at)| (word.len() >= 3 && name.starts_with(&word)).then_some(at))
         };
         if first.is_ascii_digit() {
-            numbers.push((word.parse().ok()?, word.len()));
+            numbers.push((word.parse().ok().filter(|_| numbers.len() < 3)?, word.len()));
         } else if month.is_none() && among(MONTHS).is_some() {
             month = among(MONTHS);
         } else if among(WEEKDAYS).is_none() && !FILLERS.contains(&word.as_str()) {

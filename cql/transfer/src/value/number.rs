@@ -7,6 +7,8 @@ use crate::error::excerpt;
 
 /// What separates thousands, and never a fraction.
 const GROUP_MARKS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '\u{2019}'];
+/// Longer text is no number, and splitting it would take many times its memory.
+const NUMBER_BYTES_MAX: usize = 1 << 20;
 
 pub(crate) const fn is_integer(ty: &CqlType) -> bool {
     use CqlType::{BigInt, Counter, Int, SmallInt, TinyInt, Varint};
@@ -75,9 +77,15 @@ fn read_plain(ty: &CqlType, text: &str, style: &Style, out: &mut Vec<u8>) -> Opt
 
 /// The number as CQL writes it.
 fn plain(ty: &CqlType, text: &str, style: &Style) -> Result<String, String> {
-    let point = reading(text, '.', style.thousands);
-    let comma = reading(text, ',', style.thousands);
-    let shown = excerpt(text);
+    let read = |decimal| match style.thousands {
+        Some(given) => reading(text, decimal, |c| {
+            c == given || c.is_whitespace() && given.is_whitespace()
+        }),
+        None if style.is_ungrouped => reading(text, decimal, |_| false),
+        None => reading(text, decimal, is_group_mark),
+    };
+    let (point, comma, shown) = (read('.'), read(','), excerpt(text));
+    let allows_point = style.is_ungrouped || style.thousands.is_some_and(|mark| mark != '.');
     match (style.decimal, point, comma) {
         (_, None, None) => Err(format!("{shown} is not a number")),
         (_, Some(point), Some(comma)) if point == comma => Ok(point),
@@ -85,6 +93,8 @@ fn plain(ty: &CqlType, text: &str, style: &Style) -> Result<String, String> {
         | (DecimalSeparator::Comma, _, Some(number))
         | (DecimalSeparator::Unknown | DecimalSeparator::Assumed, Some(number), None)
         | (DecimalSeparator::Unknown, None, Some(number)) => Ok(number),
+        // As in cqlsh, a point that cannot group digits is a decimal point.
+        (DecimalSeparator::Comma, Some(point), None) if allows_point => Ok(point),
         (DecimalSeparator::Assumed, Some(point), Some(_))
             if text.contains('.') && !is_integer(ty) =>
         {
@@ -104,7 +114,10 @@ fn plain(ty: &CqlType, text: &str, style: &Style) -> Result<String, String> {
 
 /// The decimal separator that this text proves, if only one gives a value of the type.
 pub(crate) fn evidence(ty: &CqlType, text: &str) -> Option<DecimalSeparator> {
-    match (reading(text, '.', None), reading(text, ',', None)) {
+    match (
+        reading(text, '.', is_group_mark),
+        reading(text, ',', is_group_mark),
+    ) {
         (Some(_), None) => Some(DecimalSeparator::Point),
         (None, Some(_)) => Some(DecimalSeparator::Comma),
         // `1,234` is no integer with a decimal comma. `1.234` proves nothing: it may be a wrong value.
@@ -117,8 +130,29 @@ pub(crate) fn evidence(ty: &CqlType, text: &str) -> Option<DecimalSeparator> {
     }
 }
 
+/// Whether a point in the text separates either thousands or a fraction, as in `1.234`.
+pub(crate) fn has_ambiguous_point(text: &str) -> bool {
+    let read = |decimal| reading(text, decimal, is_group_mark);
+    text.contains('.')
+        && read('.')
+            .zip(read(','))
+            .is_some_and(|(point, comma)| point != comma)
+}
+
+/// Whether the text is a number whose digits have no marks between them but these.
+pub(super) fn is_spelled_with(text: &str, decimal: char, thousands: Option<char>) -> bool {
+    reading(text, decimal, |c| Some(c) == thousands).is_some()
+}
+
+pub(super) fn is_group_mark(c: char) -> bool {
+    matches!(c, '.' | ',') || GROUP_MARKS.contains(&c)
+}
+
 /// The plain number, if the text is one with this decimal separator.
-fn reading(text: &str, decimal: char, thousands: Option<char>) -> Option<String> {
+fn reading(text: &str, decimal: char, is_mark: impl Fn(char) -> bool) -> Option<String> {
+    if text.len() > NUMBER_BYTES_MAX {
+        return None;
+    }
     let (sign, rest) = match text.strip_prefix(['-', '\u{2212}']) {
         Some(rest) => ("-", rest),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
@@ -129,17 +163,14 @@ fn reading(text: &str, decimal: char, thousands: Option<char>) -> Option<String>
     };
     let (whole, fraction) = mantissa.split_once(decimal).unwrap_or((mantissa, ""));
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let other = if decimal == '.' { ',' } else { '.' };
-    let groups: Vec<&str> = whole
-        .split(|c| c == other || GROUP_MARKS.contains(&c) || Some(c) == thousands)
-        .collect();
+    let groups: Vec<&str> = whole.split(is_mark).collect();
     let is_grouped = match groups.as_slice() {
         [first, middle @ .., last] => {
             // India groups by two above a thousand.
             let all = |len| middle.iter().all(|group| group.len() == len);
             (1..=3).contains(&first.len())
                 && !first.starts_with('0')
-                && (all(3) || all(2) && other == ',')
+                && (all(3) || all(2) && decimal == '.')
                 && last.len() == 3
                 && exponent.is_empty()
         }

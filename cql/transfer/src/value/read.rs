@@ -11,6 +11,9 @@ use super::style::{DecimalSeparator, Style};
 use super::{date, number};
 use crate::error::excerpt;
 
+/// More would not fit a write, and would take many times the memory of their text.
+const ELEMENTS_MAX: usize = 4_000_000;
+
 /// Spreadsheets and web pages leave these around a value.
 pub(crate) fn trimmed(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{200b}' | '\u{feff}'))
@@ -30,7 +33,22 @@ pub(crate) fn text(
     if ty.is_scalar() {
         return scalar(ty, text, style, out);
     }
-    let mut parser = Parser { rest: text, style };
+    with_parts(ty, text, style, false, out)
+}
+
+fn with_parts(
+    ty: &CqlType,
+    text: &str,
+    style: &Style,
+    is_json: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
+    let mut parser = Parser {
+        rest: text,
+        style,
+        is_json,
+        has_spaces: style.is_cqlsh || text.contains(", "),
+    };
     let bytes = parser.parts(ty)?;
     parser.end()?;
     out.extend_from_slice(&normalize(ty, &bytes).map_err(|error| error.to_string())?);
@@ -50,6 +68,8 @@ pub(crate) fn json(ty: &CqlType, json: &str, style: &Style) -> Result<Option<Vec
             text(ty, &string, style, &mut out)?;
         }
         json if number::is_number(ty) => number::read(ty, json, &LITERAL, &mut out)?,
+        json @ ("true" | "false") => text(ty, json, &LITERAL, &mut out)?,
+        json if !ty.is_scalar() => with_parts(ty, json, style, true, &mut out)?,
         json => text(ty, json, style, &mut out)?,
     }
     Ok(Some(out))
@@ -59,12 +79,16 @@ pub(crate) fn json(ty: &CqlType, json: &str, style: &Style) -> Result<Option<Vec
 static LITERAL: Style = Style {
     decimal: DecimalSeparator::Point,
     thousands: None,
+    is_ungrouped: true,
+    precisions: [None; 2],
     order: None,
     order_is_given: false,
     format: None,
     zone: None,
     epoch: None,
     booleans: None,
+    null: None,
+    is_cqlsh: false,
 };
 
 fn scalar(ty: &CqlType, text: &str, style: &Style, out: &mut Vec<u8>) -> Result<(), String> {
@@ -115,8 +139,8 @@ fn scalar(ty: &CqlType, text: &str, style: &Style, out: &mut Vec<u8>) -> Result<
 fn boolean(text: &str, style: &Style) -> Result<bool, String> {
     let is = |word: &str| word.eq_ignore_ascii_case(text);
     match &style.booleans {
-        Some([yes, _]) if is(yes) => Ok(true),
-        Some([_, no]) if is(no) => Ok(false),
+        Some([yes, _]) if yes.to_lowercase() == text.to_lowercase() => Ok(true),
+        Some([_, no]) if no.to_lowercase() == text.to_lowercase() => Ok(false),
         _ if ["true", "t", "yes", "y", "on", "1"].into_iter().any(is) => Ok(true),
         _ if ["false", "f", "no", "n", "off", "0"].into_iter().any(is) => Ok(false),
         _ => Err(format!(
@@ -142,6 +166,10 @@ fn hyphenated(text: &str) -> Cow<'_, str> {
 struct Parser<'a> {
     rest: &'a str,
     style: &'a Style,
+    /// Whether it is a value of JSON Lines, whose numbers and booleans no option changes.
+    is_json: bool,
+    /// Whether a space follows the commas between elements, so that the others can be parts of numbers.
+    has_spaces: bool,
 }
 
 impl<'a> Parser<'a> {
@@ -199,27 +227,98 @@ impl<'a> Parser<'a> {
         word.trim()
     }
 
+    /// A time of day has colons of its own.
+    fn time_key(&mut self) -> &'a str {
+        let is_end = |(at, _): &(usize, &str)| {
+            !self.rest[at + 1..].starts_with(|c: char| c.is_ascii_digit())
+        };
+        let end = self.rest.match_indices(':').find(is_end);
+        let (word, rest) = self
+            .rest
+            .split_at(end.map_or(self.rest.len(), |(at, _)| at));
+        self.rest = rest;
+        word.trim()
+    }
+
+    /// A number without quotes, as CQL writes it or as cqlsh does with the separators of the options.
+    fn number(&mut self, ty: &CqlType, is_key: bool, out: &mut Vec<u8>) -> Result<(), String> {
+        let style = if self.is_json { &LITERAL } else { self.style };
+        let is_comma = style.decimal == DecimalSeparator::Comma;
+        let takes_commas = style.thousands == Some(',') || is_comma && !number::is_integer(ty);
+        let all = self.rest;
+        let mut word = self.word(is_key);
+        while takes_commas
+            && word.ends_with(|c: char| c.is_ascii_digit())
+            && all[word.len()..].starts_with(',')
+            && self.rest[1..].starts_with(|c: char| c.is_ascii_digit())
+        {
+            self.eat(',');
+            self.word(is_key);
+            word = all[..all.len() - self.rest.len()].trim_end();
+        }
+        let is_spelled =
+            number::is_spelled_with(word, if is_comma { ',' } else { '.' }, style.thousands);
+        if word.contains(',') && !(is_spelled && self.has_spaces) {
+            return Err(format!(
+                "{} is ambiguous with a comma as DECIMALSEP or THOUSANDSSEP: put a space behind the commas between elements, or set FORMAT = 'cqlsh' if cqlsh wrote the file",
+                excerpt(word)
+            ));
+        }
+        if is_spelled {
+            return scalar(ty, word, style, out);
+        }
+        if word.contains(|c| c != '.' && number::is_group_mark(c)) {
+            return Err(format!(
+                "{} is not one number: put commas between elements",
+                excerpt(word)
+            ));
+        }
+        scalar(ty, word, &LITERAL, out)
+    }
+
     fn value(&mut self, ty: &CqlType, is_key: bool) -> Result<Option<Vec<u8>>, String> {
         let mut out = Vec::new();
+        let is_of_json = self.rest.trim_start().starts_with('"');
         if let Some(string) = self.string()? {
-            let style = if number::is_number(ty) {
-                &LITERAL
-            } else {
-                self.style
+            // The keys of a JSON object are strings whatever their type is.
+            if self.is_json && is_key && !ty.is_scalar() {
+                return with_parts(ty, &string, self.style, true, &mut out).map(|()| Some(out));
+            }
+            let is_literal = is_of_json
+                && (number::is_number(ty) || is_key && *ty == CqlType::Boolean && self.is_json);
+            let style = if is_literal { &LITERAL } else { self.style };
+            return match text(ty, &string, style, &mut out) {
+                // cqlsh puts a null address or timestamp in quotes, as it does the others.
+                Err(_) if string == "None" => Ok(None),
+                read => read.map(|()| Some(out)),
             };
-            text(ty, &string, style, &mut out)?;
-            return Ok(Some(out));
         }
         if !ty.is_scalar() && self.rest.starts_with(['[', '{', '(']) {
             return self.parts(ty).map(Some);
         }
-        match self.word(is_key) {
-            // cqlsh leaves a null field empty.
-            word if word.is_empty() || word.eq_ignore_ascii_case("null") => return Ok(None),
-            word if number::is_number(ty) => scalar(ty, word, &LITERAL, &mut out)?,
-            word => text(ty, word, self.style, &mut out)?,
+        let all = self.rest;
+        let word = if is_key && *ty == CqlType::Time && all.get(2..3) == Some(":") {
+            self.time_key()
+        } else {
+            self.word(is_key)
+        };
+        // cqlsh writes a null field as Python does, or as the option NULL says; it puts all text in quotes.
+        let is_marker = word == "None" || self.style.null.as_deref() == Some(word);
+        if word.is_empty() || word.eq_ignore_ascii_case("null") || is_marker && is_text(ty) {
+            return Ok(None);
         }
-        Ok(Some(out))
+        let read = if number::is_number(ty) {
+            self.rest = all;
+            self.number(ty, is_key, &mut out)
+        } else if self.is_json && *ty == CqlType::Boolean {
+            text(ty, word, &LITERAL, &mut out)
+        } else {
+            text(ty, word, self.style, &mut out)
+        };
+        match read {
+            Err(_) if is_marker => Ok(None),
+            read => read.map(|()| Some(out)),
+        }
     }
 
     fn element(&mut self, ty: &CqlType, is_key: bool) -> Result<Vec<u8>, String> {
@@ -244,6 +343,9 @@ impl<'a> Parser<'a> {
             items.push(item(self)?);
             if self.eat(close) {
                 return Ok(items);
+            }
+            if items.len() == ELEMENTS_MAX {
+                return Err(format!("a collection has at most {ELEMENTS_MAX} elements"));
             }
             if !self.eat(',') {
                 return Err(self.expected(&format!("a comma or {close}")));

@@ -124,6 +124,36 @@ fn spellings_with_one_meaning_are_read() {
 #[case("double", "1,234", "DECIMALSEP = '.'", "1234.0")]
 #[case("int", "1.000", "DECIMALSEP = ','", "1000")]
 #[case("boolean", "nein", "BOOLSTYLE = 'ja,nein'", "False")]
+#[case(
+    "timestamp",
+    "20260304221500",
+    "DATETIMEFORMAT = '%Y%m%d%H%M%S'",
+    MOMENT
+)]
+#[case(
+    "timestamp",
+    "202603042215",
+    "EPOCHUNIT = 'ms'",
+    "1976-06-02 22:37:22.215+0000"
+)]
+#[case(
+    "timestamp",
+    "20260304221500000",
+    "DATETIMEFORMAT = '%Y%m%d%H%M%S%f'",
+    MOMENT
+)]
+#[case(
+    "timestamp",
+    "2026-03-05 03:45 IST",
+    "TIMEZONE = 'Asia/Kolkata'",
+    MOMENT
+)]
+#[case(
+    "timestamp",
+    "Wed Mar 4 23:15:00 BST 2026",
+    "TIMEZONE = 'Europe/London'",
+    MOMENT
+)]
 fn the_error_names_the_option_that_settles_a_value(
     #[case] name: &str,
     #[case] text: &str,
@@ -136,6 +166,127 @@ fn the_error_names_the_option_that_settles_a_value(
         respelled(name, text, &format!("AND {option}")).as_deref(),
         Ok(expected)
     );
+}
+
+#[rstest]
+#[case(
+    "timestamp",
+    "2026-07-04 17:15 EST",
+    "",
+    Ok("2026-07-04 22:15:00.000+0000")
+)]
+#[case("timestamp", "2026-03-04 UTC", "", Ok("2026-03-04 00:00:00.000+0000"))]
+#[case("timestamp", "2026-03-04 15:15 PDT", "", Ok(MOMENT))]
+#[case(
+    "timestamp",
+    "2026-03-05 06:15 CST",
+    "TIMEZONE = 'Asia/Shanghai'",
+    Ok(MOMENT)
+)]
+#[case(
+    "timestamp",
+    "2026-03-04 22:15 IST",
+    "TIMEZONE = 'Europe/Rome'",
+    Err("does not use")
+)]
+#[case(
+    "timestamp",
+    "2026-10-25 02:30",
+    "TIMEZONE = 'Europe/Rome'",
+    Err("clocks repeat")
+)]
+#[case(
+    "timestamp",
+    "25/03/26 10:15",
+    "DATETIMEFORMAT = '%d/%m/%Y %H:%M'",
+    Err("needs %y")
+)]
+#[case(
+    "date",
+    "03/25/2026",
+    "DATETIMEFORMAT = '%d/%m/%Y %H:%M'",
+    Err("does not match")
+)]
+#[case(
+    "date",
+    "04/03/2026",
+    "DATETIMEFORMAT = '%d/%m/%Y %H:%M'",
+    Ok("2026-03-04")
+)]
+#[case(
+    "timestamp",
+    "4.3.2026 23:15 Europe/Rome",
+    "DATETIMEFORMAT = '%d.%m.%Y %H:%M %Q'",
+    Ok(MOMENT)
+)]
+#[case(
+    "timestamp",
+    "03/04/26 23:15:00 CET",
+    "DATETIMEFORMAT = '%x %X %Z'",
+    Ok(MOMENT)
+)]
+#[case(
+    "timestamp",
+    "4 3 2026 23h15+01:00",
+    "DATETIMEFORMAT = '%d %m %Y %Hh%M%z'",
+    Ok(MOMENT)
+)]
+#[case("timestamp", "1772662500", "DATETIMEFORMAT = '%s'", Ok(MOMENT))]
+#[case(
+    "tuple<text, int, inet, text>",
+    "(None, None, 'None', 'None')",
+    "",
+    Ok("(null, null, null, 'None')")
+)]
+#[case(
+    "place",
+    "{name: N/A, Zip Code: N/A}",
+    "NULL = 'N/A'",
+    Ok("{name: null, \"Zip Code\": null}")
+)]
+#[case(
+    "map<time, int>",
+    "{01:02:03.000000004: 5}",
+    "",
+    Ok("{'01:02:03.000000004': 5}")
+)]
+#[case("list<int>", "[1,234, 5]", "THOUSANDSSEP = ','", Ok("[1234, 5]"))]
+#[case("list<double>", "[1,5, 2,5]", "DECIMALSEP = ','", Ok("[1.5, 2.5]"))]
+#[case("list<double>", "[1,5]", "DECIMALSEP = ','", Err("FORMAT = 'cqlsh'"))]
+#[case(
+    "list<double>",
+    "[1,5]",
+    "DECIMALSEP = ',' AND FORMAT = 'cqlsh'",
+    Ok("[1.5]")
+)]
+#[case("list<double>", "[1.5, 1.234]", "DECIMALSEP = ','", Ok("[1.5, 1.234]"))]
+#[case("list<int>", "[100 200 300]", "", Err("not one number"))]
+#[case(
+    "double",
+    "1.234",
+    "DECIMALSEP = ',' AND THOUSANDSSEP = ''",
+    Ok("1.234")
+)]
+fn options_mean_what_they_mean_in_cqlsh(
+    #[case] name: &str,
+    #[case] text: &str,
+    #[case] with: &str,
+    #[case] expected: Result<&str, &str>,
+) {
+    let and = if with.is_empty() { "" } else { "AND" };
+    match (respelled(name, text, &format!("{and} {with}")), expected) {
+        (Err(error), Err(part)) => assert!(error.contains(part), "{error}"),
+        (read, expected) => assert_eq!(read.as_deref().map_err(String::as_str), expected),
+    }
+}
+
+#[test]
+fn a_list_with_nulls_is_written_as_a_list() {
+    let bytes = [2, -1, 4, 7].map(i32::to_be_bytes).concat();
+    let (mut text, mut json) = (String::new(), String::new());
+    write::text(&ty("list<int>"), &bytes, &Style::default(), &mut text);
+    write::json(&ty("list<int>"), Some(&bytes), &mut json);
+    assert_eq!([text, json], ["[null, 7]"; 2]);
 }
 
 #[test]
@@ -163,7 +314,7 @@ fn what_would_change_is_refused(#[case] name: &str, #[case] text: &str, #[case] 
 }
 
 /// A type and a valid value of it.
-fn value() -> impl Strategy<Value = (CqlType, Vec<u8>)> {
+pub(crate) fn value() -> impl Strategy<Value = (CqlType, Vec<u8>)> {
     let sized = |name: &'static str, len| {
         prop::collection::vec(any::<u8>(), len).prop_map(move |b| (ty(name), b))
     };
@@ -175,11 +326,22 @@ fn value() -> impl Strategy<Value = (CqlType, Vec<u8>)> {
         sized("uuid", 16..17),
         sized("date", 4..5),
         sized("inet", 4..5),
-        Just((CqlType::Int, Vec::new())),
-        (-70_000_000_000_000..300_000_000_000_000_i64)
+        prop_oneof![
+            Just((CqlType::Int, Vec::new())),
+            any::<bool>().prop_map(|b| (CqlType::Boolean, vec![b.into()])),
+            (0..3_000_i32).prop_map(|n| (CqlType::Int, n.to_be_bytes().into())),
+            (0..5_u8, 1..100_u8, any::<u8>())
+                .prop_map(|(scale, a, b)| (CqlType::Decimal, vec![0, 0, 0, scale, a, b])),
+        ],
+        prop_oneof![-70_000_000_000_000..300_000_000_000_000_i64, any::<i64>()]
             .prop_map(|t| (CqlType::Timestamp, t.to_be_bytes().into())),
-        prop_oneof![any::<f64>(), Just(f64::NAN), Just(f64::NEG_INFINITY)]
-            .prop_map(|f| (CqlType::Double, f.to_be_bytes().into())),
+        prop_oneof![
+            any::<f64>(),
+            (0..9_999).prop_map(|n: i32| f64::from(n) / 1e3),
+            Just(f64::NAN),
+            Just(f64::NEG_INFINITY)
+        ]
+        .prop_map(|f| (CqlType::Double, f.to_be_bytes().into())),
     ];
     let element =
         |bytes: &[u8]| [&i32::try_from(bytes.len()).unwrap().to_be_bytes(), bytes].concat();

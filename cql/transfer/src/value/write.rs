@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, VectorIter, to_literal, to_text, validate};
 use jiff::Timestamp;
-use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::Offset;
 
-use super::number::is_number;
+use super::date;
+use super::number::{is_integer, is_number};
 use super::read::is_text;
 use super::style::{DecimalSeparator, Style};
 
@@ -19,10 +19,10 @@ pub(crate) fn text(ty: &CqlType, bytes: &[u8], style: &Style, out: &mut String) 
         out.push_str(text);
     } else if bytes.is_empty() && !ty.is_scalar() {
         out.push_str("[]");
-    } else if bytes.is_empty() || validate(ty, bytes).is_err() {
+    } else if bytes.is_empty() || !is_valid(ty, bytes) {
         out.push_str(&to_literal(ty, bytes));
     } else if !ty.is_scalar() {
-        parts(ty, bytes, false, out);
+        parts(ty, bytes, style, false, out);
     } else if is_number(ty)
         && (style.thousands.is_some() || style.decimal == DecimalSeparator::Comma)
     {
@@ -34,14 +34,19 @@ pub(crate) fn text(ty: &CqlType, bytes: &[u8], style: &Style, out: &mut String) 
     }
 }
 
+/// A selector such as `ttl(a_set)` gives a list with nulls, which only a frozen one may have in a table.
+fn is_valid(ty: &CqlType, bytes: &[u8]) -> bool {
+    validate(ty, bytes).is_ok() || validate(&ty.freeze(), bytes).is_ok()
+}
+
 /// Appends the JSON of a value or of null.
 pub(crate) fn json(ty: &CqlType, bytes: Option<&[u8]>, out: &mut String) {
     let Some(bytes) = bytes else {
         return out.push_str("null");
     };
-    let is_valid = !bytes.is_empty() && validate(ty, bytes).is_ok();
+    let is_valid = !bytes.is_empty() && is_valid(ty, bytes);
     if is_valid && !ty.is_scalar() {
-        return parts(ty, bytes, true, out);
+        return parts(ty, bytes, &Style::default(), true, out);
     }
     if is_valid && matches!(ty, CqlType::Boolean) {
         return out.push_str(if bytes == [0] { "false" } else { "true" });
@@ -72,10 +77,16 @@ fn scalar(ty: &CqlType, bytes: &[u8], style: &Style, out: &mut String) {
         CqlType::Int => write!(out, "{}", i32::from_be_bytes(four)),
         CqlType::BigInt | CqlType::Counter => write!(out, "{}", i64::from_be_bytes(eight)),
         CqlType::Float if f32::from_be_bytes(four).is_finite() => {
-            write!(out, "{:?}", f32::from_be_bytes(four))
+            match (f32::from_be_bytes(four), style.precisions) {
+                (value, [Some(digits), _]) => write!(out, "{:?}", rounded(value.into(), digits)),
+                (value, [None, _]) => write!(out, "{value:?}"),
+            }
         }
         CqlType::Double if f64::from_be_bytes(eight).is_finite() => {
-            write!(out, "{:?}", f64::from_be_bytes(eight))
+            match (f64::from_be_bytes(eight), style.precisions) {
+                (value, [_, Some(digits)]) => write!(out, "{:?}", rounded(value, digits)),
+                (value, [_, None]) => write!(out, "{value:?}"),
+            }
         }
         CqlType::Boolean => out.write_str(match (&style.booleans, bytes) {
             (Some([_, no]), [0]) => no,
@@ -91,13 +102,28 @@ fn scalar(ty: &CqlType, bytes: &[u8], style: &Style, out: &mut String) {
     };
 }
 
+/// With as many digits as cqlsh keeps: those before the point count only where it would write an exponent.
+fn rounded(value: f64, precision: u8) -> f64 {
+    let exponent = value.abs().log10().trunc();
+    let before = (-4..i32::from(precision)).find(|whole| f64::from(*whole) == exponent);
+    let digits = i32::from(precision) + before.map_or(0, |before| before + 1);
+    let decimals = usize::try_from(digits - 1).unwrap_or(0);
+    let rounded = format!("{value:.decimals$e}").parse().ok();
+    rounded
+        .filter(|rounded: &f64| rounded.is_finite())
+        .unwrap_or(value)
+}
+
 fn timestamp(millis: i64, style: &Style, out: &mut String) -> std::fmt::Result {
     let moment = Timestamp::from_millisecond(millis).map(|at| (at, Offset::UTC.to_datetime(at)));
     let Some((moment, t)) = moment.ok().filter(|(_, civil)| civil.year() > 0) else {
-        return write!(out, "{millis}");
+        // The zero tells an import that the number counts milliseconds.
+        let sign = if millis < 0 { "-" } else { "" };
+        let zero = if date::is_ambiguous(millis) { "0" } else { "" };
+        return write!(out, "{sign}{zero}{}", millis.unsigned_abs());
     };
     if let Some(format) = &style.format
-        && let Ok(text) = BrokenDownTime::from(moment).to_string(format)
+        && let Some(text) = format.write(moment)
     {
         return out.write_str(&text);
     }
@@ -139,24 +165,42 @@ fn separated(plain: &str, style: &Style, out: &mut String) {
     out.push_str(&rest.replace('.', if is_comma { "," } else { "." }));
 }
 
-/// A part of a CQL literal.
-fn literal(ty: &CqlType, bytes: Option<&[u8]>, out: &mut String) {
-    use CqlType::{Date, Inet, Time, Timestamp};
+/// A part of a CQL literal. Its numbers have no separators, since a comma would end them.
+fn literal(ty: &CqlType, bytes: Option<&[u8]>, style: &Style, out: &mut String) {
+    use CqlType::{Boolean, Date, Inet, Time, Timestamp};
     let Some(bytes) = bytes else {
         return out.push_str("null");
     };
     if is_text(ty) {
         return out.push_str(&to_literal(ty, bytes));
     }
-    let quote = matches!(ty, Date | Inet | Time | Timestamp).then_some('\'');
-    out.extend(quote);
-    text(ty, bytes, &Style::default(), out);
-    out.extend(quote);
+    // An import would take a bare point for THOUSANDSSEP.
+    let has_point = style.thousands == Some('.') && is_number(ty) && !is_integer(ty);
+    if is_number(ty) && !has_point && !bytes.is_empty() {
+        return scalar(ty, bytes, style, out);
+    }
+    let start = out.len();
+    text(ty, bytes, style, out);
+    let is_word =
+        |text: &str| text.chars().all(char::is_alphanumeric) && !text.eq_ignore_ascii_case("null");
+    if has_point
+        || matches!(ty, Date | Inet | Time | Timestamp)
+        || *ty == Boolean && !is_word(&out[start..])
+    {
+        let inside = out.split_off(start).replace('\'', "''");
+        out.extend(["'", &inside, "'"]);
+    }
 }
 
 /// A valid value with parts, as JSON or as a CQL literal.
-fn parts(ty: &CqlType, bytes: &[u8], is_json: bool, out: &mut String) {
-    let part = if is_json { json } else { literal };
+fn parts(ty: &CqlType, bytes: &[u8], style: &Style, is_json: bool, out: &mut String) {
+    let part = |ty: &CqlType, bytes: Option<&[u8]>, out: &mut String| {
+        if is_json {
+            json(ty, bytes, out)
+        } else {
+            literal(ty, bytes, style, out)
+        }
+    };
     let (open, close) = match ty {
         CqlType::Map { .. } | CqlType::Udt { .. } => ('{', '}'),
         CqlType::Set { .. } if !is_json => ('{', '}'),
