@@ -333,7 +333,7 @@ impl Shell {
             .add_to(text, self.connection.keyspace().as_deref());
         // Its rows have not been read, and must not be run as statements.
         self.has_exited |=
-            added.is_err() && script.name.is_some() && text.to_ascii_uppercase().contains("STDIN");
+            added.is_err() && script.has_rows && text.to_ascii_uppercase().contains("STDIN");
         let (text, note) = added?;
         note.iter().for_each(|note| terminal::note(note));
         self.copy(&text, script)
