@@ -41,7 +41,7 @@ pub struct ReplicationChange {
     pub request: Uuid,
     /// The replication afterwards.
     pub goal: Replication,
-    /// Whether it took the place of a change that was under way.
+    /// Whether it took the place of a change that was in progress.
     pub replaces_another: bool,
 }
 
