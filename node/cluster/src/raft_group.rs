@@ -58,6 +58,13 @@ impl RaftGroup {
         self.members.get(&host).copied()
     }
 
+    /// Whether the replica of a member has left the tablet. An id that is newer than the `version` of the topology is merely not
+    /// known yet.
+    #[must_use]
+    pub fn is_retired(&self, member: u64, version: i64) -> bool {
+        member <= Self::new_member(version) && self.host(member).is_none()
+    }
+
     /// The node of a member.
     #[must_use]
     pub fn host(&self, member: u64) -> Option<HostId> {

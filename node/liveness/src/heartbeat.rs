@@ -32,6 +32,9 @@ pub struct Heartbeat {
     pub generation: Option<Generation>,
     /// Bytes of its engine's files.
     pub disk_bytes: Option<u64>,
+    /// Its disk is full, so it rejects writes that add data.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_disk_full: bool,
     /// The version of its schema, in two halves.
     pub schema_version: Option<(u64, u64)>,
     /// It has freed the disk space of all tablets that it has lost up to this version of the topology.
@@ -52,6 +55,7 @@ mod tests {
             is_stopping: false,
             generation: None,
             disk_bytes: Some(1),
+            is_disk_full: false,
             schema_version: Some((2, 3)),
             clean_version: None,
         };

@@ -149,6 +149,7 @@ pub(crate) async fn boot_with(
     };
     let (peer_schemas, clock_skews) = (liveness.schemas.clone(), liveness.clock_skews.clone());
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
+    let full = liveness.full.clone();
     let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
     spawn_until_stopped(&tasks, "liveness", liveness.run())?;
     control.track_addresses(&env, &options, &down, &tasks)?;
@@ -191,6 +192,7 @@ pub(crate) async fn boot_with(
         requests: senders.requests,
         endpoint,
         down,
+        full,
         phase,
         reports,
         clock_skews,

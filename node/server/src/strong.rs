@@ -8,7 +8,7 @@ use cql_types::{HostId, Token};
 use node_api::{AdminError, LostTablet};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, Metric, metrics};
-use node_strong::{LogEnd, RECOVERY_FEATURE};
+use node_strong::{LOGGED_TIMES_FEATURE, LogEnd, RECOVERY_FEATURE};
 use node_topology::{TabletRecovery, survivors};
 
 use crate::boot::NodeShared;
@@ -73,7 +73,7 @@ pub(crate) fn problems(
         ))
     } else {
         (leaderless > 0).then(|| {
-            format!("{leaderless} strongly consistent tablets have no Raft leader; check the network between their replicas")
+            format!("{leaderless} strongly consistent tablets have no Raft leader; start the nodes that are down, and check the network between their replicas")
         })
     };
     let failed = (failed > 0).then(|| {
@@ -84,6 +84,9 @@ pub(crate) fn problems(
             "the strongly consistent replicas of this node may have lost writes, and wait for a Raft quorum of the cluster; start the nodes that are down".to_owned(),
         ),
         0 => None,
+        count if !state.feature_enabled(LOGGED_TIMES_FEATURE) => Some(format!(
+            "{count} strongly consistent replicas of this node may have lost writes, and are rebuilt when all nodes run this release; finish the upgrade"
+        )),
         count => Some(format!(
             "{count} strongly consistent replicas of this node may have lost writes, and are rebuilt as soon as the other replicas respond; start the nodes that are down, or remove them"
         )),

@@ -9,7 +9,7 @@ use cql_mutation::ReadResult;
 use cql_types::{HostId, Uuid, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
-use node_cluster::Tablet;
+use node_cluster::{Tablet, TabletReplica};
 use node_env::{InjectedBugs, Injections, NodeClock, Published};
 use node_raft::{Driver, GroupId, MemberId, Snapshot};
 use node_replica::{LogPosition, Replica, Route, ShardView, WriteError};
@@ -64,6 +64,8 @@ pub(crate) enum AfterSync {
     Streamed(Uuid),
     /// A replica has the voters that this transition asks for.
     Reconfigured(Uuid),
+    /// A replica stays suspended after a crash. Nothing waits for that, but the sync must not be put off.
+    Suspended,
 }
 
 pub(crate) struct Context {
@@ -78,6 +80,8 @@ pub(crate) struct Context {
     /// The state that the groups were last brought in line with.
     pub(crate) state: Rc<ShardView>,
     pub(crate) down: Arc<BTreeSet<HostId>>,
+    /// The nodes whose disks are full.
+    pub(crate) full: Arc<BTreeSet<HostId>>,
     pub(crate) clock_skews: Published<Option<BTreeMap<IpAddr, i64>>>,
     pub(crate) is_stopping: bool,
     pub(crate) frames: Frames,
@@ -118,6 +122,13 @@ impl Context {
 
     pub(crate) fn is_member_up(&self, tablet: &Tablet, member: MemberId) -> bool {
         replica_of(tablet, member).is_some_and(|replica| self.is_up(replica.host))
+    }
+
+    /// Whether a member would take over as the leader. One whose disk is full declines, except in a transition.
+    pub(crate) fn can_lead(&self, tablet: &Tablet, member: MemberId) -> bool {
+        replica_of(tablet, member).is_some_and(|TabletReplica { host, .. }| {
+            self.is_up(host) && (!self.full.contains(&host) || tablet.transition.is_some())
+        })
     }
 
     /// Whether the clock of a member is known to be far from this one.

@@ -178,7 +178,8 @@ impl StrongHandle {
         passed.is_ok()
     }
 
-    /// Where a node's replica of the tablet that ends with a token stands; `None` if it does not say in time.
+    /// Where a node's replica of the tablet that ends with a token stands; `None` if it does not say in time. Other nodes
+    /// cannot be asked without [`LOGGED_TIMES_FEATURE`].
     ///
     /// # Cancel safety
     /// Safe.
@@ -189,22 +190,15 @@ impl StrongHandle {
         host: HostId,
         deadline: Deadline,
     ) -> Option<Standing> {
-        // A node of release 0.4 suspends nothing.
-        let is_known = host == state.local.host_id || state.feature_enabled(LOGGED_TIMES_FEATURE);
-        let operation = Arc::new(if is_known {
-            Operation::Standing
-        } else {
-            Operation::LogEnd
-        });
+        if host != state.local.host_id && !state.feature_enabled(LOGGED_TIMES_FEATURE) {
+            return None;
+        }
+        let operation = Arc::new(Operation::Standing);
         match self
             .ask(state, (table, token), host, &operation, deadline)
             .await
         {
             Ok(Outcome::Standing(standing)) => Some(standing),
-            Ok(Outcome::LogEnd(end)) => Some(Standing {
-                is_suspended: false,
-                end,
-            }),
             Ok(_) | Err(_) => None,
         }
     }

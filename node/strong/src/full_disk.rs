@@ -1,8 +1,9 @@
 //! What the groups of a node with a full disk do.
 //!
-//! A leader refuses writes that add data, and makes way for another member. A follower goes on logging what the others accept
-//! until half of the node's reserve is used, and then falls behind. Votes, changes of members and copies of tablets always go on,
-//! so reads work and tablets can leave.
+//! A leader refuses writes that add data, and makes way for a member that has space. Heartbeats say which nodes are full, so
+//! no leader offers them its place, which would pause its writes. A follower goes on logging what the others accept until half of the
+//! node's reserve is used, and then falls behind. Votes, changes of members and copies of tablets always go on, so reads
+//! work and tablets can leave.
 
 use node_raft::PeerMessage;
 use node_replica::{ApplyError, DiskState, WriteError, adds_data};

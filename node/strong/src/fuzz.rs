@@ -123,7 +123,10 @@ mod tests {
         let outcomes = [
             Outcome::Done,
             Outcome::Covered(WriteTime(5), Token(7)),
-            Outcome::Standing(crate::Standing::default()),
+            Outcome::Standing(crate::Standing {
+                voters: vec![[1, 2].into(), [1, 2, 3].into()],
+                ..crate::Standing::default()
+            }),
             Outcome::Time(WriteTime(5)),
             Outcome::LogEnd(LogEnd {
                 term: 2,

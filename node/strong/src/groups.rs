@@ -10,9 +10,11 @@ use node_raft::{GroupId, GroupState, MemberId, Members};
 use crate::apply::{Child, apply};
 use crate::command::Machine;
 use crate::context::Context;
+use crate::full_disk;
 use crate::group::Group;
 use crate::handover;
 use crate::log_store::{GroupRows, Identity, LoadError, Stored};
+use crate::membership::remove_retired;
 use crate::recovery::{self, Heir};
 use crate::suspension::Suspended;
 
@@ -94,11 +96,11 @@ impl Groups {
         for (id, stored) in stored {
             match stored {
                 Ok(stored)
-                    if is_suspect(stored.identity, cx)
+                    if (stored.is_suspended() || is_suspect(stored.identity, cx))
                         && (is_wanted(id, stored.identity, cx)
                             || !recovery::stored_heirs(&stored, cx).is_empty()) =>
                 {
-                    self.insert_suspended(id, Suspended(stored));
+                    self.insert_suspended(id, Suspended(stored), cx);
                 }
                 // One whose tablet has left starts once more, for the tablets that were recovered from it.
                 Ok(stored)
@@ -144,6 +146,7 @@ impl Groups {
             .and_then(|map| map.preferred_leader(table, last));
         if may_campaign
             && group.machine.is_some()
+            && !full_disk::is_full(cx)
             && (!cx.clock.is_outvoted() || injected_bug!(cx.bugs, ImportOutsideTabletLog))
             && preferred.is_some_and(|one| one.host == cx.state.local.host_id)
         {
@@ -171,11 +174,12 @@ impl Groups {
             tracing::error!(group = %id, table = %group.identity.table, "a replica of a strongly consistent tablet has lost Raft entries that it has acknowledged, and is rebuilt; check that the disk keeps what it has synced");
             let left = Suspended::of(group, cx);
             self.remove(id, cx);
-            self.insert_suspended(id, left);
+            self.insert_suspended(id, left, cx);
         }
     }
 
-    fn insert_suspended(&mut self, id: GroupId, left: Suspended) {
+    fn insert_suspended(&mut self, id: GroupId, mut left: Suspended, cx: &mut Context) {
+        left.persist(id, cx);
         let Identity { table, last, .. } = left.0.identity;
         self.by_token.insert((table, last), id);
         self.suspended.insert(id, left);
@@ -202,7 +206,7 @@ impl Groups {
         let left = self.remove_suspended(id);
         let left = left.unwrap_or_else(|| Suspended::empty(identity));
         if tablet.replicas.len() > 1 || tablet.transition.is_some() {
-            self.insert_suspended(id, left);
+            self.insert_suspended(id, left, cx);
         } else if left.machine().is_some() || !self.may_split_off(identity) {
             let group = left.resume(id, first, cx);
             self.insert(group, true, cx);
@@ -440,7 +444,11 @@ impl Groups {
             Some(_) => self.moving.insert(id),
             None => self.moving.remove(&id),
         };
+        // Until its leader removes a retired voter, the group tolerates one failure less than its tablet shows.
+        let retired = (cx.driver.members(id))
+            .and_then(|members| remove_retired(tablet, members, cx.state.topology.version));
         if has_moved
+            || retired.is_some()
             || tablet.transition.is_some()
             || group.machine.is_some_and(|machine| machine.first < first)
         {
@@ -482,6 +490,7 @@ impl Groups {
                 let machine = Machine::decode(&child.state.snapshot.data);
                 let time = machine.map_or(left.0.last_time, |machine| machine.last_time);
                 (left.0.state, left.0.last_time) = (child.state, left.0.last_time.max(time));
+                left.0.set_suspended();
                 handover::store(child.id, &left.0, cx);
             }
         } else {

@@ -86,7 +86,7 @@ fn is_as_late<E>(one: &Result<Stored, E>, other: &Result<Stored, String>) -> boo
         let (state, hard) = (&stored.state, stored.state.hard_state);
         let last = state.entries.last().map(|entry| (entry.term, entry.index));
         let end = last.max(Some((state.snapshot.term, state.snapshot.index)));
-        let vote = (hard.term, hard.vote.is_some());
+        let vote = (hard.term, stored.is_suspended(), hard.vote.is_some());
         (stored.identity.member, vote, end, stored.last_time)
     };
     one.is_ok() && one.as_ref().ok().map(progress) >= other.as_ref().ok().map(progress)

@@ -86,6 +86,8 @@ pub struct HostParts {
     pub states: Reader<ClusterState>,
     /// The nodes that are marked down.
     pub down: Reader<BTreeSet<HostId>>,
+    /// The nodes whose disks are full, which may include this one.
+    pub full: Reader<BTreeSet<HostId>>,
     /// By how many microseconds this clock is ahead of those of the other nodes.
     pub clock_skews: Published<Option<BTreeMap<IpAddr, i64>>>,
     /// That of the node.
@@ -102,6 +104,7 @@ pub struct GroupHost {
     inbox: Inbox,
     states: Reader<ClusterState>,
     down: Reader<BTreeSet<HostId>>,
+    full: Reader<BTreeSet<HostId>>,
     clock_skews: Reader<Option<BTreeMap<IpAddr, i64>>>,
     /// Whether the clock was outvoted when the groups last looked.
     was_outvoted: bool,
@@ -139,6 +142,7 @@ impl GroupHost {
             injections: parts.env.injections.clone(),
             driver: Driver::new(SETTINGS, rng),
             down: Arc::clone(parts.down.load()),
+            full: Arc::clone(parts.full.load()),
             clock_skews: parts.clock_skews.clone(),
             is_stopping: false,
             frames: Default::default(),
@@ -158,6 +162,7 @@ impl GroupHost {
             inbox: parts.inbox,
             states: parts.states,
             down: parts.down,
+            full: parts.full,
             clock_skews: parts.clock_skews.subscribe(),
             was_outvoted: false,
             handover: parts.handover,
@@ -258,11 +263,13 @@ impl GroupHost {
             Some(next) = self.cx.work.next() => completed = Some(next),
             _ = self.states.changed() => {}
             _ = self.down.changed() => {}
+            _ = self.full.changed() => {}
             _ = self.clock_skews.changed(), if !needs_ticks && !self.groups.running.is_empty() => {}
             () = tokio::time::sleep_until(self.next_tick.instant()), if needs_ticks => {}
         }
         self.follow_state();
         self.follow_down();
+        self.follow_full();
         self.follow_clock();
         while let Some((_, all)) = self
             .cx
@@ -517,6 +524,7 @@ impl GroupHost {
             AfterSync::Respond(responder, outcome) => responder.respond(Ok(outcome)),
             AfterSync::Streamed(id) => self.report(|progress| progress.streamed.insert(id)),
             AfterSync::Reconfigured(id) => self.report(|progress| progress.reconfigured.insert(id)),
+            AfterSync::Suspended => {}
         }
     }
 
@@ -564,6 +572,25 @@ impl GroupHost {
                 leader.is_none_or(|leader| !cx.is_up(leader))
             };
             if is_concerned {
+                group.wake(cx);
+            }
+        }
+    }
+
+    /// Wakes the leaders that must make way: because this node is full, or because another has space again.
+    fn follow_full(&mut self) {
+        let (cx, full) = (&mut self.cx, self.full.load());
+        if Arc::ptr_eq(full, &cx.full) {
+            return;
+        }
+        let changed = BTreeSet::from_iter(full.symmetric_difference(&cx.full).copied());
+        cx.full = Arc::clone(full);
+        for group in self.groups.running.values_mut() {
+            let route = cx.route(group.identity);
+            let mut replicas = route.tablet(group.identity.last).all_replicas();
+            if replicas.any(|replica| changed.contains(&replica.host))
+                && maintenance::has_successor(group, cx)
+            {
                 group.wake(cx);
             }
         }

@@ -56,6 +56,20 @@ pub(crate) struct Stored {
     pub(crate) last_time: WriteTime,
 }
 
+/// A suspended replica stores a vote for this id, which no member has. The next term that it stores ends that.
+const SUSPENDED_VOTE: u64 = u64::MAX;
+
+impl Stored {
+    /// Whether the replica was suspended when this was stored.
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.state.hard_state.vote.map(MemberId::get) == Some(SUSPENDED_VOTE)
+    }
+
+    pub(crate) fn set_suspended(&mut self) {
+        self.state.hard_state.vote = MemberId::new(SUSPENDED_VOTE);
+    }
+}
+
 /// The rows of one group on one shard.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct GroupRows {
@@ -119,13 +133,17 @@ impl GroupRows {
     }
 
     pub(crate) fn hard_state(self, state: HardState, at: WriteTime) -> Change<ShardLocal> {
-        let key = key!(log, self);
-        let vote = match state.vote {
-            Some(vote) => log::set_vote(key, uuid_of(vote), at),
-            None => log::clear_vote(key, at),
-        };
-        vote.and(log::set_vote_term(key, state.term.cast_signed(), at))
+        let term = log::set_vote_term(key!(log, self), state.term.cast_signed(), at);
+        self.vote(state.vote, at)
+            .and(term)
             .and(self.commit(state.commit, at))
+    }
+
+    pub(crate) fn vote(self, vote: Option<MemberId>, at: WriteTime) -> Change<ShardLocal> {
+        match vote {
+            Some(vote) => log::set_vote(key!(log, self), uuid_of(vote), at),
+            None => log::clear_vote(key!(log, self), at),
+        }
     }
 
     pub(crate) fn commit(self, index: u64, at: WriteTime) -> Change<ShardLocal> {

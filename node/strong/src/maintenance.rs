@@ -107,11 +107,6 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         }
         Some(Step::TransferTo(members)) => transfer(group, &members, status, tablet, cx),
         None if tablet.transition.is_some() || status.members.is_joint() => {}
-        None if full_disk::is_full(cx) && status.members.voters.len() > 1 => {
-            if group.ticks.led >= LED_TICKS_MIN {
-                transfer(group, &status.members.voters, status, tablet, cx);
-            }
-        }
         None => match better_leaders(group, status, tablet, cx) {
             Some(better) if group.ticks.led >= LED_TICKS_MIN => {
                 transfer(group, &better, status, tablet, cx);
@@ -144,8 +139,8 @@ fn split_of(group: &Group, cx: &Context) -> Option<Split> {
     })
 }
 
-/// The members that should lead instead of this one, if there are any. A clock that is out of sync gives write times that are
-/// in order, but say nothing of when the writes were made.
+/// The members that should lead instead of this one, if there are any. A full node rejects writes. A clock that is out of sync
+/// gives write times that are in order, but say nothing of when the writes were made.
 fn better_leaders(
     group: &Group,
     status: &GroupStatus,
@@ -155,10 +150,12 @@ fn better_leaders(
     let has_other_time = |member: &MemberId| {
         cx.has_other_time(tablet, *member) && !injected_bug!(cx.bugs, ImportOutsideTabletLog)
     };
+    let voters = status.members.voters.iter().copied();
+    let others = voters.filter(|one| *one != group.identity.member && cx.can_lead(tablet, *one));
     let better: BTreeSet<_> = if cx.clock.is_outvoted() {
-        let voters = status.members.voters.iter().copied();
-        let up = voters.filter(|voter| cx.is_member_up(tablet, *voter));
-        up.filter(has_other_time).collect()
+        others.filter(has_other_time).collect()
+    } else if full_disk::is_full(cx) {
+        others.filter(|one| !has_other_time(one)).collect()
     } else {
         let preferred = preferred(group, tablet, cx).into_iter();
         preferred.filter(|one| !has_other_time(one)).collect()
@@ -166,7 +163,7 @@ fn better_leaders(
     (!better.is_empty()).then_some(better)
 }
 
-/// The preferred leader, if that is another member and is up.
+/// The preferred leader, if that is another member and can lead.
 fn preferred(group: &Group, tablet: &Tablet, cx: &Context) -> Option<MemberId> {
     let table = group.identity.table;
     let replica = cx
@@ -175,10 +172,10 @@ fn preferred(group: &Group, tablet: &Tablet, cx: &Context) -> Option<MemberId> {
         .get(table)?
         .preferred_leader(table, tablet.last_token)?;
     member_of(tablet, &replica)
-        .filter(|member| *member != group.identity.member && cx.is_up(replica.host))
+        .filter(|member| *member != group.identity.member && cx.can_lead(tablet, *member))
 }
 
-/// Makes the most advanced of some members the leader, if one is up and has nearly the whole log.
+/// Makes the most advanced of some members the leader, if one can lead and has nearly the whole log.
 fn transfer(
     group: &mut Group,
     to: &BTreeSet<MemberId>,
@@ -191,7 +188,7 @@ fn transfer(
             && status.members.voters.contains(&peer.member)
             && peer.matched + LAG_MAX >= status.last_index
             && peer.matched > 0
-            && cx.is_member_up(tablet, peer.member)
+            && cx.can_lead(tablet, peer.member)
     });
     if let Some(peer) = candidates.max_by_key(|peer| (peer.is_active, peer.matched))
         && cx.driver.can_propose(group.id)
@@ -211,7 +208,7 @@ pub(crate) fn has_successor(group: &Group, cx: &Context) -> bool {
         .flat_map(|members| &members.voters);
     let mut others = voters.filter(|member| **member != group.identity.member);
     cx.driver.position(group.id).is_some_and(|at| at.is_leader)
-        && others.any(|member| cx.is_member_up(route.tablet(group.identity.last), *member))
+        && others.any(|member| cx.can_lead(route.tablet(group.identity.last), *member))
 }
 
 /// Puts an idle group to sleep. A member that is down is caught up when it is back, which wakes the group.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use node_cluster::{RaftGroup, Tablet, TabletReplica};
+use node_cluster::{Tablet, TabletReplica};
 use node_raft::{MemberId, MemberStep, Members};
 use system_tables::types::TabletStage;
 
@@ -70,13 +70,10 @@ pub(crate) fn next_step(tablet: &Tablet, members: &Members, leader: MemberId) ->
     (!steps.is_empty()).then_some(Step::Change(steps))
 }
 
-/// Removes the voters whose replicas were given up without a transition. An id that is newer than the `version` of the topology
-/// is merely not known yet.
+/// Removes the voters whose replicas were given up without a transition, as of a `version` of the topology.
 pub(crate) fn remove_retired(tablet: &Tablet, members: &Members, version: i64) -> Option<Step> {
     let group = tablet.raft_group.as_ref().filter(|_| !members.is_joint())?;
-    let is_retired = |voter: &MemberId| {
-        voter.get() <= RaftGroup::new_member(version) && group.host(voter.get()).is_none()
-    };
+    let is_retired = |voter: &MemberId| group.is_retired(voter.get(), version);
     let retired = members.voters.iter().copied().filter(is_retired);
     let steps = Vec::from_iter(retired.map(MemberStep::Remove));
     (!steps.is_empty()).then_some(Step::Change(steps))
@@ -87,7 +84,7 @@ mod tests {
     use std::sync::Arc;
 
     use cql_types::{HostId, ShardId, Token, Uuid, WriteTime};
-    use node_cluster::Transition;
+    use node_cluster::{RaftGroup, Transition};
     use system_tables::types::TabletTransition;
 
     use super::*;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_mutation::{
@@ -67,12 +68,14 @@ impl LogEnd {
 }
 
 /// Where a replica stands in its group.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Standing {
     /// Whether it may have lost Raft state, and takes no part.
     pub is_suspended: bool,
     /// The last entry.
     pub end: LogEnd,
+    /// The sets of member ids of which it needs a majority each: two during a change of members, and none if it cannot lead.
+    pub voters: Vec<BTreeSet<u64>>,
 }
 
 /// The result of an [`Operation`].

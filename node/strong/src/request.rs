@@ -1,5 +1,6 @@
 //! The requests and responses of the verb `tablet_operation`, and the header that `tablet_read` shares with it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
@@ -8,7 +9,9 @@ use cql_mutation::{
     PartitionUpdate, ReadResult,
 };
 use cql_schema::Table;
-use cql_types::{HostId, Partitioner, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use cql_types::{
+    HostId, Partitioner, TableId, Token, Uuid, WriteTime, length_u32, timeuuid_micros,
+};
 use node_replica::messages::response::{decode_write, encode_write};
 use node_replica::{MessageError, WriteCause, WriteError};
 
@@ -152,6 +155,9 @@ const END: u8 = 9;
 const COVERED: u8 = 16;
 const STANDING: u8 = 17;
 
+/// No Raft group has more members.
+const VOTERS_MAX: u32 = 1_024;
+
 fn encode_end(end: LogEnd) -> Vec<u8> {
     let own = [end.term.to_le_bytes(), end.index.to_le_bytes()].concat();
     match end.ancestor {
@@ -176,6 +182,28 @@ fn decode_end(body: &mut impl Buf) -> Result<LogEnd, bytes::TryGetError> {
     })
 }
 
+/// Each set follows its length, and an empty one ends the list.
+fn encode_voters(sets: &[BTreeSet<u64>]) -> Vec<u8> {
+    let mut out = Vec::new();
+    for set in sets.iter().chain([&BTreeSet::new()]) {
+        out.extend(length_u32(set.len()).to_le_bytes());
+        out.extend(set.iter().flat_map(|id| id.to_le_bytes()));
+    }
+    out
+}
+
+fn decode_voters(body: &mut impl Buf) -> Result<Vec<BTreeSet<u64>>, MessageError> {
+    let mut sets = Vec::new();
+    while let length @ 1.. = body.try_get_u32_le()? {
+        if sets.len() == 2 || length > VOTERS_MAX {
+            return Err(MessageError::Inconsistent);
+        }
+        let ids = (0..length).map(|_| body.try_get_u64_le());
+        sets.push(ids.collect::<Result<_, _>>()?);
+    }
+    Ok(sets)
+}
+
 pub(crate) fn encode_response(response: Response) -> Bytes {
     let with = |kind: u8, parts: &[&[u8]]| [&[OK, kind][..], &parts.concat()].concat().into();
     match response {
@@ -186,8 +214,9 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Ok(Outcome::Covered(time, last)) => {
             with(COVERED, &[&time.0.to_le_bytes(), &last.0.to_le_bytes()])
         }
-        Ok(Outcome::Standing(Standing { is_suspended, end })) => {
-            with(STANDING, &[&[is_suspended.into()], &encode_end(end)])
+        Ok(Outcome::Standing(one)) => {
+            let (voters, end) = (encode_voters(&one.voters), encode_end(one.end));
+            with(STANDING, &[&[one.is_suspended.into()], &voters, &end])
         }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
@@ -243,6 +272,7 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
         ),
         (STANDING, Operation::Standing) => Outcome::Standing(Standing {
             is_suspended: body.try_get_u8()? != 0,
+            voters: decode_voters(&mut body)?,
             end: decode_end(&mut body)?,
         }),
         (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),

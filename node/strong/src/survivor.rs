@@ -53,10 +53,15 @@ pub(crate) fn standing(
             ancestor: (log.last != last).then_some(log.last),
         })
     });
+    let members = log.and_then(|log| cx.driver.members(log.id));
+    let voters = members.iter().flat_map(|all| [&all.voters, &all.outgoing]);
+    let voters = voters.filter(|set| !set.is_empty());
+    let voters = Vec::from_iter(voters.map(|set| set.iter().map(|id| id.get()).collect()));
     // What is kept of a former member says nothing about a new one.
     let left = groups.suspended.get(&id_of(group));
     Ok(Standing {
         is_suspended: left.is_some_and(|left| left.0.identity.member == member),
         end: end.unwrap_or_default(),
+        voters,
     })
 }

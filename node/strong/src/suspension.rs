@@ -3,7 +3,7 @@
 //!
 //! Such a replica must not take part under its member id: it would vote as if it had never acknowledged those entries, or twice
 //! in a term. So it is suspended, until group 0 takes it from its tablet or leaves it as the only replica. Then it can
-//! contradict nobody, and goes on with all that it has.
+//! contradict nobody, and goes on with all that it has. The suspension is stored, since a restart would lose the evidence.
 //!
 //! The tablets that its group has yet to split off are suspended with it, and its log stands for theirs: it is kept until each
 //! has left the node or has gone on alone from that log.
@@ -12,7 +12,7 @@ use cql_types::{Token, WriteTime};
 use node_raft::{GroupId, GroupState, LogEntry, Members, Payload};
 
 use crate::command::Machine;
-use crate::context::Context;
+use crate::context::{AfterSync, Context};
 use crate::group::Group;
 use crate::log_store::{GroupRows, Identity, Stored};
 
@@ -32,6 +32,7 @@ impl Suspended {
     /// Of one that still runs.
     pub(crate) fn of(group: &Group, cx: &Context) -> Self {
         let mut state = GroupState::joining();
+        state.hard_state.term = cx.driver.position(group.id).map_or(0, |at| at.term);
         if let Some(machine) = group.machine {
             (state.snapshot.index, state.snapshot.term) = (group.applied, group.applied_term);
             state.snapshot.data = machine.encode();
@@ -42,6 +43,29 @@ impl Suspended {
             state,
             last_time: group.last_time(),
         })
+    }
+
+    /// Makes the suspension durable, unless it is already.
+    pub(crate) fn persist(&mut self, id: GroupId, cx: &mut Context) {
+        if self.0.is_suspended() {
+            return;
+        }
+        self.0.set_suspended();
+        let (rows, at) = (
+            GroupRows::new(cx.replica.shard(), id),
+            cx.clock.write_time(),
+        );
+        let mut change = rows.vote(self.0.state.hard_state.vote, at);
+        if self.machine().is_none() {
+            // It may have no rows yet, and a start finds a group by this one.
+            let machine = Machine {
+                first: self.0.identity.last,
+                last_time: self.0.last_time,
+            };
+            change.add(rows.identity(self.0.identity, machine, at));
+        }
+        cx.frames.push(change);
+        cx.after_sync.push(AfterSync::Suspended);
     }
 
     pub(crate) fn machine(&self) -> Option<Machine> {

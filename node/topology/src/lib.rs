@@ -51,7 +51,7 @@ pub use removal::{
     RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
     unreachable_factors,
 };
-pub use replica_loss::ReplicaLoss;
+pub use replica_loss::{ReplicaLoss, ReplicaReport};
 pub use stakes::{ReplicationStakes, removal_stakes, replication_stakes};
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};

@@ -3,6 +3,10 @@
 //! That replica is *suspended*: it never takes part under its member id again, unless it goes on alone. It leaves the tablet,
 //! and the balancer builds a new one, only when a majority without it has all that is committed. If no such majority can
 //! exist, the tablet goes on from its best replica.
+//!
+//! The member id of a replica that has left is *retired*. It counts toward the group's majority until the leader has removed it.
+//! If another replica is lost before, the group is left without a majority although its tablet has one. That loses no write,
+//! since a majority of the tablet's replicas has each, so the tablet goes on from its best replica then too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +25,49 @@ pub struct ReplicaLoss {
     pub replicas: Vec<TabletReplica>,
     /// With these its transition goes on; otherwise that ends.
     pub new_replicas: Option<Vec<TabletReplica>>,
+}
+
+/// What a replica that has all rows of its tablet says of itself.
+#[derive(Debug, Clone)]
+pub struct ReplicaReport<L> {
+    /// Whether it may have lost Raft state.
+    pub is_suspended: bool,
+    /// How far its log goes.
+    pub log: L,
+    /// The sets of member ids of which it needs a majority each; none if it cannot lead.
+    pub voters: Vec<BTreeSet<u64>>,
+}
+
+impl<L> ReplicaReport<L> {
+    /// Whether its group still counts the vote of a replica that has left the tablet.
+    #[must_use]
+    pub fn has_retired_voter(&self, tablet: &Tablet, topology: &Topology) -> bool {
+        let mut voters = self.voters.iter().flatten();
+        let group = tablet.raft_group.as_ref();
+        group.is_some_and(|group| voters.any(|id| group.is_retired(*id, topology.version)))
+    }
+}
+
+/// Whether retired voters leave every replica short of a majority for good. No log of the group can grow then.
+fn is_blocked<L>(
+    tablet: &Tablet,
+    topology: &Topology,
+    reports: &BTreeMap<HostId, ReplicaReport<L>>,
+) -> bool {
+    let Some(group) = &tablet.raft_group else {
+        return false;
+    };
+    let is_gone = |id: &&u64| match group.host(**id) {
+        Some(host) => {
+            topology.is_excluded(host) || reports.get(&host).is_some_and(|one| one.is_suspended)
+        }
+        None => group.is_retired(**id, topology.version),
+    };
+    let is_lost =
+        |voters: &BTreeSet<u64>| 2 * voters.iter().filter(is_gone).count() >= voters.len();
+    let mut candidates = reports.values().filter(|one| !one.voters.is_empty());
+    (candidates.clone()).any(|one| one.has_retired_voter(tablet, topology))
+        && candidates.all(|one| one.voters.iter().any(is_lost))
 }
 
 fn hosts(replicas: &[TabletReplica]) -> BTreeSet<HostId> {
@@ -68,25 +115,21 @@ impl ReplicaLoss {
         })
     }
 
-    /// Leaves a tablet with its best replica, if too many are suspended for a majority ever to form.
+    /// Leaves a tablet with its best replica, if too many voters are suspended or retired for a majority ever to form.
     ///
-    /// `logs` says of each holder whether it is suspended, and how far its log goes. `None` unless all have said so, or if
-    /// acknowledged writes may be lost and no operator has accepted that.
+    /// `None` unless all holders have reported, or if acknowledged writes may be lost and no operator has accepted that.
     #[must_use]
     pub fn keeping_best<L: Ord>(
         table: TableId,
         tablet: &Tablet,
         topology: &Topology,
-        logs: &BTreeMap<HostId, (bool, L)>,
+        reports: &BTreeMap<HostId, ReplicaReport<L>>,
         accepts_loss: bool,
     ) -> Option<Self> {
-        let is_absent = |host| {
-            logs.get(&host)
-                .is_none_or(|(is_suspended, _)| *is_suspended)
-        };
+        let is_absent = |host| reports.get(&host).is_none_or(|one| one.is_suspended);
         // A majority that was lost with its nodes waits for `nodetool recovertablets`.
-        if !logs.keys().eq(&Self::holders(tablet, topology))
-            || !tablet.lacks_majority(is_absent)
+        if !reports.keys().eq(&Self::holders(tablet, topology))
+            || !(tablet.lacks_majority(is_absent) || is_blocked(tablet, topology, reports))
             || tablet.has_lost_majority(topology)
         {
             return None;
@@ -97,10 +140,10 @@ impl ReplicaLoss {
         };
         let is_lossless = has_half(tablet.replica_sets().write)
             && (stage(tablet) != Some(TabletStage::UseNew) || has_half(&tablet.replicas));
-        let candidates = logs
+        let candidates = reports
             .iter()
-            .filter(|(_, (is_suspended, _))| !is_lossless || !is_suspended);
-        let (best, _) = candidates.max_by_key(|(_, (is_suspended, log))| (log, !is_suspended))?;
+            .filter(|(_, one)| !is_lossless || !one.is_suspended);
+        let (best, _) = candidates.max_by_key(|(_, one)| (&one.log, !one.is_suspended))?;
         let (replica, _) = tablet.storage_on(*best)?;
         (is_lossless || accepts_loss).then(|| Self {
             table,

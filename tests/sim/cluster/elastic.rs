@@ -10,7 +10,9 @@ mod repair;
 mod replication_changes;
 mod streams;
 mod strong;
+mod strong_full_disk;
 mod strong_loss;
+mod strong_retired;
 mod strong_times;
 mod vectors;
 mod view_check;
@@ -145,15 +147,19 @@ impl Cluster {
         Self::with_bugs(InjectedBugs::NONE, nodes, factor, table).await
     }
 
-    async fn with_bugs(bugs: InjectedBugs, nodes: u8, factor: usize, table: &str) -> Self {
+    fn empty(bugs: InjectedBugs) -> Self {
         let seed = crate::seeds(1).start;
         let network = SimNetwork::new(SeededRng::new(seed).fork("network"));
-        let mut cluster = Self {
+        Self {
             network,
             members: Vec::new(),
             bugs,
             seed: seed << 8,
-        };
+        }
+    }
+
+    async fn with_bugs(bugs: InjectedBugs, nodes: u8, factor: usize, table: &str) -> Self {
+        let mut cluster = Self::empty(bugs);
         for number in 1..=nodes {
             cluster.join(number).await;
         }

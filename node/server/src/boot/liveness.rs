@@ -65,6 +65,8 @@ pub(super) struct Liveness {
     pub(super) phase: Published<Phase>,
     /// The nodes that are stopping, or whose heartbeats have timed out.
     pub(super) down: Published<BTreeSet<HostId>>,
+    /// The nodes whose disks are full, which may include this one.
+    pub(super) full: Published<BTreeSet<HostId>>,
     /// The heartbeats that have not timed out.
     pub(super) reports: Published<BTreeMap<HostId, Heartbeat>>,
     pub(super) last_heard: Published<BTreeMap<HostId, Duration>>,
@@ -121,6 +123,7 @@ impl Liveness {
             is_stopping: phase == Phase::Stopping,
             generation: self.endpoint.membership().lineage().current(),
             disk_bytes: Some(self.storage.engine().stats().disk_bytes),
+            is_disk_full: self.storage.disk().is_full(),
             schema_version: Some(state.schema.version().as_u64_pair()),
             clean_version: self.clean_version(state),
         })
@@ -167,6 +170,12 @@ impl Liveness {
                 down.filter_map(|host| Some(topology.nodes.get(host)?.addresses?.internal));
             tracing::info!(down = ?Vec::from_iter(addresses), "the set of down nodes has changed");
             self.down.publish(view.down);
+        }
+        let full = view.heartbeats.iter().filter(|(_, one)| one.is_disk_full);
+        let own = self.storage.disk().is_full().then_some(local);
+        let full = BTreeSet::from_iter(full.map(|(host, _)| *host).chain(own));
+        if full != *self.full.load() {
+            self.full.publish(full);
         }
         self.reports.publish(view.heartbeats);
         self.last_heard.publish(view.last_heard);

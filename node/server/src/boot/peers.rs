@@ -298,6 +298,7 @@ impl ControlRpc {
             group0_reports: Default::default(),
             phase: Published::new(Phase::Starting),
             down: Published::new(BTreeSet::new()),
+            full: Published::new(BTreeSet::new()),
             reports: Published::new(BTreeMap::new()),
             last_heard: Published::new(BTreeMap::new()),
             clock_skews: Published::new(None),

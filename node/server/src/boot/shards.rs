@@ -297,6 +297,7 @@ fn group_host(
         clock_skews: shared.clock_skews.clone(),
         states: shared.published.subscribe(),
         down: shared.down.subscribe(),
+        full: shared.full.subscribe(),
         progress: shared.group0.reports().progress.clone(),
     })
 }

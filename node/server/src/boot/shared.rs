@@ -54,6 +54,8 @@ pub struct NodeShared {
     pub endpoint: Endpoint,
     /// Other nodes that have been silent for too long.
     pub down: Published<BTreeSet<HostId>>,
+    /// The nodes whose disks are full, which may include this one.
+    pub full: Published<BTreeSet<HostId>>,
     /// Whether it starts, serves or stops; the other nodes are told.
     pub phase: Published<Phase>,
     /// What the other nodes have last said of themselves.

@@ -1,5 +1,5 @@
 //! Gives up this node's replicas of strongly consistent tablets that may have lost Raft state, so that they are rebuilt under new
-//! member ids. [`ReplicaLoss`] has the rules.
+//! member ids, and recovers the groups that such a step has left without a majority. [`ReplicaLoss`] has the rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use futures_util::{StreamExt as _, stream};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Deadline, offload};
 use node_strong::Suspects;
-use node_topology::ReplicaLoss;
+use node_topology::{ReplicaLoss, ReplicaReport};
 use tokio::time::sleep;
 
 use super::raft_loss_file::RaftLossFile;
@@ -72,7 +72,7 @@ pub(super) fn run(node: NodeShared, file: RaftLossFile) -> impl Future<Output = 
         }
         loop {
             sleep(INTERVAL).await;
-            if node.strong.suspended_groups() > 0 {
+            if node.strong.suspended_groups() > 0 || node.strong.leaderless_groups() > 0 {
                 give_up(&node, false).await;
             }
         }
@@ -96,7 +96,7 @@ async fn give_up(node: &NodeShared, accepts_loss: bool) -> bool {
     if !losses.is_empty() {
         tracing::warn!(
             tablets = losses.len(),
-            "this node may have lost Raft state of strongly consistent tablets; their replicas are rebuilt"
+            "giving up replicas of strongly consistent tablets, because this node may have lost Raft state or their groups can elect no leader; they are rebuilt"
         );
     }
     while !losses.is_empty() {
@@ -133,27 +133,38 @@ async fn examine(
     let ask = async |host| {
         let standing = strong.standing(state, target, host, Deadline::after(TIMEOUT));
         let standing = standing.await?;
-        Some((host, (standing.is_suspended, standing.end.rank())))
+        let report = ReplicaReport {
+            is_suspended: standing.is_suspended,
+            log: standing.end.rank(),
+            voters: standing.voters,
+        };
+        Some((host, report))
     };
-    match ask(local).await {
-        Some((_, (true, _))) => {}
-        Some(_) => return Finding::Sound,
-        None => return Finding::Waiting,
+    let Some((_, own)) = ask(local).await else {
+        return Finding::Waiting;
+    };
+    if !own.is_suspended && !own.has_retired_voter(tablet, &state.topology) {
+        return Finding::Sound;
     }
-    let found = |loss: Option<ReplicaLoss>| loss.map_or(Finding::Waiting, Finding::Lost);
+    let found = |loss: Option<ReplicaLoss>| match loss {
+        Some(loss) => Finding::Lost(loss),
+        None if own.is_suspended => Finding::Waiting,
+        None => Finding::Sound,
+    };
     let (holders, down) = (
         ReplicaLoss::holders(tablet, &state.topology),
         node.down.load(),
     );
     if !holders.contains(&local) {
         // It is still receiving the tablet, and has no vote.
-        return found(ReplicaLoss::without(table.id, tablet, local));
+        return found(ReplicaLoss::without(table.id, tablet, local).filter(|_| own.is_suspended));
     }
+    // No other node reports before all are upgraded: a leader of release 0.4 would keep the voter of a replica that is given up.
     let up = holders.into_iter().filter(|host| !down.contains(host));
-    let logs = BTreeMap::from_iter(join_all(up.map(ask)).await.into_iter().flatten());
-    let sound = logs.iter().filter(|(_, (is_suspended, _))| !is_suspended);
+    let reports = BTreeMap::from_iter(join_all(up.map(ask)).await.into_iter().flatten());
+    let sound = reports.iter().filter(|(_, one)| !one.is_suspended);
     let majority = tablet.replica_sets().write.len() / 2 + 1;
-    if sound.clone().count() >= majority {
+    if own.is_suspended && sound.clone().count() >= majority {
         let deadline = Deadline::after(TIMEOUT);
         let barriers = sound.map(|(host, _)| strong.passes_barrier(state, target, *host, deadline));
         let passed = join_all(barriers).await.into_iter();
@@ -161,7 +172,8 @@ async fn examine(
             return found(ReplicaLoss::without(table.id, tablet, local));
         }
     }
-    let best = ReplicaLoss::keeping_best(table.id, tablet, &state.topology, &logs, accepts_loss);
+    let accepts_loss = accepts_loss && own.is_suspended;
+    let best = ReplicaLoss::keeping_best(table.id, tablet, &state.topology, &reports, accepts_loss);
     // The only replica goes on by itself, as soon as its shard has seen the state.
     found(best.filter(|best| best.replicas != tablet.replicas || tablet.transition.is_some()))
 }

@@ -17,9 +17,9 @@ use super::strong::strong_with;
 use super::{Cluster, HOLD, SECOND, all_keys, begin_move, until};
 use crate::machine::{Machine, run};
 
-const VALUES: &str = "SELECT v FROM k.t";
+pub(super) const VALUES: &str = "SELECT v FROM k.t";
 
-fn all(value: i32) -> Vec<i32> {
+pub(super) fn all(value: i32) -> Vec<i32> {
     vec![value; all_keys().len()]
 }
 
@@ -36,7 +36,7 @@ fn lose_logs(machine: &mut Machine) {
     }
 }
 
-async fn set_all(cluster: &Cluster, value: i32) {
+pub(super) async fn set_all(cluster: &Cluster, value: i32) {
     for key in all_keys() {
         let update = format!("UPDATE k.t SET v = {value} WHERE p = {key}");
         cluster.members[0].run(One, &update).await;
@@ -53,7 +53,7 @@ pub(super) async fn flush_shards(cluster: &Cluster) {
 }
 
 /// The member ids of a node.
-fn member_ids(cluster: &Cluster, number: u8) -> BTreeSet<u64> {
+pub(super) fn member_ids(cluster: &Cluster, number: u8) -> BTreeSet<u64> {
     let (state, host) = (cluster.node(number).state(), cluster.node(number).host());
     let groups = tablets::tablets(&state).iter();
     groups
@@ -73,7 +73,7 @@ pub(super) async fn restart_without_logs(cluster: &mut Cluster, numbers: &[u8]) 
 }
 
 /// Waits until no replica is suspended and the tablets are at rest; returns whether all nodes then read this value.
-async fn heals(cluster: &Cluster, factor: usize, value: i32) -> bool {
+pub(super) async fn heals(cluster: &Cluster, factor: usize, value: i32) -> bool {
     sleep(10 * SECOND).await;
     let groups = || {
         cluster
@@ -228,5 +228,37 @@ fn a_replica_whose_disk_has_gone_back_unnoticed_is_rebuilt() {
         set_all(&cluster, 2).await;
         assert!(heals(&cluster, 3, 2).await);
         assert_ne!(member_ids(&cluster, 2), old);
+    });
+}
+
+#[test]
+fn a_replica_that_was_found_to_lack_entries_stays_suspended_after_a_restart() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
+        set_all(&cluster, 0).await;
+        let backup = Backup::of(&cluster.node(2).machine);
+        set_all(&cluster, 1).await;
+        let (_, mut machine) = cluster.lose(2).await;
+        backup.restore(&mut machine);
+        let inject = |cluster: &Cluster, point| {
+            (cluster.members.iter()).for_each(|member| member.inject(point, Action::Fail));
+        };
+        // It cannot ask the others, so it gives up nothing.
+        inject(&cluster, "rpc_receive_tablet_operation");
+        cluster.start(2, machine).await;
+        let suspended = |cluster: &Cluster| cluster.node(2).node.shared.strong.suspended_groups();
+        until("a replica is suspended", || suspended(&cluster) > 0).await;
+        sleep(3 * SECOND).await;
+
+        let (before, machine) = (suspended(&cluster), cluster.kill(2).await);
+        // No leader tells it again.
+        inject(&cluster, "rpc_send_tablet_raft");
+        cluster.start(2, machine).await;
+        sleep(3 * SECOND).await;
+        assert_eq!(suspended(&cluster), before);
+        for member in &cluster.members {
+            member.end_injections();
+        }
+        assert!(heals(&cluster, 3, 1).await);
     });
 }
