@@ -264,6 +264,14 @@ pub enum Rejection {
         remote_group: Uuid,
     },
     #[error(
+        "the nodes at {local} and {remote} were recovered apart, and belong to two different clusters now, which cannot \
+         merge; stop the nodes of one, remove them from the other, and copy over any rows that only they have"
+    )]
+    RecoveredApart {
+        local: SocketAddr,
+        remote: SocketAddr,
+    },
+    #[error(
         "the cluster was recovered without the node at {0}; it can only rejoin with an empty workdir"
     )]
     FormerGroup(SocketAddr),

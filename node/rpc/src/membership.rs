@@ -81,6 +81,8 @@ struct State {
     former_groups: Vec<u128>,
     survivors: BTreeSet<HostId>,
     superseded_by: Option<SocketAddr>,
+    /// The members that have turned up in another recovered group.
+    recovered_apart: BTreeSet<HostId>,
     /// The groups that were replaced before this node joined.
     inherited_groups: Vec<u128>,
     /// A group and its history, from a hello.
@@ -138,6 +140,13 @@ impl Membership {
     /// A node that has recovered the cluster without this one.
     pub fn superseded_by(&self) -> Option<SocketAddr> {
         self.state.lock().superseded_by
+    }
+
+    /// The members that run as a second cluster, because they were recovered without this node, and this one without them.
+    pub fn recovered_apart(&self) -> BTreeSet<HostId> {
+        let state = self.state.lock();
+        let members = state.members.as_ref();
+        members.map_or_else(BTreeSet::new, |all| all & &state.recovered_apart)
     }
 
     /// The lineage of this node's data directory.
@@ -202,6 +211,15 @@ impl Membership {
         }
     }
 
+    fn note_recovery(&self, peer: HostId, is_apart: bool) {
+        let mut state = self.state.lock();
+        if is_apart && (state.members.as_ref()).is_some_and(|all| all.contains(&peer)) {
+            state.recovered_apart.insert(peer);
+        } else {
+            state.recovered_apart.remove(&peer);
+        }
+    }
+
     /// Notes what a peer's hello reveals about this node. Only members of a cluster of the same name count.
     pub(crate) fn observe(&self, own: &Hello, peer: &Hello) {
         let Some(group) = peer
@@ -211,6 +229,7 @@ impl Membership {
         else {
             return;
         };
+        self.note_recovery(peer.host_id, own.is_recovered_apart(peer));
         // A node that joins has no group yet.
         if !peer.claims.group_history.is_empty() && own.claims.group.is_none_or(|own| own == group)
         {
@@ -271,6 +290,19 @@ impl Hello {
             && (peer.succeeds(self) || is_abandoned)
     }
 
+    /// Whether two groups have replaced the same one, and neither stops the other.
+    fn is_recovered_apart(&self, peer: &Self) -> bool {
+        let (own, other) = (&self.claims.group_history, &peer.claims.group_history);
+        let is_behind = |old: &Self, new: &Self| {
+            let history = &new.claims.group_history;
+            old.is_superseded_by(new) || old.claims.group.is_some_and(|id| history.contains(&id))
+        };
+        self.other_groups(peer).is_some()
+            && own.iter().any(|group| other.contains(group))
+            && !is_behind(self, peer)
+            && !is_behind(peer, self)
+    }
+
     /// The generation of this node that `witness` remembers, if this node has not been through it.
     pub(crate) fn generation_lost_to(&self, witness: &Self) -> Option<Generation> {
         let (lineage, generation) = (self.claims.lineage.as_ref()?, witness.claims.remembers?);
@@ -287,6 +319,12 @@ impl Hello {
         let mut pairs = [(self, peer), (peer, self)].into_iter();
         if let Some((old, _)) = pairs.clone().find(|(old, new)| old.is_superseded_by(new)) {
             return Some(Rejection::FormerGroup(old.address));
+        }
+        if self.is_recovered_apart(peer) {
+            return Some(Rejection::RecoveredApart {
+                local: self.address,
+                remote: peer.address,
+            });
         }
         if let Some((local, remote)) = self.other_groups(peer) {
             return Some(Rejection::GroupMismatch {
@@ -394,6 +432,11 @@ mod tests {
             assert_eq!(two.check_peer(&one).is_none(), connects);
             assert_eq!(first.superseded_by().is_some(), stops);
             assert_eq!(second.superseded_by(), None);
+            let is_apart = matches!(one.check_peer(&two), Some(Rejection::RecoveredApart { .. }));
+            assert_eq!(
+                is_apart,
+                first.group() == Some(Uuid::from_u128(9)) && !stops
+            );
         }
     }
 

@@ -119,6 +119,15 @@ pub(crate) fn log(state: &ClusterState, dead: impl IntoIterator<Item = HostId>) 
     }
 }
 
+/// The problem to report if members that seem down run as a second cluster.
+pub(crate) fn second_cluster(node: &NodeShared, state: &ClusterState) -> Option<String> {
+    let apart = node.endpoint.membership().recovered_apart();
+    let names = state.topology.format_addresses(apart)?;
+    Some(format!(
+        "these nodes were recovered apart from this one, and run as a second cluster whose writes never arrive here: {names}; stop the nodes of one cluster, and remove them from the other"
+    ))
+}
+
 /// Excludes dead nodes while group 0 has its quorum, as a recovery does without one.
 pub(crate) async fn exclude(node: &NodeShared, names: &[String]) -> Result<(), AdminError> {
     if names.is_empty() {

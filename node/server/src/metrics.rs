@@ -128,6 +128,7 @@ pub(crate) async fn node_status(
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(disk.map(|(warning, _)| warning));
     problems.extend(cluster.problems());
+    problems.extend(crate::data_at_risk::second_cluster(node, &state));
     problems.extend(replacement_notice(&state));
     problems.extend(crate::strong::problems(node, &state));
     problems.extend(crate::maintenance::notices(node));

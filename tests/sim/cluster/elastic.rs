@@ -6,6 +6,7 @@ mod last_copy;
 mod moves;
 mod nodes;
 mod recovery;
+mod recovery_leaders;
 mod repair;
 mod replication_changes;
 mod streams;

@@ -94,6 +94,7 @@ impl Situation {
                     .to_owned(),
             );
             lines.push("A recovery loses the changes of schema, roles and permissions that no survivor has applied.".to_owned());
+            lines.push("Start all survivors first, and recover once: survivors that are recovered apart form two clusters, which cannot merge.".to_owned());
         }
         lines.extend(self.risk());
         if self.missing().next().is_some() {

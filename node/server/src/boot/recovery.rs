@@ -11,7 +11,8 @@ use node_cluster::SystemTableCache;
 use node_env::{Deadline, Env, InjectionPoint, TaskGroup};
 use node_group0::Group0Handle;
 use node_group0::recovery::{
-    Id, Markers, RecoveryError, UPGRADE_LOGGER, UpgradeState, UpgradeStep, next_upgrade_step,
+    Id, Markers, RecoveryError, RecoveryStep, Survey, UPGRADE_LOGGER, UpgradeState, UpgradeStep,
+    next_upgrade_step,
 };
 use system_tables::system::peers;
 use tokio::sync::mpsc;
@@ -184,11 +185,28 @@ fn log_state(state: UpgradeState, tables: &SystemTableCache) {
 }
 
 async fn recovery_step(member: &Member, rivals: &mut BTreeSet<Id>) -> Result<(), RecoveryError> {
-    match member.survey().await?.next_step_among(member.id, rivals)? {
-        Some(step) => drop(member.step(step).await?),
-        None => sleep(4 * RETRY_PERIOD).await,
+    let survey = member.survey().await?;
+    let Some(step) = survey.next_step_among(member.id, rivals)? else {
+        sleep(4 * RETRY_PERIOD).await;
+        return Ok(());
+    };
+    if matches!(step, RecoveryStep::Found(_)) && member.recovery_leader.get().is_some() {
+        warn_of_silent_members(&survey);
     }
-    Ok(())
+    member.step(step).await.map(drop)
+}
+
+/// A recovery leader cannot tell a dead member from one that has led a recovery of its own and is stopped or cut off.
+fn warn_of_silent_members(survey: &Survey) {
+    let members = survey.members.keys();
+    let silent = members.filter(|id| !survey.reports.contains_key(id));
+    let silent = Vec::from_iter(silent.map(|id| survey.name(*id))).join(", ");
+    if !silent.is_empty() {
+        tracing::warn!(
+            target: UPGRADE_LOGGER,
+            "founding a new group without a response from {silent}; if any of these was or will be started with another recovery_leader, there will be two clusters, which cannot merge"
+        );
+    }
 }
 
 async fn upgrade_step(member: &Member) -> Result<(), Box<dyn Error>> {
