@@ -11,6 +11,8 @@ pub enum Operation {
         /// Also if tablets then have fewer replicas than their factor.
         force: bool,
     },
+    /// This node, whose decommission waits for writes that only it has, leaves without them.
+    DecommissionWithLoss,
     /// A dead node is removed, and its replicas are rebuilt.
     RemoveNode(Removal),
     /// The dead nodes with these host ids or addresses are given up, and must be removed or replaced afterwards.
@@ -35,31 +37,31 @@ pub enum Operation {
 /// The removal of a dead node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Removal {
-    /// That node.
+    /// The host id of the dead node.
     pub host: HostId,
-    /// Host ids or addresses of other dead nodes.
+    /// The host ids or addresses of other dead nodes.
     pub ignore: Vec<String>,
-    /// Also if tablets then have fewer replicas than their factor.
+    /// Whether the operator accepts that tablets then have fewer replicas than their factor.
     pub allows_fewer_replicas: bool,
-    /// Also if acknowledged writes are lost.
+    /// Whether the operator accepts that acknowledged writes are lost.
     pub accepts_data_loss: bool,
 }
 
 /// A change whose effects an operator wants to see first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DryRun {
-    /// Of a dead node.
+    /// The removal of a dead node.
     RemoveNode(Removal),
-    /// This statement.
+    /// The `ALTER KEYSPACE` statement with this text.
     AlterKeyspace(String),
 }
 
-/// What a change would do.
+/// The result of a dry run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stakes {
-    /// Its effects, as sentences.
+    /// The effects of the change, as sentences.
     pub effects: Vec<String>,
-    /// Why it would be refused without further flags.
+    /// The reason why the change would be refused without further flags.
     pub refusal: Option<String>,
 }
 

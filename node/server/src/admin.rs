@@ -355,6 +355,7 @@ impl AdminApi for NodeAdmin {
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => operations::decommission(&node, force).await,
+                Operation::DecommissionWithLoss => operations::decommission_with_loss(&node).await,
                 Operation::RemoveNode(removal) => operations::remove_node(&node, &removal).await,
                 Operation::ExcludeNodes(names) => crate::data_at_risk::exclude(&node, &names).await,
                 Operation::Rebuild => operations::rebuild(&node).await,

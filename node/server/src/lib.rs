@@ -61,7 +61,7 @@ mod virtual_tables;
 mod waits;
 
 pub use backend_engines::engines;
-pub use operations::decommission;
+pub use operations::{decommission, decommission_with_loss};
 pub use policy::policy;
 pub use process::main;
 pub use repair::request_repair;

@@ -25,7 +25,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 /// A cleanup that has freed nothing for so long compacts everything, which also reports why the engine cannot.
 const CLEANUP_STALL: Duration = Duration::from_secs(60);
 
-/// Makes the node leave, or attaches to that. `force` allows fewer replicas, and ends a wait for writes that only this node has.
+/// Makes the node leave, or attaches to that. `force` allows fewer replicas, and never a loss of writes.
 ///
 /// # Errors
 /// The request is refused, or has failed.
@@ -33,9 +33,6 @@ const CLEANUP_STALL: Duration = Duration::from_secs(60);
 /// # Cancel safety
 /// Safe; it goes on.
 pub async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminError> {
-    if force {
-        node.handover.abandon();
-    }
     // In its last step the node is out of the Raft group, and can propose nothing.
     let last_step = {
         let state = node.published.load();
@@ -47,6 +44,22 @@ pub async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminErr
         Some(request) => await_request(node, request).await,
         None => request(node, NodeOperation::Decommission { force }).await,
     }
+}
+
+/// Ends the wait of a leaving node for the writes that only it has, and waits until it has left.
+///
+/// # Errors
+/// The node does not wait for such writes, so the operator cannot know what would be lost.
+///
+/// # Cancel safety
+/// Safe; it goes on.
+pub async fn decommission_with_loss(node: &NodeShared) -> Result<(), AdminError> {
+    if !node.handover.abandon() {
+        return Err(rejected(
+            "this node does not wait for writes that only it has, so there is no loss to accept; run `nodetool decommission` without --accept-data-loss, which names such writes if it finds any",
+        ));
+    }
+    decommission(node, false).await
 }
 
 /// The request for a removal, and all nodes that it excludes.

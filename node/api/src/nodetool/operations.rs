@@ -32,7 +32,8 @@ pub(super) fn commands() -> [Command; 8] {
     [
         Command::new("decommission")
             .about("Move this node's tablets to the others, and make it leave the cluster")
-            .arg(flag("force", "Also if keyspaces then have fewer replicas than their factor").short('f')),
+            .arg(flag("force", "Also if keyspaces then have fewer replicas than their factor").short('f'))
+            .arg(flag("accept-data-loss", "Leave without the writes that only this node has, once its decommission has named them")),
         Command::new("rebuild")
             .about("Wait until every tablet has the replicas that its keyspace asks for")
             .arg(Arg::new("source_dc").help("Accepted for compatibility; all replicas are read")),
@@ -98,11 +99,16 @@ pub(super) async fn run(
     let done = match name {
         "decommission" => {
             let host: String = node.get("/storage_service/hostid/local").await?;
-            post(
-                format!("decommission?force={}", given.get_flag("force")),
-                Watched::Request("decommission", &host),
-            )
-            .await?;
+            let mut path = format!("decommission?force={}", given.get_flag("force"));
+            if given.get_flag("accept-data-loss") {
+                // These lines name the writes, and the node may have left before any progress is shown.
+                let topology: TopologyStatus = node.get("/messina/topology").await?;
+                for line in topology.waiting {
+                    (console.write)(&format!("waiting: {line}\n"));
+                }
+                path.push_str("&accept_data_loss=true");
+            }
+            post(path, Watched::Request("decommission", &host)).await?;
             "The node has left the cluster, and stops."
         }
         "rebuild" => {

@@ -33,11 +33,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/storage_service/decommission",
         "moves this node's tablets to the others; returns when it has left the cluster, and then the node stops",
-        Handler::Waiting(|services, arguments| {
-            operate(services, arguments.parsed("force", false).map(|force| Operation::Decommission { force }))
-        }),
+        Handler::Waiting(|services, arguments| operate(services, decommission(arguments))),
     )
-    .with(&[Parameter::optional("force", "`true` to go below a replication factor")]),
+    .with(&[
+        Parameter::optional("force", "`true` to go below a replication factor"),
+        Parameter::optional("accept_data_loss", "`true` to lose the writes that only this node has; refused until its decommission waits for them"),
+    ]),
     Endpoint::post(
         "/storage_service/remove_node",
         "removes a dead node for good; returns when its replicas are rebuilt",
@@ -155,6 +156,15 @@ pub(super) fn operate(
         Ok(operation) => services.admin().operate(operation).map(finished).boxed(),
         Err(error) => ready(Err(error)).boxed(),
     }
+}
+
+fn decommission(arguments: &Arguments) -> Result<Operation, ApiError> {
+    let force = arguments.parsed("force", false)?;
+    Ok(if arguments.parsed("accept_data_loss", false)? {
+        Operation::DecommissionWithLoss
+    } else {
+        Operation::Decommission { force }
+    })
 }
 
 fn removal(arguments: &Arguments) -> Result<Removal, ApiError> {

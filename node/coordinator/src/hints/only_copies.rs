@@ -4,6 +4,7 @@
 //! Such a hint has no TTL, and is removed only when its replicas have it, or it is void. Its values are left out only if they
 //! could undo a later delete whose tombstone may be purged. Its tombstones are always delivered.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, RowRef, Slices};
@@ -84,19 +85,19 @@ pub(super) fn to_send(
 }
 
 impl HintManager {
-    /// A node for which some shard keeps a hint that may be the only copy of an acknowledged write.
+    /// The nodes for which some shard keeps a hint that may be the only copy of an acknowledged write.
     ///
     /// # Errors
     /// Why the hints cannot be read.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn find_only_copy(&self) -> Result<Option<HostId>, String> {
-        let found = Box::pin(self.scan_for_only_copy()).await;
+    pub async fn find_only_copies(&self) -> Result<BTreeSet<HostId>, String> {
+        let found = Box::pin(self.scan_for_only_copies()).await;
         found.map_err(|error| error.to_string())
     }
 
-    async fn scan_for_only_copy(&self) -> Result<Option<HostId>, ReplayError> {
+    async fn scan_for_only_copies(&self) -> Result<BTreeSet<HostId>, ReplayError> {
         let (table, now) = (&messina_hints::TABLE, self.clock.expiry_seconds());
         let all = Partitions::Range {
             start: Bound::Unbounded,
@@ -104,6 +105,7 @@ impl HintManager {
         };
         let mut command = ReadCommand::all_of(table.schema(), all, now);
         (command.page.rows, command.page.bytes) = (PAGE_HINTS, PAGE_BYTES);
+        let mut targets = BTreeSet::new();
         loop {
             let (page, _) = self.tables.read_page(table.schema(), &mut command).await?;
             let state = self.local.state();
@@ -118,11 +120,11 @@ impl HintManager {
                             .is_ok_and(|header| state.route(header.table).is_some())
                 });
                 if has_one {
-                    return Ok(Some(HostId(queue.key.target)));
+                    targets.insert(HostId(queue.key.target));
                 }
             }
             if command.resume.is_none() {
-                return Ok(None);
+                return Ok(targets);
             }
             drop(state);
             tokio::task::yield_now().await;

@@ -40,16 +40,17 @@ impl Handover {
         self.obstacle.lock().clone()
     }
 
-    /// Lets the node leave without those writes. It does nothing before the operator can have read what is at stake.
-    pub(crate) fn abandon(&self) {
+    /// Lets the node leave without those writes. Returns `false`, and does nothing, unless [`Self::obstacle`] names them.
+    pub(crate) fn abandon(&self) -> bool {
         if self.obstacle.lock().is_some() {
             self.is_abandoned.cancel();
         }
+        self.is_abandoned.is_cancelled()
     }
 }
 
-/// Why the node may have the only copy of an acknowledged write, or of its view updates.
-async fn find_obstacle(node: &NodeShared, coordinator: &Coordinator) -> Option<String> {
+/// Why the node may have the only copies of view updates.
+async fn pending_view_updates(node: &NodeShared) -> Option<String> {
     for shard in &node.requests {
         let stats = shard.stats().await;
         if stats.is_some_and(|stats| stats.has_pending_view_updates) {
@@ -64,16 +65,28 @@ async fn find_obstacle(node: &NodeShared, coordinator: &Coordinator) -> Option<S
             ));
         }
     }
-    match coordinator.hints().find_only_copy().await {
-        Ok(host) => {
-            let address = node.published.load().topology.format_addresses([host?]);
-            let name = address.or_else(|| host.map(|host| host.to_string()))?;
-            Some(format!(
-                "it has the only copy of writes at ANY for node {name}; start that node, check its health, or remove it"
-            ))
+    None
+}
+
+/// All that the node may have the only copy of: the operator accepts the loss of everything at once.
+async fn find_obstacle(node: &NodeShared, coordinator: &Coordinator) -> Option<String> {
+    let mut causes = Vec::from_iter(pending_view_updates(node).await);
+    match coordinator.hints().find_only_copies().await {
+        Ok(hosts) if hosts.is_empty() => {}
+        Ok(hosts) => {
+            let topology = &node.published.load().topology;
+            let names = hosts.into_iter().map(|host| {
+                let address = topology.format_addresses([host]);
+                format!("node {}", address.unwrap_or_default())
+            });
+            causes.push(format!(
+                "it has the only copy of writes at ANY for {}; start each, check its health, or remove it",
+                Vec::from_iter(names).join(", ")
+            ));
         }
-        Err(why) => Some(format!("it cannot read its hints: {why}")),
+        Err(why) => causes.push(format!("it cannot read its hints: {why}")),
     }
+    (!causes.is_empty()).then(|| causes.join(". Also, "))
 }
 
 /// Waits until there is no such obstacle, or the operator accepts the loss.
@@ -81,7 +94,7 @@ async fn await_only_copies(node: &NodeShared, coordinator: &Coordinator) {
     let (handover, address) = (&node.handover, node.published.load().local.listen_address);
     while let Some(why) = find_obstacle(node, coordinator).await {
         let line = format!(
-            "node {address} cannot leave, because {why}. To lose these writes instead, run `nodetool decommission --force` on {address}"
+            "node {address} cannot leave, because {why}. To lose these writes instead, run `nodetool decommission --accept-data-loss` on {address}"
         );
         if handover.obstacle.lock().replace(line.clone()).as_ref() != Some(&line) {
             tracing::warn!("{line}");
@@ -90,7 +103,7 @@ async fn await_only_copies(node: &NodeShared, coordinator: &Coordinator) {
         if abandoned.await.is_ok() {
             tracing::warn!(
                 why,
-                "leaving by force, and losing writes that only this node has"
+                "leaving without the writes that only this node has, as the operator has accepted"
             );
             break;
         }

@@ -39,7 +39,7 @@ fn a_write_at_any_outlasts_an_outage(#[case] factor: u8, #[case] options: &str) 
             .executor
             .coordinator()
             .hints();
-        assert!(hints.find_only_copy().await.unwrap().is_some());
+        assert!(!hints.find_only_copies().await.unwrap().is_empty());
         let machine = cluster.kill(number).await;
         sleep(20 * SECOND).await;
         cluster.network.heal();
@@ -162,7 +162,7 @@ fn a_tablet_does_not_get_the_repair_time_of_its_neighbour() {
 
 #[rstest]
 fn a_decommission_names_the_node_for_which_it_has_the_only_copy(
-    #[values("start", "remove", "force")] remedy: &str,
+    #[values("start", "remove", "accept")] remedy: &str,
 ) {
     run(1, async {
         let mut cluster = with_spare_node(1, "gc_grace_seconds = 900").await;
@@ -174,8 +174,13 @@ fn a_decommission_names_the_node_for_which_it_has_the_only_copy(
         let (host, machine) = cluster.lose(target).await;
         cluster.node(4).run(Any, INSERT).await;
         let holder = cluster.node(4).node.shared.clone();
+        let early = messina::decommission_with_loss(&holder).await.unwrap_err();
+        assert!(early.to_string().contains("no loss to accept"), "{early}");
+        let forced = messina::decommission(&holder, true);
+        timeout(330 * SECOND, forced).await.unwrap_err();
+        // A script may repeat the command, and nobody may have read what it waits for.
         let mut leaving = Box::pin(messina::decommission(&holder, true));
-        timeout(330 * SECOND, &mut leaving).await.unwrap_err();
+        timeout(15 * SECOND, &mut leaving).await.unwrap_err();
         let obstacle = holder.handover.obstacle().unwrap();
         assert!(
             obstacle.contains(&format!("at ANY for node {}", address(target))),
@@ -188,10 +193,10 @@ fn a_decommission_names_the_node_for_which_it_has_the_only_copy(
                 let other = cluster.node(other);
                 other.complete(other.removal(host, true)).await.unwrap();
             }
-            _ => leaving = Box::pin(messina::decommission(&holder, true)),
+            _ => messina::decommission_with_loss(&holder).await.unwrap(),
         }
         timeout(60 * SECOND, leaving).await.unwrap().unwrap();
-        if remedy != "force" {
+        if remedy != "accept" {
             assert_eq!(cluster.node(other).run(All, SELECT).await, [0]);
         }
     });
