@@ -77,6 +77,11 @@ async fn recover_names_the_levels_that_a_lost_data_center_takes_with_it() {
 async fn a_replacement_warns_of_them_and_the_guide_needs_no_lost_quorum() {
     let mut nodes = two_data_centers(2).await;
     let dead = host_id(&nodes[2]).await;
+    let alive = nodes[0].nodetool(&["removenode", &dead]).await.unwrap_err();
+    assert!(
+        alive.contains("is up") && !alive.contains("out of touch"),
+        "{alive}"
+    );
     nodes[2].kill();
     nodes[0]
         .until_api_says("/failure_detector/count/endpoint/up", "2")

@@ -43,18 +43,18 @@ pub struct LostTablet {
     pub survivor: String,
 }
 
-/// What the cluster loses with its dead nodes.
+/// The data that the cluster loses with its dead nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataAtRisk {
-    /// Those that are not yet removed or replaced.
+    /// The dead nodes that are not yet removed or replaced.
     pub nodes: Vec<DeadNode>,
     /// The tables that may lose acknowledged writes.
     pub tables: Vec<TableAtRisk>,
-    /// What strongly consistent tables have lost already.
+    /// The token ranges that strongly consistent tables have lost already.
     pub emptied: Vec<EmptiedRange>,
 }
 
-/// A member that is dead, or is taken for that.
+/// A member that is dead, or is presumed dead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadNode {
     /// Its host id.
@@ -65,13 +65,14 @@ pub struct DeadNode {
     pub data_center: String,
     /// Its rack.
     pub rack: String,
-    /// Since when the node that is asked has not heard it, in seconds since the epoch.
+    /// The time since which the node that is asked has not heard it, in seconds since the epoch.
     pub silent_since: i64,
-    /// How long that is.
+    /// The duration of that silence, in seconds.
     pub silent_seconds: u64,
-    /// If not, the time is the start of the node that is asked, and the silence may be much longer.
+    /// Whether the node that is asked has heard it since its own start. If not, `silent_since` is that start, and the silence
+    /// may be much longer.
     pub was_heard: bool,
-    /// Whether it can never return.
+    /// Whether the node is excluded, and can never return.
     pub is_excluded: bool,
     /// Whether `removenode` has begun.
     pub is_being_removed: bool,
@@ -86,9 +87,9 @@ pub struct TableAtRisk {
     pub keyspace: String,
     /// Its name.
     pub table: String,
-    /// All its tablets.
+    /// The number of its tablets.
     pub tablets: usize,
-    /// Those that lose most of their replicas, in the cluster or in a data center.
+    /// The number of tablets that lose most of their replicas, in the cluster or in a data center.
     pub tablets_without_quorum: usize,
     /// The consistency levels that the dead replicas of some tablet reach by themselves.
     pub levels: Vec<String>,
@@ -107,6 +108,6 @@ pub struct EmptiedRange {
     pub first_token: i64,
     /// The last token.
     pub last_token: i64,
-    /// When, in seconds since the epoch.
+    /// The time at which the range began again, in seconds since the epoch.
     pub emptied_at: i64,
 }

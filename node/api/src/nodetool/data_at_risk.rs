@@ -1,4 +1,4 @@
-//! What the commands that give up dead nodes say is lost with them.
+//! The report of data at risk, which the commands that give up dead nodes print.
 
 use std::collections::BTreeMap;
 
@@ -6,14 +6,29 @@ use super::client::{Client, escaped};
 use super::output::table;
 use crate::recovery::{DataAtRisk, DeadNode};
 
-/// So many token ranges of a table are named in a line; `--json` has all.
+/// A line names at most this many token ranges of a table; `--json` has all.
 const RANGES_MAX: usize = 8;
 
-/// What is lost with these nodes, or else with those that are down, and with the excluded ones.
+/// Asks what is lost with the excluded nodes and these, or with those that are down if none is named.
 pub(super) async fn fetch(node: &Client<'_>, dead: &[&str]) -> Result<DataAtRisk, String> {
     let names = escaped(&dead.join(","));
     let query = if dead.is_empty() { "" } else { "?dead_nodes=" };
     node.get(&format!("/raft/data_at_risk{query}{names}")).await
+}
+
+/// Asks what is lost with the excluded nodes alone. A node that is only down keeps its tablets.
+pub(super) async fn fetch_excluded(node: &Client<'_>) -> Result<DataAtRisk, String> {
+    let all = fetch(node, &[]).await?;
+    let excluded = all.nodes.iter().filter(|one| one.is_excluded);
+    let excluded = Vec::from_iter(excluded.map(|one| one.host_id.as_str()));
+    match excluded.len() {
+        count if count == all.nodes.len() => Ok(all),
+        0 => Ok(DataAtRisk {
+            emptied: all.emptied,
+            ..DataAtRisk::default()
+        }),
+        _ => fetch(node, &excluded).await,
+    }
 }
 
 fn time(seconds: i64) -> String {
@@ -21,7 +36,7 @@ fn time(seconds: i64) -> String {
         .map_or_else(|_| seconds.to_string(), |time| time.to_string())
 }
 
-/// Since when a node is out of touch.
+/// Returns the line that says since when a node is out of touch.
 pub(super) fn silence(node: &DeadNode) -> String {
     let (address, place, since) = (&node.address, &node.data_center, time(node.silent_since));
     let seconds = node.silent_seconds;
@@ -44,7 +59,7 @@ fn ranges(all: &[(i64, i64)]) -> String {
     Vec::from_iter(named.chain(more)).join(", ")
 }
 
-/// The dead nodes, and the writes that may be lost with them; nothing if there are none.
+/// Returns the lines about the dead nodes and the writes that may be lost with them, or none if no node is dead.
 pub(super) fn describe(risk: &DataAtRisk) -> Vec<String> {
     let mut lines = Vec::from_iter(risk.nodes.iter().map(silence));
     let (severe, mild): (Vec<_>, Vec<_>) = risk
@@ -82,7 +97,7 @@ pub(super) fn describe(risk: &DataAtRisk) -> Vec<String> {
     lines
 }
 
-/// A line for each table with tokens that have no surviving replica.
+/// Returns a line for each table with tokens that have no surviving replica.
 pub(super) fn without_replica(risk: &DataAtRisk) -> impl Iterator<Item = String> {
     let tables = risk
         .tables
@@ -98,7 +113,7 @@ pub(super) fn without_replica(risk: &DataAtRisk) -> impl Iterator<Item = String>
     })
 }
 
-/// A line for each strongly consistent table with tokens that have begun again empty.
+/// Returns a line for each strongly consistent table with tokens that have begun again empty.
 pub(super) fn emptied(risk: &DataAtRisk) -> Vec<String> {
     let mut tables = BTreeMap::<_, (i64, Vec<_>)>::new();
     for range in &risk.emptied {

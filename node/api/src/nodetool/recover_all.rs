@@ -24,10 +24,10 @@ const AGAIN: &str = "messina nodetool recover --all";
 
 const POLL_PERIOD: Duration = Duration::from_millis(250);
 
-/// So many polls without progress end a wait.
+/// A wait ends after this many polls without progress.
 const STALLED_POLLS: u32 = 60;
 
-/// One run of the command.
+/// The steps of one run of the command.
 struct Steps<'a> {
     node: &'a Client<'a>,
     given: &'a ArgMatches,
@@ -61,7 +61,7 @@ pub(super) async fn run(
     Ok(Output::new(lines, json!({ "emptied": risk.emptied })))
 }
 
-/// How many tokens of all tables have no surviving replica. Neighbouring tablets share a range, so ranges would not show progress.
+/// Counts the tokens that have no surviving replica. Neighbouring tablets share a range, so ranges would not show progress.
 fn count_without_replica(risk: &DataAtRisk) -> u128 {
     let ranges = risk
         .tables
@@ -72,7 +72,7 @@ fn count_without_replica(risk: &DataAtRisk) -> u128 {
         .sum()
 }
 
-/// What the operator must do to replace a dead node.
+/// Returns the line that tells the operator how to replace a dead node.
 fn replacement(dead: &DeadNode) -> String {
     let DeadNode {
         address,
@@ -92,7 +92,7 @@ fn replacement(dead: &DeadNode) -> String {
 }
 
 impl Steps<'_> {
-    /// At once, so that it is seen also if a later step fails or takes hours.
+    /// Prints lines at once, so that the operator sees them even if a later step fails or takes hours.
     fn say(&self, lines: impl IntoIterator<Item = String>) {
         for line in lines {
             (self.console.write)(&format!("{line}\n"));
@@ -103,7 +103,8 @@ impl Steps<'_> {
         self.say([format!("Step {step} of 5: {what}")]);
     }
 
-    /// What the operator must confirm first, if anything. Host ids are named, because a replacement may have the same address.
+    /// Returns the line that asks the operator to confirm the dead nodes, unless they have. It names host ids, because a
+    /// replacement may have the same address.
     fn confirmation(&self, situation: &Situation) -> Option<String> {
         let why = match self
             .given
@@ -187,12 +188,14 @@ impl Steps<'_> {
     async fn await_empty_tablets(&self) -> Result<DataAtRisk, String> {
         let (mut fewest, mut polls_left) = (u128::MAX, 0);
         loop {
-            let mut risk = data_at_risk::fetch(self.node, &[]).await?;
-            if risk.nodes.iter().any(|one| !one.is_excluded) {
-                // A node that is only down keeps its tablets.
-                risk.tables.clear();
-            }
+            let risk = data_at_risk::fetch_excluded(self.node).await?;
             let left = count_without_replica(&risk);
+            if left > 0 && fewest == u128::MAX {
+                self.say([
+                    "waiting: for the tablets without a surviving replica to begin again empty"
+                        .to_owned(),
+                ]);
+            }
             if left < fewest {
                 (fewest, polls_left) = (left, STALLED_POLLS);
             }
@@ -208,8 +211,7 @@ impl Steps<'_> {
         self.begin(3, "replacing or removing the dead nodes");
         let risk = self.await_empty_tablets().await?;
         let lacks_last_replicas = count_without_replica(&risk) > 0;
-        let mut dead = risk.nodes;
-        dead.retain(|one| one.is_excluded);
+        let dead = risk.nodes;
         let removes = |one: &&DeadNode| {
             one.is_being_removed || one.successor.is_none() && self.given.get_flag("remove-dead")
         };
@@ -218,7 +220,7 @@ impl Steps<'_> {
         if !open.is_empty() && lacks_last_replicas {
             return Err(format!(
                 "Next: some tablets have no surviving replica and have not begun again, so a replacement would be refused. \
-                 Add a node to each data center that has none left, and run: {AGAIN} --remove-dead"
+                 `messina nodetool netstats` says what they wait for; if no node can own tablets, add one. Then run: {AGAIN}"
             ));
         }
         if !open.is_empty() {

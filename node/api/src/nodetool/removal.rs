@@ -90,10 +90,13 @@ async fn remove(
         stakes.effects.extend(risk);
         return Ok(dry_run(stakes));
     }
-    // The request itself decides, and says why it is refused. The data at risk comes first, since the next try may be forced.
-    let accepted = stakes.ok().filter(|stakes| stakes.refusal.is_none());
-    for line in accepted.into_iter().flat_map(|one| one.effects).chain(risk) {
-        (console.write)(&format!("{line}\n"));
+    // The request itself decides, and says why it is refused. If a flag would overcome that, the data at risk comes first, since
+    // the next try may have it. Otherwise nothing is at risk: the node may be up.
+    if let Ok(Stakes { effects, refusal }) = stakes {
+        let effects = effects.into_iter().filter(|_| refusal.is_none());
+        for line in effects.chain(risk) {
+            (console.write)(&format!("{line}\n"));
+        }
     }
     let path = format!("/storage_service/remove_node?{query}");
     let watched = Watched::Request("remove node", host);
