@@ -81,14 +81,13 @@ pub fn tablets_for_new_table(
             .iter()
             .filter(|node| limits.downtimes.contains_key(&node.host));
         let votes = down.count() << u8::from(table.is_strongly_consistent);
-        let min_downtime = if votes >= rules.reachable() {
+        let timeout = if votes >= rules.reachable() {
             Duration::ZERO
         } else {
             LONG_DOWN
         };
         let replication = reachable_replication(&rules);
-        (avoided, needed) =
-            avoid_down_nodes(&mut nodes, &replication, limits.downtimes, min_downtime);
+        (avoided, needed) = avoid_down_nodes(&mut nodes, &replication, limits.downtimes, timeout);
     }
     let ring = ring_without(topology, &avoided);
     let homes = Homes::new(&ring, &rules.replication);
@@ -200,17 +199,17 @@ fn reachable_replication(rules: &Rules<'_>) -> Replication {
     }
 }
 
-/// Removes the spare nodes that are down for `min_downtime` or longer, the longest first. Returns those, and the other nodes that are down.
+/// Removes the spare nodes that are down for `timeout` or longer, the longest first. Returns those, and the other nodes that are down.
 fn avoid_down_nodes(
     nodes: &mut Vec<PlacementNode>,
     replication: &Replication,
     downtimes: &BTreeMap<HostId, Duration>,
-    min_downtime: Duration,
+    timeout: Duration,
 ) -> (Vec<HostId>, Vec<HostId>) {
     let mut down = Vec::from_iter(downtimes.keys().copied());
     down.sort_by_key(|host| std::cmp::Reverse(downtimes.get(host)));
     down.into_iter().partition(|host| {
-        downtimes.get(host) >= Some(&min_downtime) && exclude_if_spare(nodes, replication, *host)
+        downtimes.get(host) >= Some(&timeout) && exclude_if_spare(nodes, replication, *host)
     })
 }
 
