@@ -27,7 +27,7 @@ const RETRY_MAX: Duration = Duration::from_secs(80);
 const SHORT_TICK: Duration = Duration::from_secs(1);
 
 /// A pass is given up when no step has fitted for so long.
-const PASS_PATIENCE: Duration = Duration::from_secs(5);
+const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A pass is given up after so many failed steps in a row.
 const PASS_FAILURES_MAX: u32 = 3;
@@ -104,6 +104,38 @@ struct Pass {
     ingests: u64,
     last_step: Duration,
     failures: u32,
+}
+
+impl Pass {
+    /// Returns its outcome if a step has ended it. `left_bytes` is the engine's backlog, if it tells.
+    fn after_step(
+        &mut self,
+        step: &Result<Progress, backend::Error>,
+        left_bytes: Option<u64>,
+        now: Duration,
+    ) -> Option<Result<(), String>> {
+        match (step, left_bytes) {
+            (Ok(Progress::Worked { .. }), _) => {
+                (self.last_step, self.failures) = (now, 0);
+                None
+            }
+            (Ok(Progress::Idle), Some(0)) => Some(Ok(())),
+            (Ok(Progress::Idle), _) if now < self.last_step + PASS_TIMEOUT => None,
+            (Ok(Progress::Idle), Some(left_bytes)) => Some(Err(format!(
+                "there is too little free space to rewrite {} MiB of data files, or snapshots hold them; free some space, or clear \
+                 snapshots",
+                left_bytes.div_ceil(1 << 20)
+            ))),
+            (Ok(Progress::Idle), None) => Some(Err(
+                "the engine does not report which data files are left to rewrite; see the log"
+                    .to_owned(),
+            )),
+            (Err(error), _) => {
+                self.failures += 1;
+                (self.failures >= PASS_FAILURES_MAX).then(|| Err(error.to_string()))
+            }
+        }
+    }
 }
 
 struct CompactorLoop {
@@ -203,24 +235,9 @@ impl CompactorLoop {
             return;
         };
         let now = self.clock.monotonic();
-        let left_bytes = self.engine.rewrite_backlog_bytes().unwrap_or(0);
-        match step {
-            Ok(Progress::Worked { .. }) => (pass.last_step, pass.failures) = (now, 0),
-            Ok(Progress::Idle) => {}
-            Err(_) => pass.failures += 1,
-        }
-        let done = match step {
-            Ok(Progress::Idle) if left_bytes == 0 => Ok(()),
-            Ok(Progress::Idle) if now >= pass.last_step + PASS_PATIENCE => Err(format!(
-                "there is too little free space to rewrite {} MiB of data files, or snapshots hold them; free some space, or clear \
-                 snapshots",
-                left_bytes.div_ceil(1 << 20)
-            )),
-            Err(error) if pass.failures >= PASS_FAILURES_MAX => Err(error.to_string()),
-            Ok(_) | Err(_) => {
-                self.pass = Some(pass);
-                return;
-            }
+        let Some(done) = pass.after_step(step, self.engine.rewrite_backlog_bytes(), now) else {
+            self.pass = Some(pass);
+            return;
         };
         self.statistics.after_major_compaction(done.is_ok());
         // Passes take at most half of the time.
@@ -316,5 +333,25 @@ impl Drop for CompactorLoop {
     fn drop(&mut self) {
         // Those who wait see that nobody will answer.
         *self.requests.lock() = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_is_complete_only_if_the_engine_reports_no_backlog() {
+        let mut pass = Pass {
+            waiters: Vec::new(),
+            began: Duration::ZERO,
+            ingests: 0,
+            last_step: Duration::ZERO,
+            failures: 0,
+        };
+        let mut idle = |left_bytes, now| pass.after_step(&Ok(Progress::Idle), left_bytes, now);
+        assert_eq!(idle(None, Duration::ZERO), None);
+        assert!(matches!(idle(None, PASS_TIMEOUT), Some(Err(_))));
+        assert_eq!(idle(Some(0), PASS_TIMEOUT), Some(Ok(())));
     }
 }

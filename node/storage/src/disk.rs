@@ -14,6 +14,7 @@
 //! * The reserve covers a flush of all unflushed rows and the rewrite of one data file, unless that exceeds a quarter of the disk.
 //! * It is lent to flushes, to the commit log, to snapshots' records, and to compaction steps that free what they write. Deletes and
 //!   Raft entries may use up half of it.
+//! * Its last part, the floor, is lent only to snapshots' records, so retries of other writes cannot hand all of it to another program.
 //! * The state follows from the sizes alone, so the node accepts writes again as soon as there is space.
 
 mod reserve_file;
@@ -32,7 +33,7 @@ pub use sizes::{DiskState, Reserve};
 
 use crate::error::WriteError;
 use crate::options::StorageOptions;
-use reserve_file::ReserveFile;
+use reserve_file::{Floor, ReserveFile};
 use sizes::Sizes;
 
 /// The reserve in the data directory, and the one in the commit log directory, which may be the same.
@@ -41,6 +42,9 @@ pub(crate) const LOG_RESERVE_FILE: &str = "log.reserve";
 
 /// A manifest of the engine and the like, beside the rows of an ingest.
 const RECORDS_BYTES: u64 = 512 << 10;
+
+/// What the file system takes for a small file besides its content.
+const FILE_OVERHEAD_BYTES: u64 = 16 << 10;
 
 /// A manifest takes less than this part of the data that it lists.
 const MANIFEST_SHARE: u64 = 1 << 18;
@@ -182,29 +186,46 @@ impl DiskSpace {
         })
     }
 
-    /// Lends from the reserve until so many bytes can be written to the data directory, as far as it goes. Blocks.
+    /// Lends from the reserve until so many bytes can be written to the data directory, down to its floor. Blocks.
     pub fn make_room(&self, bytes: u64) {
         if self.has_reserve() {
             let records_bytes = RECORDS_BYTES + self.data_bytes.load(Relaxed) / MANIFEST_SHARE;
             // A running compaction step counts on free space too.
             let others_bytes = records_bytes + self.loan_bytes.load(Relaxed);
-            self.lend(&self.data, bytes.saturating_add(others_bytes));
+            self.lend(&self.data, bytes.saturating_add(others_bytes), Floor::Kept);
+        }
+    }
+
+    /// The same for a small file that a statement waits for, which may also take the floor. Blocks.
+    pub fn make_room_for_record(&self, bytes: u64) {
+        if self.has_reserve() {
+            self.make_room(bytes);
+            self.lend(
+                &self.data,
+                bytes.saturating_add(FILE_OVERHEAD_BYTES),
+                Floor::Lent,
+            );
         }
     }
 
     /// The same for the commit log directory. Blocks.
     pub(crate) fn make_room_for_log(&self, bytes: u64) {
-        if !self.lend(&self.log, bytes) {
+        if !self.lend(&self.log, bytes, Floor::Lent) {
             // That helps if both are on one disk, and does nothing if the data has room.
             self.make_room(bytes);
         }
     }
 
+    /// The free space of the commit log directory that a new segment can count on. Blocks.
+    pub(crate) fn log_free_bytes(&self) -> u64 {
+        self.log.lock().known_free_bytes(&*self.files)
+    }
+
     /// Whether there is room now.
-    fn lend(&self, reserve: &Mutex<ReserveFile>, bytes: u64) -> bool {
+    fn lend(&self, reserve: &Mutex<ReserveFile>, bytes: u64, floor: Floor) -> bool {
         let mut reserve = reserve.lock();
         let held_bytes = reserve.held_bytes();
-        let has_room = reserve.lend(&*self.files, bytes, self.clock.monotonic());
+        let has_room = reserve.lend(&*self.files, bytes, floor, self.clock.monotonic());
         if reserve.held_bytes() < held_bytes {
             self.wake_watcher();
         }
@@ -215,7 +236,7 @@ impl DiskSpace {
     /// them has changed, so it gets twice the free space. If another program has taken that, the reserve must not follow it. Blocks.
     pub(crate) fn make_more_room(&self, bytes: u64) {
         if self.has_reserve() {
-            let free_bytes = self.data.lock().free_bytes(&*self.files).unwrap_or(0);
+            let free_bytes = self.data.lock().known_free_bytes(&*self.files);
             self.make_room(bytes.max(free_bytes.saturating_mul(2)));
         }
     }

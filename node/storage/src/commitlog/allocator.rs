@@ -196,8 +196,7 @@ impl SharedLog {
 
     /// Shortens a new segment when space is short, down to `length_min`, and borrows for it when there is none.
     fn affordable(&self, disk: &DiskSpace, length: u64, length_min: u64) -> u64 {
-        let (files, directory) = (&self.location.files, &self.location.directory);
-        let free_bytes = files.available_space(directory).unwrap_or(u64::MAX);
+        let free_bytes = disk.log_free_bytes();
         let fits = |length: &u64| length.saturating_mul(FREE_SEGMENTS_MIN) <= free_bytes;
         let short = self.options.first_segment_bytes;
         let whole = Some(length).filter(|_| !disk.is_full());

@@ -13,6 +13,17 @@ const SYNC_RESERVE: SyncPoint = SyncPoint("reserve.file");
 /// What was lent is not taken back sooner: its borrower may not have written yet.
 const LOAN_TIME: Duration = Duration::from_secs(5);
 
+/// The floor is this part of a reserve. Compactions never count on twice as much.
+const FLOOR_SHARE: u64 = 32;
+const FLOOR_BYTES_MAX: u64 = 1 << 20;
+
+/// Whether a loan may take the last part of the reserve.
+#[derive(Clone, Copy)]
+pub(super) enum Floor {
+    Kept,
+    Lent,
+}
+
 pub(super) struct ReserveFile {
     pub(super) directory: PathBuf,
     path: PathBuf,
@@ -24,6 +35,7 @@ pub(super) struct ReserveFile {
     /// It could not grow although the file system shows free space, as under a quota.
     is_over_quota: bool,
     has_warned: bool,
+    is_free_space_unknown: bool,
 }
 
 impl ReserveFile {
@@ -36,6 +48,7 @@ impl ReserveFile {
             lent_until: Duration::ZERO,
             is_over_quota: false,
             has_warned: false,
+            is_free_space_unknown: false,
         }
     }
 
@@ -44,6 +57,11 @@ impl ReserveFile {
         if let Ok(found) = files.entry(&self.path) {
             self.held_bytes = found.map_or(0, |file| file.len);
             self.wanted_bytes = self.wanted_bytes.max(self.held_bytes);
+        }
+        let error = files.available_space(&self.directory).err();
+        let was_unknown = std::mem::replace(&mut self.is_free_space_unknown, error.is_some());
+        if let Some(error) = error.filter(|_| !was_unknown) {
+            tracing::warn!(%error, "failed to read the free disk space; the node cannot keep its reserve, and uses short commit log segments");
         }
     }
 
@@ -59,16 +77,30 @@ impl ReserveFile {
         files.available_space(&self.directory).ok()
     }
 
+    /// The free space that a writer can count on: none if the file system does not tell.
+    pub(super) fn known_free_bytes(&self, files: &dyn Files) -> u64 {
+        self.free_bytes(files).unwrap_or(0)
+    }
+
     /// Shrinks until so many bytes are free; whether they are.
-    pub(super) fn lend(&mut self, files: &dyn Files, bytes: u64, now: Duration) -> bool {
-        let free_bytes = self.free_bytes(files).unwrap_or(u64::MAX);
-        let missing_bytes = bytes.saturating_sub(free_bytes);
-        let is_enough = missing_bytes <= self.held_bytes;
+    pub(super) fn lend(
+        &mut self,
+        files: &dyn Files,
+        bytes: u64,
+        floor: Floor,
+        now: Duration,
+    ) -> bool {
+        let missing_bytes = bytes.saturating_sub(self.known_free_bytes(files));
+        let floor_bytes = match floor {
+            Floor::Kept => (self.wanted_bytes / FLOOR_SHARE).min(FLOOR_BYTES_MAX),
+            Floor::Lent => 0,
+        };
+        let lendable_bytes = self.held_bytes.saturating_sub(floor_bytes);
         if missing_bytes > 0 {
             self.lent_until = now + LOAN_TIME;
-            self.resize(files, self.held_bytes.saturating_sub(missing_bytes));
+            self.resize(files, self.held_bytes - missing_bytes.min(lendable_bytes));
         }
-        is_enough
+        missing_bytes <= lendable_bytes
     }
 
     /// Approaches its wanted size, as far as that leaves `kept_bytes` free.
@@ -77,7 +109,7 @@ impl ReserveFile {
             return;
         }
         self.is_over_quota = false;
-        let free_bytes = self.free_bytes(files).unwrap_or(0);
+        let free_bytes = self.known_free_bytes(files);
         let most_bytes = self.held_bytes + free_bytes.saturating_sub(kept_bytes);
         self.resize(files, self.wanted_bytes.min(most_bytes));
     }
@@ -112,5 +144,24 @@ impl ReserveFile {
             }
             opened => opened,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::files::SimFiles;
+
+    use super::*;
+
+    #[test]
+    fn unknown_free_space_counts_as_none() {
+        let files = SimFiles::new();
+        let mut reserve = ReserveFile::new(Path::new("/"), "reserve");
+        reserve.wanted_bytes = 1_000;
+        reserve.refill(&files, 0, Duration::ZERO);
+        reserve.directory = "/missing".into();
+        assert_eq!(reserve.known_free_bytes(&files), 0);
+        assert!(reserve.lend(&files, 400, Floor::Kept, Duration::ZERO));
+        assert_eq!(reserve.held_bytes(), 600);
     }
 }

@@ -18,12 +18,12 @@ const RETRY: Duration = Duration::from_millis(500);
 
 /// When flushes have failed for so long, those who wait for one get its error. Shorter trouble heals by itself, such as a disk that
 /// had to borrow from the reserve.
-const PATIENCE: Duration = Duration::from_secs(5);
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Shard {
     /// Flushes sealed memtables, oldest first, one at a time.
     pub(super) async fn flush_sealed(self: Rc<Self>) {
-        let (mut last_error, mut patience) = (LastError::default(), None);
+        let (mut last_error, mut deadline) = (LastError::default(), None);
         loop {
             let oldest = self.sealed.borrow().front().cloned();
             let Some(oldest) = oldest else {
@@ -40,7 +40,7 @@ impl Shard {
                 .await
             {
                 Ok(()) => {
-                    patience = None;
+                    deadline = None;
                     if last_error.clear() {
                         tracing::info!(log = %self.log.id(), "memtable flush recovered");
                     }
@@ -55,8 +55,8 @@ impl Shard {
                     if last_error.record(&error) {
                         tracing::warn!(log = %self.log.id(), %error, "memtable flush failed, will retry");
                     }
-                    if patience
-                        .get_or_insert_with(|| Deadline::after(PATIENCE))
+                    if deadline
+                        .get_or_insert_with(|| Deadline::after(FAILURE_TIMEOUT))
                         .has_passed()
                     {
                         self.flush_error.replace(error.to_string());
