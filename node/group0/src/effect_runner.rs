@@ -19,6 +19,9 @@ use crate::state_machine::spaces::DeadSpace;
 /// A frame that is not durable after this time never will be: the disk is stalled.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// The delay after a frame has found no space.
+const PERSIST_RETRY: Duration = Duration::from_millis(500);
+
 /// The delay after a dead space could not be discarded.
 const DISCARD_RETRY: Duration = Duration::from_secs(10);
 
@@ -106,17 +109,36 @@ impl EffectRunner {
     }
 
     /// Makes a frame durable. After an error the change may come back with the next start, so the node must stop.
-    pub(crate) async fn persist(&mut self, frame: &LocalFrame) -> Result<(), FatalError> {
+    ///
+    /// A node that `is_running` waits for space as long as it takes, and serves its clients meanwhile. A start fails instead.
+    pub(crate) async fn persist(
+        &mut self,
+        frame: &LocalFrame,
+        is_running: bool,
+    ) -> Result<(), FatalError> {
         self.writing_since.publish(Some(self.env.clock.monotonic()));
         self.retention
             .before_persist(&self.published.load(), frame)
             .await;
-        let written = Deadline::after(PERSIST_TIMEOUT)
-            .run(self.write(frame))
-            .await;
-        written
-            .map_err(|_| FatalError::PersistTimeout(PERSIST_TIMEOUT))?
-            .map_err(FatalError::Persist)?;
+        let mut has_warned = false;
+        loop {
+            let written = Deadline::after(PERSIST_TIMEOUT)
+                .run(self.write(frame))
+                .await;
+            match written.map_err(|_| FatalError::PersistTimeout(PERSIST_TIMEOUT))? {
+                Ok(()) => break,
+                Err(error) if is_running && error.is_lack_of_space() => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!(%error, "failed to persist a group 0 entry; this node applies no schema or topology change until a retry succeeds");
+                    }
+                    tokio::time::sleep(PERSIST_RETRY).await;
+                }
+                Err(error) => return Err(FatalError::Persist(error)),
+            }
+        }
+        if has_warned {
+            tracing::info!("persisted the group 0 entry that waited for space");
+        }
         let passed = self.env.injections.pass(AFTER_PERSIST).await;
         self.writing_since.publish(None);
         passed.map_err(FatalError::Injected)

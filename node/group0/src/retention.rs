@@ -16,7 +16,7 @@ use crate::state_machine::spaces::DeadSpace;
 
 /// Keeps data that would otherwise be discarded or purged.
 pub trait Retention {
-    /// Called before a frame that follows the state `before` becomes durable. Group 0 waits, so it must have a timeout.
+    /// Called before a frame that follows the state `before` becomes durable. Group 0 waits for it, so what it writes is durable first.
     fn before_persist<'a>(
         &'a self,
         before: &'a ClusterState,

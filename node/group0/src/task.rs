@@ -603,13 +603,15 @@ impl Group0Task {
                 Effect::WaitForCapacity { bytes } => {
                     self.capacity = Some(self.runner.wait_for_capacity(bytes, self.deadline()));
                 }
-                Effect::Persist(frame) => match self.runner.persist(&frame).await {
-                    Ok(()) => {
-                        let now = self.runner.env.clock.write_time();
-                        effects.extend(self.group0.step(Event::Persisted, now));
+                Effect::Persist(frame) => {
+                    match self.runner.persist(&frame, self.is_running).await {
+                        Ok(()) => {
+                            let now = self.runner.env.clock.write_time();
+                            effects.extend(self.group0.step(Event::Persisted, now));
+                        }
+                        Err(error) => return self.fail_stop(&error),
                     }
-                    Err(error) => return self.fail_stop(&error),
-                },
+                }
                 Effect::Publish { state, tables } => {
                     self.runner.retention.before_publish(&state, &tables);
                     self.runner

@@ -135,6 +135,21 @@ pub enum LocalStoreError {
     Read(StorageError),
 }
 
+impl LocalStoreError {
+    /// Whether nothing has changed, and the same write succeeds once there is memory or disk space.
+    #[must_use]
+    pub const fn is_lack_of_space(&self) -> bool {
+        matches!(
+            self,
+            Self::Rejected(
+                WriteError::Log(LogError::NoSpace { .. })
+                    | WriteError::Overloaded { .. }
+                    | WriteError::DiskFull { .. }
+            )
+        )
+    }
+}
+
 impl LocalStore {
     /// Takes an opened store and reads the cache of its tables.
     ///

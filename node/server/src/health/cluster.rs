@@ -161,7 +161,7 @@ impl ClusterHealth {
             faults.insert(Fault::NoQuorum, text);
         }
         if self.is_stalled {
-            let text = "A write to the Raft log is stalled, so this node cannot apply schema or role changes: check the commit log disk";
+            let text = "A write to the Raft log is stalled, so this node cannot apply schema or role changes: check the disks and their free space, and see the log";
             faults.insert(Fault::Stalled, text.to_owned());
         }
         if !self.has_leader() {
