@@ -32,7 +32,6 @@ mod clock_check;
 mod coordinator;
 mod counter_write;
 mod counters;
-mod full_disk;
 mod hints;
 mod injection_points;
 mod options;
@@ -61,7 +60,6 @@ pub use clock_check::ClockOutvoted;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counter_write::CounterCoordinator;
 pub use counters::CoordinatorCounters;
-pub use full_disk::is_full_disk;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
 pub use node_replica::{
     Counts, LargeResponses, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause, ReadError, ReadMemory,

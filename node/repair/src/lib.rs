@@ -24,6 +24,7 @@ mod job;
 mod local_session;
 mod lost_paxos;
 mod message;
+mod only_copies;
 mod participant;
 mod schedule;
 mod service;

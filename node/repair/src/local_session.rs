@@ -525,7 +525,7 @@ impl LocalSession {
                 .write_in_frames(mutations, fence.into(), Deadline::never())
                 .await
             {
-                Err(error) if node_coordinator::is_full_disk(&error) => return Err(error.into()),
+                Err(error) if error.is_full_disk() => return Err(error.into()),
                 Err(WriteError::Overloaded(_) | WriteError::Stale) if !retries.has_passed() => {
                     tokio::time::sleep(RETRY_INTERVAL).await
                 }

@@ -24,9 +24,8 @@ pub(crate) type Tokens = (i64, i64);
 pub(crate) enum Step {
     /// Delivers hints and logged batches; needs no session. Returns the second at which it began.
     FlushHints,
-    /// Needs no session, but [`ONLY_COPIES_FEATURE`]. If the node may still have writes at ANY for these replicas that none of them
-    /// has, returns a second before which none of those began.
-    OldestOnlyCopy(Vec<u128>),
+    /// Needs no session, but [`ONLY_COPIES_FEATURE`]. Returns [`OnlyCopies`].
+    OnlyCopies,
     /// Returns [`Opened`].
     Open(Open),
     /// Flushes the memtables.
@@ -50,6 +49,10 @@ pub(crate) enum Step {
     /// Makes the writes durable, and ends the session. Returns those of these ranges that have not begun to move.
     Close(Vec<Tokens>),
 }
+
+/// The nodes for which a node may keep writes at ANY that no replica has, each with a second before which none of those began.
+/// `None` if it does not know yet.
+pub(crate) type OnlyCopies = Option<Vec<(u128, i64)>>;
 
 /// Encoded mutations, each with its hash.
 pub(crate) type Fragments = Vec<(u64, ByteBuf)>;

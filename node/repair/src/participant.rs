@@ -15,7 +15,8 @@ use serde_bytes::ByteBuf;
 use crate::context::RepairContext;
 use crate::error::NodeError;
 use crate::local_session::LocalSession;
-use crate::message::{Open, Opened, Request, Step, encode_hashes};
+use crate::message::{OnlyCopies, Open, Opened, Request, Step, encode_hashes};
+use crate::only_copies::OnlyCopyReports;
 use crate::sketch;
 
 const SESSIONS_MAX: usize = 16;
@@ -25,6 +26,7 @@ const HINT_FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Participant {
     pub(crate) node: Rc<RepairContext>,
+    pub(crate) only_copies: OnlyCopyReports,
     /// By coordinator. A step in progress has a second reference.
     sessions: RefCell<BTreeMap<HostId, Rc<LocalSession>>>,
 }
@@ -37,6 +39,7 @@ impl Participant {
     pub(crate) fn new(node: Rc<RepairContext>) -> Self {
         Self {
             node,
+            only_copies: OnlyCopyReports::default(),
             sessions: RefCell::default(),
         }
     }
@@ -70,7 +73,7 @@ impl Participant {
         let count = length_u32(self.sessions.borrow().len());
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
-            Step::OldestOnlyCopy(replicas) => respond(self.oldest_only_copy(&replicas)),
+            Step::OnlyCopies => respond(self.own_only_copies()),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
             Step::Flush => {
                 let session = session()?;
@@ -168,12 +171,16 @@ impl Participant {
         Ok(opened)
     }
 
-    fn oldest_only_copy(&self, replicas: &[u128]) -> Option<i64> {
-        let targets = Vec::from_iter(replicas.iter().map(|id| HostId(Uuid::from_u128(*id))));
-        let stored = self.node.hints.oldest_only_copy(&targets)?;
+    fn own_only_copies(&self) -> OnlyCopies {
         // A hint is stored when its write has timed out at the latest.
         let timeout_s = (self.node.options)().write_timeout.as_secs();
-        Some(stored.seconds().0.saturating_sub_unsigned(timeout_s + 1))
+        let stored = self.node.hints.only_copies()?.into_iter();
+        Some(Vec::from_iter(stored.map(|(target, time)| {
+            (
+                target.0.as_u128(),
+                time.seconds().0.saturating_sub_unsigned(timeout_s + 1),
+            )
+        })))
     }
 
     async fn flush_hints(&self, table: TableId) -> Result<i64, NodeError> {

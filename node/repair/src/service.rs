@@ -124,6 +124,7 @@ impl RepairService {
                 tracing::warn!(error, "failed to restore a damaged range; retrying");
             }
             last_failure = failure;
+            self.local.only_copies.clear();
             if let Some(task) = node.repairs.next_requested() {
                 self.run_requested(&task).await;
                 node.repairs.has_work.notify_one();

@@ -22,6 +22,7 @@ use crate::local_session::CHUNK_BYTES_MAX;
 use crate::message::{
     Cursor, Fold, ONLY_COPIES_FEATURE, Open, Opened, PaxosPage, Read, Step, Tokens,
 };
+use crate::only_copies::Hold;
 use crate::participant::Participant;
 use crate::tasks::RepairTask;
 
@@ -101,8 +102,7 @@ impl<'s> Session<'s> {
             Ok(None)
         };
         // Before the comparison, which may miss what is delivered while it runs.
-        let (only_copy, opened) =
-            tokio::join!(biased; self.oldest_only_copy(is_complete), self.open(hosts));
+        let (hold, opened) = tokio::join!(biased; self.hold(is_complete), self.open(hosts));
         let compared = match opened {
             Ok(()) => self.compare(is_complete).await,
             Err(error) => Err(error),
@@ -113,8 +113,10 @@ impl<'s> Session<'s> {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
                 flushed => flushed.map_err(|error| RepairError::NotFlushed(Box::new(error)))?,
             };
-            let ranges = self.repaired_until(only_copy.map(Seconds));
-            self.record(flushed.or(only_copy), &ranges).await?;
+            let held = hold.limit(self.began());
+            let (up_to_held, ahead) = self.tablets_to_record(held);
+            self.record(flushed.or(Some(held.0)), &up_to_held).await?;
+            self.record(flushed, &ahead).await?;
         }
         compared.and(closed)
     }
@@ -167,40 +169,46 @@ impl<'s> Session<'s> {
             .min())
     }
 
-    /// A second before which no write at ANY began that a live node still has to deliver to the replicas. Such a write is given up
-    /// once a repair has covered it. Nodes that do not respond are passed by, or any of them could keep all tombstones.
-    fn oldest_only_copy(&self, is_complete: bool) -> impl Future<Output = Option<i64>> + use<'s> {
+    /// Finds the writes at ANY that live nodes may still deliver to the replicas.
+    fn hold(&self, is_complete: bool) -> impl Future<Output = Hold> + use<'s> {
         let is_needed = is_complete
             && self.table.options.tombstone_gc.mode == TombstoneGcMode::TimeoutAndRepair
             && self.state.feature_enabled(ONLY_COPIES_FEATURE);
-        let topology = &self.state.topology;
-        let live = Vec::from_iter(topology.nodes.keys().copied().filter(|host| {
-            is_needed
-                && topology.is_member(*host)
-                && !topology.is_excluded(*host)
-                && self.node.is_up(*host)
-        }));
-        let step = Step::OldestOnlyCopy(self.request.replicas.clone());
+        let (node, topology) = (self.node, &self.state.topology);
+        let is_active = move |host| topology.is_member(host) && !topology.is_excluded(host);
+        let hosts = topology.nodes.keys().copied();
+        let live =
+            Vec::from_iter(hosts.filter(|host| is_needed && is_active(*host) && node.is_up(*host)));
+        let replicas = self.request.replicas.clone();
+        // A hint goes to the present replicas once its target is none, unless it waits for a member that is down.
+        let is_relevant = move |target: HostId| {
+            replicas.contains(&target.0.as_u128()) || !is_active(target) || node.is_up(target)
+        };
         let client = SessionClient {
             network_bytes: 0.into(),
             ..self.client
         };
         async move {
-            let calls = live
-                .iter()
-                .map(|host| client.call::<Option<i64>>(*host, step.clone()));
-            join_all(calls).await.into_iter().flatten().flatten().min()
+            let ask = async |host| client.call(host, Step::OnlyCopies).await.ok();
+            client.local.only_copies.hold(&live, ask, is_relevant).await
         }
     }
 
-    /// The repaired tablets, without those that already have a repair time after `held`. Tombstones before that time may be
-    /// purged, so an old hint must not take it back.
-    fn repaired_until(&self, held: Option<Seconds>) -> Vec<Tokens> {
-        let state = self.node.states.load();
+    /// The repaired tablets that get the time `held`, and those whose time is from a clock that was ahead, which get that of this
+    /// session. Any other keeps its later time: tombstones before it may be purged, so an old hint must not take it back.
+    fn tablets_to_record(&self, held: Seconds) -> (Vec<Tokens>, Vec<Tokens>) {
+        let (state, began) = (self.node.states.load(), self.began());
         let map = state.tablets.get(self.table.id);
-        let last_repair = |first| map.and_then(|map| map.repair_times(Token(first)).repaired);
-        let all = self.repaired.iter().copied();
-        Vec::from_iter(all.filter(|(first, _)| held.is_none() || last_repair(*first) <= held))
+        let (mut up_to_held, mut ahead) = (Vec::new(), Vec::new());
+        for &tokens in &self.repaired {
+            let last = map.and_then(|map| map.repair_times(Token(tokens.0)).repaired);
+            if held == began || last <= Some(held) {
+                up_to_held.push(tokens);
+            } else if last > Some(began) {
+                ahead.push(tokens);
+            }
+        }
+        (up_to_held, ahead)
     }
 
     /// In one order, so that two coordinators cannot keep each other out.
@@ -404,6 +412,9 @@ impl<'s> Session<'s> {
 
     /// `hints_until` is the second from which hints may be missing from the replicas.
     async fn record(&self, hints_until: Option<i64>, ranges: &[Tokens]) -> Result<(), RepairError> {
+        if ranges.is_empty() {
+            return Ok(());
+        }
         // An undecided value is a write of its ballot's time that the replicas may still get.
         let mut began = hints_until
             .map(Seconds)

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cql_mutation::{ClusteringKey, Liveness, Mutation, PartitionUpdate, RowBuilder};
+use cql_mutation::{
+    ClusteringKey, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand, RowBuilder,
+};
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey, ShardId, Uuid, WriteTime};
+use cql_types::{Consistency, PartitionKey, Seconds, ShardId, Uuid, WriteTime};
 use messina_sim::machine::{Machine, Node};
-use node_coordinator::{Coordinator, ShardView, WriteError, WriteOutcome};
+use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteError, WriteOutcome};
 use node_env::Deadline;
 use node_env::files::Crash;
 use node_env::simulation::run;
@@ -249,5 +251,41 @@ fn a_write_that_has_moved_keeps_its_deadline() {
         let written = coordinator.written(again.unwrap(), Consistency::One.into());
         let grace = Deadline::after(deadline.remaining() * 2);
         grace.run(written).await.expect("it waits").unwrap_err();
+    });
+}
+
+#[test]
+fn a_read_that_has_moved_keeps_its_deadline() {
+    run(async {
+        let mut machine = Machine::new(1);
+        let node = start_with_tables(&mut machine).await;
+        let (coordinator, arrived) = (coordinator(&node), coordinator(&node).state());
+        let table = arrived.schema.table("k", "t").unwrap();
+        let token = |key| table.token(&partition(key));
+        let key_on = |shard| {
+            let is_there = |key: &i32| arrived.owner(table.id, token(*key)) == Some(ShardId(shard));
+            (0..KEYS).find(is_there).unwrap()
+        };
+        // After any move, a shard sends back the reads that were routed before it.
+        node.move_tablet(token(key_on(0)), 0, 1).await.unwrap();
+        let keys = Partitions::Keys(vec![partition(key_on(1))]);
+        let command = ReadCommand::all_of(table, keys, Seconds(0));
+        let reading = coordinator.read(&arrived, table, &command, Consistency::One.into());
+        let Ok(ReadOutcome::OtherShard(request)) = reading else {
+            panic!("it is not sent to the other shard");
+        };
+        let deadline = request.deadline();
+        let response = coordinator.shard_response(request).await;
+        // The response has taken most of the time, and then the read meets a row whose sync hangs.
+        tokio::time::sleep(deadline.remaining() * 3 / 4).await;
+        machine.stall.hold(LATER);
+        let (state, row) = (coordinator.state(), vec![row_of(table, key_on(1), 1)]);
+        let writing =
+            Deadline::after(Duration::from_millis(10)).run(write_batch(&node, &state, row));
+        writing.await.unwrap_err();
+        let again = coordinator.on_shard_read(response, Consistency::One, deadline);
+        let page = coordinator.page(again.unwrap(), Consistency::One.into());
+        let grace = Deadline::after(deadline.remaining() * 2);
+        assert!(grace.run(page).await.expect("it waits").is_err());
     });
 }

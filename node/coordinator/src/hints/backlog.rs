@@ -1,6 +1,6 @@
 //! How far the hints of all shards are delivered, for operators who wait for them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,8 +68,9 @@ struct Backlog {
     /// Shards that have not yet looked for the hints of earlier runs.
     unscanned_shards: u32,
     delivered_until: BTreeMap<Queue, WriteTime>,
-    /// Those of its queues that may have the only copy of a write at ANY.
-    with_only_copies: BTreeSet<Queue>,
+    /// Those of its queues that may have the only copy of a write at ANY. Each has the earliest time at which one began that
+    /// was taken over from another queue, and so is older than its place in this one.
+    with_only_copies: BTreeMap<Queue, WriteTime>,
 }
 
 impl HintBacklog {
@@ -82,7 +83,7 @@ impl HintBacklog {
             backlog: Published::new(Backlog {
                 unscanned_shards: shards,
                 delivered_until: BTreeMap::new(),
-                with_only_copies: BTreeSet::new(),
+                with_only_copies: BTreeMap::new(),
             }),
         }
     }
@@ -133,25 +134,28 @@ impl HintBacklog {
         }
     }
 
-    /// If a hint for one of these nodes may be the only copy of a write at ANY, a time before which no such hint was stored.
+    /// The nodes for which a hint may be the only copy of a write at ANY, each with a time before which no such hint was first
+    /// stored. `None` while the hints of earlier runs are not known.
     #[must_use]
-    pub fn oldest_only_copy(&self, targets: &[HostId]) -> Option<WriteTime> {
-        let backlog = self.backlog.load();
-        if backlog.unscanned_shards > 0 {
-            return Some(WriteTime::MIN);
+    pub fn only_copies(&self) -> Option<BTreeMap<HostId, WriteTime>> {
+        let (backlog, mut oldest) = (self.backlog.load(), BTreeMap::new());
+        for (queue, taken_over) in &backlog.with_only_copies {
+            if let Some(delivered) = backlog.delivered_until.get(queue) {
+                let time = oldest.entry(queue.target).or_insert(WriteTime::MAX);
+                *time = (*time).min(*delivered).min(*taken_over);
+            }
         }
-        let queues = backlog.with_only_copies.iter();
-        queues
-            .filter(|queue| targets.contains(&queue.target))
-            .filter_map(|queue| backlog.delivered_until.get(queue).copied())
-            .min()
+        (backlog.unscanned_shards == 0).then_some(oldest)
     }
 
-    /// Until it is empty, an open queue may have the only copy of a write at ANY.
-    pub(super) fn mark_only_copy(&self, queue: Queue) {
-        if !self.backlog.load().with_only_copies.contains(&queue) {
+    /// Until it is empty, an open queue may have the only copy of a write at ANY. `began` is set for one that comes late.
+    pub(super) fn mark_only_copy(&self, queue: Queue, began: Option<WriteTime>) {
+        let began = began.unwrap_or(WriteTime::MAX);
+        let known = self.backlog.load().with_only_copies.get(&queue).copied();
+        if known.is_none_or(|known| began < known) {
             self.change(|backlog| {
-                backlog.with_only_copies.insert(queue);
+                let oldest = backlog.with_only_copies.entry(queue).or_insert(began);
+                *oldest = began.min(*oldest);
             });
         }
     }

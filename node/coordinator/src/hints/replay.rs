@@ -106,7 +106,7 @@ impl HintManager {
                 };
                 self.queues.open(queue, self.clock.write_time());
                 // Only reading all of it could tell.
-                self.queues.backlog.mark_only_copy(queue);
+                self.queues.backlog.mark_only_copy(queue, None);
             }
             if command.resume.is_none() {
                 return Ok(());
@@ -175,6 +175,11 @@ impl HintManager {
             drop(rows);
             sleep(RETRY_INTERVAL).await;
             return Ok(Some(until.previous()));
+        }
+        if let Some(first) = rows.first() {
+            // Or a page that keeps failing would hold repair times back to before its oldest hint.
+            let before = WriteTime(first.written_at).previous();
+            self.queues.backlog.set(queue, Some(before));
         }
         let bytes: usize = rows.iter().map(|row| row.mutation.len()).sum();
         let found = rows.len() as u64;

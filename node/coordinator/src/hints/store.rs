@@ -16,7 +16,6 @@ use tokio::sync::oneshot;
 
 use super::backlog::{Queue, poll_until};
 use super::manager::{HintManager, HintReceipt, Retention, UnstoredHint, lifetime_s};
-use crate::full_disk::is_full_disk;
 use crate::injection_points::STORE_HINTS;
 use crate::remote_replicas::verb_supported;
 
@@ -153,7 +152,11 @@ impl HintManager {
             self.queues.has_unstored.notify_one();
             self.queues.open(queue, time);
             if retention == Retention::OnlyCopy {
-                self.queues.backlog.mark_only_copy(queue);
+                let age = Duration::from_micros(time.0.abs_diff(began.0));
+                let is_late = age > self.options.get().write_timeout;
+                self.queues
+                    .backlog
+                    .mark_only_copy(queue, is_late.then_some(began));
             }
             receipt
         });
@@ -182,7 +185,7 @@ impl HintManager {
             }
             let written = self.write_hints(&frame).await;
             // The health check reports a full disk, and every write would repeat it.
-            if let Some(error) = written.as_ref().err().filter(|error| !is_full_disk(error)) {
+            if let Some(error) = written.as_ref().err().filter(|error| !error.is_full_disk()) {
                 tracing::warn!(%error,
                     hints = frame.len(),
                     "failed to store hints; their replicas miss these writes until they are repaired"
@@ -246,7 +249,7 @@ impl HintManager {
         loop {
             match self.tables.write(rows.clone()).await {
                 // Hints that waited for space would fill their memory, and stop writes that other replicas can take.
-                Err(error) if is_full_disk(&error) => return Err(error),
+                Err(error) if error.is_full_disk() => return Err(error),
                 // No client waits, and the hints behind these are bounded.
                 Err(WriteError::Overloaded { .. }) if !deadline.has_passed() => {
                     tokio::time::sleep(DISK_RETRY_INTERVAL).await

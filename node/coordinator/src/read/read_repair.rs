@@ -24,7 +24,6 @@ use node_replica::truncation::fence_of;
 use node_replica::{Fence, PART_BYTES_MAX, ReadCause, ReadError, ReadMode, WriteCause, WriteError};
 
 use super::executor::{ReplicatedRead, ReplicatedReader};
-use crate::full_disk::is_full_disk;
 
 /// Nodes with this feature understand a command with a [`Narrowing`].
 const FEATURE: &str = "narrowed_comparisons";
@@ -159,7 +158,7 @@ impl ReplicatedReader {
         let mut failures = self.send_repairs(read, repairs, fence).await;
         if failures
             .iter()
-            .all(|(host, error)| is_full_disk(error) && !read.can_exclude(*host))
+            .all(|(host, error)| error.is_full_disk() && !read.can_exclude(*host))
         {
             failures.clear();
         }

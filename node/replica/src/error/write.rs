@@ -110,6 +110,9 @@ pub enum WriteCause {
     /// The error text in the response of another node.
     #[error("{0}")]
     Remote(Box<str>),
+    /// The same, of a node whose disk is full.
+    #[error("{0}")]
+    RemoteDiskFull(Box<str>),
     /// Another node responded with no bytes.
     #[error("received an empty response from another node")]
     EmptyResponse,
@@ -312,6 +315,20 @@ impl WriteError {
     /// Whether a replica is known not to take the write, as opposed to one that has not responded.
     pub fn is_failure(&self) -> bool {
         !self.may_be_applied() && !matches!(self, Self::Unreachable { .. })
+    }
+
+    /// Whether a node has refused it because its disk is full. Unlike other overloads, that lasts until an operator acts.
+    pub fn is_full_disk(&self) -> bool {
+        match self {
+            Self::Overloaded(WriteCause::Apply(error)) => {
+                matches!(
+                    **error,
+                    ApplyError::Storage(StorageWriteError::DiskFull { .. })
+                )
+            }
+            Self::Overloaded(WriteCause::RemoteDiskFull(_)) => true,
+            _ => false,
+        }
     }
 
     /// Whether the replicas have it, and its views are the reason.

@@ -9,16 +9,20 @@ use super::service::ReplicaService;
 use crate::batchlog_entry::{batch_in_entry, redirect_late_entry};
 use crate::error::{ApplyError, WriteError};
 use crate::fencing::Origin;
-use crate::messages::response::encode_write;
+use crate::messages::response::{encode_write, encode_write_for};
 use crate::messages::write::decode;
 use crate::truncation::{fence_of, tables_of};
 use crate::write_routing::local_owner;
 
 pub(super) fn serve(
     service: &Rc<ReplicaService>,
-    Request { body, deadline, .. }: Request,
+    Request {
+        from,
+        body,
+        deadline,
+    }: Request,
 ) -> Reply {
-    let failed = |error: WriteError| Reply::Now(Ok(encode_write(Err(error))));
+    let failed = |error: WriteError| Reply::Now(Ok(encode_write_for(&from.features, Err(error))));
     let (mut fence, level, mut mutations) = match decode(&body) {
         Ok(write) => write,
         Err(error) => return failed(error.into()),
@@ -56,7 +60,8 @@ pub(super) fn serve(
         {
             return Ok(encode_write(Err(error)));
         }
-        Ok(encode_write(
+        Ok(encode_write_for(
+            &from.features,
             match service.admit_write(fence, &mutations, deadline).await {
                 Ok(()) => service.local.write_local(mutations, origin, deadline).await,
                 Err(behind) => Err(behind.into()),

@@ -1,5 +1,7 @@
 //! The responses of a replica: `00` and the content, or the kind of an error and its cause as text.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use crate::error::{ReadCause, ReadError, WriteCause, WriteError};
@@ -16,6 +18,10 @@ const FAILED: u8 = 4;
 const ROW_OUTGROWS_PAGE: u8 = 5;
 const STALE: u8 = 6;
 const VIEWS_PENDING: u8 = 7;
+const DISK_FULL: u8 = 8;
+
+/// The feature of the nodes that tell a full disk from other overloads in the response to a write.
+pub const FULL_DISK_FEATURE: &str = "full_disk_status";
 
 fn encode_error(kind: u8, text: &str) -> Bytes {
     [&[kind], text.as_bytes()].concat().into()
@@ -46,6 +52,17 @@ pub fn encode_write(written: Result<(), WriteError>) -> Bytes {
     encode_error(kind, &error.to_string())
 }
 
+/// As [`encode_write`], for a peer with these features.
+#[must_use]
+pub fn encode_write_for(features: &BTreeSet<String>, written: Result<(), WriteError>) -> Bytes {
+    match written {
+        Err(error) if error.is_full_disk() && features.contains(FULL_DISK_FEATURE) => {
+            encode_error(DISK_FULL, &error.to_string())
+        }
+        written => encode_write(written),
+    }
+}
+
 /// Decodes the response to a write.
 ///
 /// # Errors
@@ -53,6 +70,7 @@ pub fn encode_write(written: Result<(), WriteError>) -> Bytes {
 pub fn decode_write(response: &Bytes) -> Result<(), WriteError> {
     let (kind, cause) = match response.split_first() {
         Some((&OK, _)) => return Ok(()),
+        Some((&DISK_FULL, text)) => (OVERLOADED, WriteCause::RemoteDiskFull(decode_text(text))),
         Some((kind, text)) => (*kind, WriteCause::Remote(decode_text(text))),
         None => (UNKNOWN, WriteCause::EmptyResponse),
     };
@@ -149,6 +167,21 @@ mod tests {
         assert_eq!(rows.unwrap(), Bytes::from("rows"));
         let strange = decode_write(&Bytes::from_static(&[200]));
         assert!(matches!(strange, Err(WriteError::Unknown(_))));
+    }
+
+    #[test]
+    fn only_a_peer_with_the_feature_is_told_of_a_full_disk() {
+        let full = node_storage::WriteError::DiskFull {
+            directory: "/data".into(),
+            accepts_deletes: true,
+        };
+        for features in [BTreeSet::new(), [FULL_DISK_FEATURE.to_owned()].into()] {
+            let error = crate::error::ApplyError::Storage(full.clone()).into();
+            let received = decode_write(&encode_write_for(&features, Err(error))).unwrap_err();
+            assert!(matches!(received, WriteError::Overloaded(_)));
+            assert_eq!(received.to_string(), full.to_string());
+            assert_eq!(received.is_full_disk(), !features.is_empty());
+        }
     }
 
     #[test]

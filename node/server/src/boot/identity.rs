@@ -61,6 +61,7 @@ pub const VERSIONS: Versions = Versions {
         "custom_types",
         "digest_reads",
         "extended_filters",
+        node_replica::messages::response::FULL_DISK_FEATURE,
         "hints",
         node_cluster::INDEXES_FEATURE,
         "large_data_guardrails",

@@ -8,7 +8,7 @@ use rstest::rstest;
 use tokio::time::{sleep, timeout};
 
 use super::super::super::{Member, address, isolate};
-use super::super::{Cluster, SECOND, TABLE};
+use super::super::{Cluster, SECOND, TABLE, begin_move, end_move};
 use crate::machine::run;
 
 const INSERT: &str = "INSERT INTO k.t (p) VALUES (0)";
@@ -240,5 +240,74 @@ fn a_logged_batch_outlasts_the_grace_where_tombstones_wait_for_repair(
         sleep(70 * SECOND).await;
         assert_eq!(node.run(All, SELECT).await, expected);
         assert_eq!(cluster.node(2).own_rows("batchlog_v2").await, 0);
+    });
+}
+
+/// The hints are queued for nodes that are no replicas any more, and go to those that have taken their place.
+#[test]
+fn no_repair_covers_a_write_at_any_for_a_removed_node() {
+    run(1, async {
+        let options = "gc_grace_seconds = 5 AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let mut cluster = with_spare_node(2, options).await;
+        cluster.join(4).await;
+        sleep(2 * SECOND).await;
+        let (replicas, others) = cluster.replicas(0);
+        let [removed, former] = [0, 1].map(|at| replicas[at].number);
+        let holder = others[0].number;
+        for point in ["rpc_send_write", "rpc_send_hints", "rpc_receive_hints"] {
+            cluster.node(holder).inject(point, Action::Fail);
+        }
+        cluster.node(holder).run(Any, INSERT).await;
+        // The holder is to be no replica, or it would apply its own hints.
+        cluster.join(5).await;
+        let spare = |cluster: &Cluster| {
+            let others = cluster.replicas(0).1.into_iter().map(|one| one.number);
+            others
+                .filter(|one| ![holder, former].contains(one))
+                .max()
+                .unwrap()
+        };
+        for from in [removed, former] {
+            let to = cluster.node(spare(&cluster));
+            begin_move(0, cluster.node(from), to).await;
+            end_move(0, to).await;
+            if from == removed {
+                let (host, _machine) = cluster.lose(removed).await;
+                let node = cluster.node(former);
+                node.complete(node.removal(host, true)).await.unwrap();
+            }
+        }
+        sleep(15 * SECOND).await;
+        let node = cluster.node(former);
+        node.repair_all().await;
+        assert_eq!(node.run(All, SELECT).await, [0; 0]);
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(15 * SECOND).await;
+        assert_eq!(node.run(All, SELECT).await, [0]);
+    });
+}
+
+#[test]
+fn the_sessions_of_a_run_ask_a_node_once_and_cover_no_later_write() {
+    run(1, async {
+        let mut cluster = Cluster::for_repair(InjectedBugs::NONE, 3, TABLE).await;
+        // The tables are repaired in the order of their names.
+        for name in ["k.a", "k.b"] {
+            cluster.node(1).run(One, &TABLE.replace("k.t", name)).await;
+        }
+        cluster.join(4).await;
+        sleep(2 * SECOND).await;
+        let (node, bystander) = (cluster.node(1), cluster.node(4));
+        bystander.inject("rpc_receive_repair", Action::Delay(SECOND / 1_000));
+        node.inject("repair_before_close", Action::Delay(10 * SECOND));
+        let injections = &bystander.node.shared.env.injections;
+        for run in 1..=2 {
+            let began = node.node.shared.env.clock.expiry_seconds();
+            node.repair_all().await;
+            assert_eq!(injections.state("rpc_receive_repair").unwrap().hits, run);
+            for time in node.repair_times() {
+                assert!(time.unwrap().0.abs_diff(began.0) <= 3, "{time:?} {began:?}");
+            }
+        }
     });
 }
