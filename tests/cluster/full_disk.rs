@@ -15,7 +15,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::cluster::storage::{metric, until};
-use crate::cluster::{OPTIONS, request, until_all_are_up};
+use crate::cluster::{OPTIONS, post, request, until_all_are_up};
 
 const ROW_BYTES: usize = 50_000;
 
@@ -279,6 +279,73 @@ async fn a_full_node_coordinates_writes_and_is_read_without_its_repair() {
     }
     let error = nodes[0].nodetool(&["repair", "k"]).await.unwrap_err();
     assert!(error.contains("is full"), "{error}");
+}
+
+#[tokio::test]
+async fn a_full_node_repairs_the_other_replicas() {
+    let Some(disk) = SmallDisk::mount(512) else {
+        return;
+    };
+    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    create(&nodes[0], "k", 2, "", &["t"]).await;
+    post(&nodes[1], "/v2/config/max_hint_window_in_ms?value=0").await;
+    post(&nodes[1], "/v2/error_injection/injection/rpc_send_write").await;
+    for key in 0..4 {
+        insert(&nodes[1], "k.t", key).await.unwrap();
+    }
+    fill_until_full(&disk, &nodes[1]).await;
+    let on_first = async || request(&nodes[0], Consistency::One, "SELECT p FROM k.t").await;
+    assert_eq!(on_first().await.unwrap(), 0);
+    nodes[1].nodetool(&["repair", "k"]).await.unwrap();
+    assert_eq!(on_first().await.unwrap(), 4);
+}
+
+#[tokio::test]
+async fn an_undo_needs_little_space_and_goes_on_without_a_full_replica() {
+    let Some(disk) = SmallDisk::mount(96) else {
+        return;
+    };
+    let nodes = start(&disk, &["data"], 3, "lsm").await;
+    create(&nodes[0], "k", 3, "", &["t"]).await;
+    create(&nodes[0], "s", 3, "AND consistency = 'global'", &["t"]).await;
+    create(&nodes[0], "one", 1, "", &[]).await;
+    let table = "CREATE TABLE one.t (p int PRIMARY KEY) WITH tablets = {'min_tablet_count': 8}";
+    cql(&nodes[0], table).await.unwrap();
+    for table in ["k.t", "s.t", "one.t"] {
+        for key in 0..20 {
+            let insert = format!("INSERT INTO {table} (p) VALUES ({key})");
+            request(&nodes[0], Consistency::Quorum, &insert)
+                .await
+                .unwrap();
+        }
+    }
+    let truncate_and_undo = async |table| {
+        cql(&nodes[0], &format!("TRUNCATE {table}")).await.unwrap();
+        nodes[0].tool("restore", &["--undo", table], &[]).await
+    };
+    let summary = truncate_and_undo("k.t").await.unwrap();
+    assert!(!summary.contains("lacks"), "{summary}");
+
+    fill_until_full(&disk, &nodes[2]).await;
+    let address = nodes[2].address().ip();
+    for table in ["k.t", "s.t"] {
+        let summary = truncate_and_undo(table).await.unwrap();
+        assert!(summary.contains(&format!("{address} lacks")), "{summary}");
+        for node in &nodes {
+            let all = format!("SELECT p FROM {table}");
+            assert_eq!(request(node, Consistency::Quorum, &all).await.unwrap(), 20);
+        }
+    }
+    // The only replica cannot be left out.
+    let error = truncate_and_undo("one.t").await.unwrap_err();
+    assert!(error.contains("The restore is incomplete"), "{error}");
+    disk.free();
+    until(async || metric(&nodes[2], "messina_disk_full").await == 0).await;
+    nodes[0]
+        .tool("restore", &["--undo", "one.t"], &[])
+        .await
+        .unwrap();
+    assert_eq!(count(&nodes[0], "one.t").await, 20);
 }
 
 #[tokio::test]

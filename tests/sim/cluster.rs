@@ -13,6 +13,7 @@ mod counters;
 mod diagnostics;
 mod elastic;
 mod explicit_table_ids;
+mod full_disk;
 mod hanging_replica;
 mod health;
 mod hints;

@@ -45,6 +45,8 @@ pub(crate) struct Cluster<'c> {
     last_obstacle: RefCell<String>,
     addresses: RefCell<BTreeMap<Id, String>>,
     absent: RefCell<BTreeSet<Id>>,
+    /// The nodes without the disk space for imports. They still take other steps, so their snapshots are read.
+    full: RefCell<BTreeSet<Id>>,
 }
 
 /// What a node has responded to a step.
@@ -106,6 +108,7 @@ impl<'c> Cluster<'c> {
             last_obstacle: RefCell::default(),
             addresses: RefCell::default(),
             absent: RefCell::default(),
+            full: RefCell::default(),
         }
     }
 
@@ -121,9 +124,22 @@ impl<'c> Cluster<'c> {
             .map_or_else(|| host.to_string(), Clone::clone)
     }
 
-    /// The nodes that the command goes on without.
+    /// The nodes that the command goes on without, be it only in its imports.
     pub(crate) fn absent(&self) -> BTreeSet<Id> {
-        self.absent.borrow().clone()
+        &*self.absent.borrow() | &self.full.borrow()
+    }
+
+    pub(crate) fn has_full_nodes(&self) -> bool {
+        !self.full.borrow().is_empty()
+    }
+
+    /// Imports without a node where the other replicas suffice. `why` names it.
+    pub(crate) fn give_up_full(&self, host: Id, why: &str) {
+        if self.full.borrow_mut().insert(host) {
+            self.warn(&format!(
+                "{why}; going on without that node, on which strongly consistent tablets give up their replicas"
+            ));
+        }
     }
 
     pub(crate) fn is_absent(&self, host: Id) -> bool {
@@ -187,7 +203,8 @@ impl<'c> Cluster<'c> {
     fn limits(&self) -> Limits {
         Limits {
             stall_seconds: Some(self.stall_seconds),
-            without: self.absent.borrow().iter().copied().collect(),
+            without: self.absent().into_iter().collect(),
+            full: Some(self.full.borrow().iter().copied().collect()),
         }
     }
 

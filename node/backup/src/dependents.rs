@@ -122,6 +122,10 @@ async fn await_builds(cluster: &Cluster<'_>, names: &Names) -> Result<Catalog, S
                 ));
                 return Ok(live.catalog);
             }
+            (_, None) if cluster.has_full_nodes() => {
+                cluster.warn("views and global indexes are built when all nodes have disk space; see `nodetool viewbuildstatus`");
+                return Ok(live.catalog);
+            }
             (count, None) => cluster.progress.begin("views to build", count),
         }
         tokio::time::sleep(BUILD_INTERVAL).await;

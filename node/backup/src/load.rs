@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::Deadline;
-use node_snapshot::{Chunk, ColumnMap, Id, Names, RestoreMarker, SavedRange, SavedTable, Step};
+use node_snapshot::{
+    Chunk, ColumnMap, FullReplicas, Id, Names, RestoreMarker, SavedRange, SavedTable, Step,
+    StepError,
+};
 
 use crate::cluster::{Cluster, ReadError, is_passing};
 use crate::coverage::Gaps;
@@ -181,8 +184,17 @@ impl TableLoad<'_> {
                 placement: None,
             };
             let absent = self.cluster.absent();
-            let Err(error) = self.cluster.try_step::<()>(step, &chunks).await? else {
-                return Ok(());
+            let error = match self.cluster.try_step::<FullReplicas>(step, &chunks).await? {
+                Ok((None, _)) => return Ok(()),
+                Ok((Some(full), _)) => {
+                    let mut reasons = Vec::new();
+                    for (host, why) in full {
+                        self.cluster.give_up_full(host, &why);
+                        reasons.push(why);
+                    }
+                    StepError::Permanent(reasons.join("\n"))
+                }
+                Err(error) => error,
             };
             if is_passing(&error) {
                 let live = self

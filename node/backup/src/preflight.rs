@@ -195,7 +195,7 @@ impl Plan {
     }
 }
 
-/// If the table `may_merge`, a node that cannot tell counts as having data: a restore is also the way to mend a damaged table.
+/// If the table `may_merge`, a node that cannot tell counts as having data: a restore is also the way to repair a damaged table.
 async fn has_data(
     cluster: &Cluster<'_>,
     members: &[Member],

@@ -44,11 +44,8 @@ pub(crate) async fn import_limit(
         .on_each_within(timeout, members, Step::ImportLimit)
         .await?;
     let limits = cluster.responders::<u64>(responses)?;
-    Ok(limits
-        .into_iter()
-        .map(|(_, bytes)| bytes)
-        .min()
-        .unwrap_or(0))
+    let least = limits.into_iter().map(|(_, bytes)| bytes).min();
+    least.ok_or_else(|| "no node that stores data is up; see `nodetool status`".to_owned())
 }
 
 pub(crate) async fn run(
@@ -77,6 +74,9 @@ pub(crate) async fn run(
         Some(statement) => format!("undoing {statement}, from {}", source.name),
         None => format!("restoring {}", source.name),
     });
+    for line in &source.missing_tokens {
+        report.say(line.clone());
+    }
     let live = cluster.describe(&keyspaces(&source)).await?;
     let mut session = Session::find(cluster, &source, &live).await?;
     let is_loaded = targets(&source, &live.catalog)
@@ -122,9 +122,10 @@ pub(crate) async fn run(
     {
         summary += "\nIt has no rows. To undo an earlier statement, find its tag with `nodetool listsnapshots`, and use --snapshot.";
     }
+    summary.extend(source.missing_tokens.iter().map(|line| format!("\n{line}")));
     for host in cluster.absent() {
         summary += &format!(
-            "\nNode {} lacks the restored rows. When it is back, run `nodetool repair`; until then, reads below QUORUM can miss them.",
+            "\nNode {} lacks the restored rows. When it is up and has disk space, run `nodetool repair`; until then, reads below QUORUM can miss them.",
             cluster.address(host)
         );
     }
@@ -235,7 +236,7 @@ async fn take_snapshot(
         Ok(_) => format!(
             "\nFor {SNAPSHOT_TTL_DAYS} days, the snapshot `{tag}` has {tables} as before the merge."
         ),
-        // A merge is also how a damaged table is mended, of which not every engine can take a snapshot.
+        // A merge is also how a damaged table is repaired, of which not every engine can take a snapshot.
         Err(error) => {
             cluster.warn(&format!("merging without a snapshot: {error}"));
             format!("\nNo snapshot has {tables} as before the merge.")

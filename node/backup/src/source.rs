@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_snapshot::{
-    Catalog, Chunk, Id, SavedRange, SavedTable, StepError, covers, is_of_deleted_replicas,
+    Catalog, Chunk, Id, SavedRange, SavedTable, StepError, covers, describe_missing_tokens,
+    is_of_deleted_replicas,
 };
 
 use crate::cluster::{Cluster, EXPORTS_AT_ONCE, ReadError};
@@ -38,6 +39,8 @@ pub(crate) struct Source {
     pub(crate) is_automatic: bool,
     pub(crate) catalog: Catalog,
     pub(crate) roles: Vec<String>,
+    /// A sentence for each table of which a snapshot has only some tablets.
+    pub(crate) missing_tokens: Vec<String>,
     origin: Origin,
 }
 
@@ -79,6 +82,7 @@ impl Source {
             is_automatic: false,
             catalog,
             roles: Vec::new(),
+            missing_tokens: Vec::new(),
             origin,
         })
     }
@@ -148,6 +152,13 @@ impl Source {
         )?;
         Ok(Self {
             is_automatic,
+            missing_tokens: Vec::from_iter(
+                source
+                    .catalog
+                    .tables
+                    .iter()
+                    .filter_map(describe_missing_tokens),
+            ),
             ..source
         })
     }
@@ -192,7 +203,7 @@ impl Source {
             .filter(|host| self.is_automatic && !cluster.is_absent(*host))
         {
             cluster.warn(&format!(
-                "no repair mends a snapshot; if that of node {} is damaged, remove it with `nodetool clearsnapshot` after the restore",
+                "a snapshot cannot be repaired; if that of node {} is damaged, remove it with `nodetool clearsnapshot` after the restore",
                 cluster.address(host)
             ));
         }

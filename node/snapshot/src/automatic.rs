@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_micros};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
-use node_env::{Deadline, Reader};
+use node_env::{Reader, offload};
 use node_group0::Retention;
 use node_local::LocalFrame;
 use node_storage::SpaceRange;
@@ -24,8 +24,8 @@ use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
 use crate::marker::RestoreMarker;
 use crate::store::Snapshots;
 
-/// Group 0 waits no longer for a manifest, which is then written in the background.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The delay after a snapshot could not be saved.
+const SAVE_RETRY: Duration = Duration::from_secs(1);
 
 /// The [`Retention`] of a node.
 pub struct AutoSnapshots {
@@ -123,33 +123,31 @@ impl AutoSnapshots {
         grown_manifests(&self.snapshots, (before, &after), changed, is_live, ttl)
     }
 
-    /// Keeps the ranges of a manifest, also if the disk has no room for it.
+    /// Keeps the ranges of a manifest. Returns when it and the journal are durable, or an operator has cleared it: the command
+    /// may be committed already, so it cannot fail, and it must not take effect without its undo.
     async fn keep(&self, manifest: Arc<Manifest>) {
-        let (snapshots, tag) = (Arc::clone(&self.snapshots), manifest.tag.clone());
-        let is_new = snapshots.get(&tag).is_none();
-        snapshots.register(&manifest);
-        let (done, saved) = tokio::sync::oneshot::channel();
-        let save = move || {
-            if let Err(error) = snapshots.save_automatic(&manifest.tag) {
-                warn_unsaved(&manifest.tag, &error.into());
+        let tag = &manifest.tag;
+        let is_new = self.snapshots.get(tag).is_none();
+        self.snapshots.register(&manifest);
+        let mut has_warned = false;
+        while let Err(error) = self.save(tag).await {
+            if !std::mem::replace(&mut has_warned, true) {
+                tracing::warn!(tag, %error, "failed to save an automatic snapshot; this node applies no schema or topology change until a retry succeeds, or `nodetool clearsnapshot` gives up this snapshot");
             }
-            let _is_awaited = done.send(());
-        };
-        if let Err(error) = self
-            .snapshots
-            .env
-            .spawn
-            .offload_job("save a snapshot", Box::new(save))
-        {
-            warn_unsaved(&tag, &error.into());
+            tokio::time::sleep(SAVE_RETRY).await;
         }
-        let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
-        if is_new {
+        if is_new && self.snapshots.get(tag).is_some() {
             tracing::info!(
                 tag,
                 "took an automatic snapshot; `nodetool clearsnapshot` frees its disk space"
             );
         }
+    }
+
+    async fn save(&self, tag: &str) -> Result<(), StepError> {
+        let (snapshots, tag) = (Arc::clone(&self.snapshots), tag.to_owned());
+        let save = move || snapshots.save_automatic(&tag);
+        Ok(offload(&self.snapshots.env.spawn, "save a snapshot", save).await??)
     }
 }
 
@@ -233,9 +231,4 @@ fn has_lost_spaces(before: &ClusterState, frame: &LocalFrame, table: TableId) ->
             rows.iter()
                 .all(|row| row.state == SpaceState::Dead || !old.contains(&row.space))
         })
-}
-
-/// The command is committed, so it cannot fail for its snapshot.
-fn warn_unsaved(tag: &str, error: &StepError) {
-    tracing::warn!(tag, %error, "failed to save an automatic snapshot; it is lost if the node stops before a retry succeeds");
 }

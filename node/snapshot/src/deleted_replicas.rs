@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cql_schema::Table;
 use cql_types::{TableId, Token, timeuuid_micros};
-use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap};
+use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap, TokenRanges};
 use node_storage::Storage;
 use system_tables::types::TabletStage;
 
@@ -19,10 +19,38 @@ use crate::store::Snapshots;
 const SAMPLE_BYTES: u64 = 64 << 10;
 const SAMPLES_MAX: usize = 16;
 
+/// A message names so many missing ranges.
+const GAPS_NAMED_MAX: usize = 16;
+
 /// Whether a tag is that of such a snapshot. It has only the tablets that have lost a replica.
 #[must_use]
 pub fn is_of_deleted_replicas(tag: &str) -> bool {
     tag.starts_with(ReplicationChange::TAG_PREFIX)
+}
+
+/// Names the tokens that no range of a table has, if there are any.
+#[must_use]
+pub fn describe_missing_tokens(table: &SavedTable) -> Option<String> {
+    let ranges = table.ranges.iter();
+    let saved = TokenRanges::from_iter(ranges.map(|one| (Token(one.first), Token(one.last))));
+    let gap_from = |first| saved.first_gap(first, Token::MAX);
+    let next = |(_, last): &(Token, Token)| gap_from(last.next()?);
+    let gaps = Vec::from_iter(std::iter::successors(gap_from(Token::MIN), next));
+    gaps.first()?;
+    let sizes = gaps
+        .iter()
+        .map(|(first, last)| u128::from(last.0.abs_diff(first.0)));
+    let percent = (sizes.sum::<u128>() * 100).div_ceil(1 << 64);
+    let named = gaps.iter().take(GAPS_NAMED_MAX);
+    let mut named = Vec::from_iter(named.map(|(first, last)| format!("{} to {}", first.0, last.0)));
+    if gaps.len() > named.len() {
+        named.push(format!("and {} more ranges", gaps.len() - named.len()));
+    }
+    Some(format!(
+        "The snapshot lacks {percent}% of the tokens of {}, whose rows are not restored: {}.",
+        table.full_name(),
+        named.join(", ")
+    ))
 }
 
 /// What this node stores of the tablets whose next stage deletes its replica without a successor.

@@ -1,4 +1,4 @@
-//! Takes replicas that are down from the strongly consistent tablets of an import.
+//! Takes replicas that are down or full from the strongly consistent tablets of an import.
 //!
 //! Imported rows bypass the Raft log, so a member that has missed them would never catch up, and might lead. It leaves its
 //! tablet first, and the balancer builds another under a new member id. The others drop its messages from then on, and each has
@@ -62,7 +62,7 @@ pub(crate) async fn give_up(
     if losses.is_empty() {
         return Ok(false);
     }
-    tracing::warn!(%table, tablets = losses.len(), "a restore gives up strongly consistent replicas on nodes that are down; they are rebuilt");
+    tracing::warn!(%table, tablets = losses.len(), "a restore gives up strongly consistent replicas on nodes that are down or full; they are rebuilt");
     let given_up = service.group0.give_up_replicas(losses).await;
     given_up.map_err(|error| StepError::Transient(error.to_string()))?;
     Ok(true)

@@ -25,7 +25,6 @@ use crate::format::Id;
 use crate::marker::RestoreMarker;
 use crate::placement::moved;
 use crate::store::Snapshots;
-use crate::take::check_disk;
 
 /// The sender may have applied a change a moment earlier.
 const STATE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -161,7 +160,7 @@ impl Target {
                     node.env.clock.newest_time()
                 };
                 let time = self.add(&mut batch, &state, &columns, &chunk, now)?;
-                check_disk(&node, batch.bytes() as u64).map(|()| (batch, newest.max(time)))
+                Ok::<_, StepError>((batch, newest.max(time)))
             };
             (batch, newest) = offload(&snapshots.env.spawn, "decode a backup chunk", add).await??;
         }

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, SyncPoint};
@@ -116,6 +118,8 @@ pub(crate) struct JournalFile {
     journal: Mutex<Journal>,
     /// Held while the file is written, so that the newest content comes last.
     saving: Mutex<()>,
+    /// Whether the file lacks something that is in memory.
+    is_stale: AtomicBool,
 }
 
 impl JournalFile {
@@ -127,6 +131,7 @@ impl JournalFile {
             sync,
             journal: Mutex::default(),
             saving: Mutex::default(),
+            is_stale: AtomicBool::new(false),
         }
     }
 
@@ -217,6 +222,30 @@ impl JournalFile {
 
     /// Makes it durable, or else marks the file as stale, which needs no free space. Blocks.
     pub(crate) fn save(&self) {
+        if let Err(error) = self.try_save() {
+            tracing::warn!(%error, "failed to save the journal of DROP and TRUNCATE; until a retry succeeds, undo after a restart needs another node's");
+        }
+    }
+
+    /// Notes that a save could not begin.
+    pub(crate) fn mark_stale(&self) {
+        self.is_stale.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_stale(&self) -> bool {
+        self.is_stale.load(SeqCst)
+    }
+
+    /// Repeats a save that has failed. Blocks.
+    pub(crate) fn save_if_stale(&self) -> Result<(), FileError> {
+        if self.is_stale() {
+            self.try_save()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn try_save(&self) -> Result<(), FileError> {
         let (_alone, files) = (self.saving.lock(), &self.env.files);
         let bytes = encode_document(&self.journal.lock().clone());
         let (new, directory) = (
@@ -225,20 +254,21 @@ impl JournalFile {
         );
         let write = || -> Result<(), FileError> {
             let _was_left = files.remove(&new);
-            self.storage.disk().make_room(bytes.len() as u64);
+            self.storage.disk().make_room_for_record(bytes.len() as u64);
             let file = files.create(&new, 0, self.sync)?;
             file.write_at(0, &bytes)?;
             file.sync_data(self.sync)?;
             files.rename(&new, &self.path)?;
             files.sync_dir(directory, self.sync)
         };
-        match write() {
-            Ok(()) => drop(files.remove(&self.stale_path())),
-            Err(error) => {
-                tracing::warn!(%error, "failed to save the journal of DROP and TRUNCATE; after a restart, undo needs another node's");
-                let renamed = files.rename(&self.path, &self.stale_path());
-                let _is_marked = renamed.and_then(|()| files.sync_dir(directory, self.sync));
-            }
+        let written = write();
+        self.is_stale.store(written.is_err(), SeqCst);
+        if written.is_ok() {
+            drop(files.remove(&self.stale_path()));
+        } else {
+            let renamed = files.rename(&self.path, &self.stale_path());
+            let _is_marked = renamed.and_then(|()| files.sync_dir(directory, self.sync));
         }
+        written
     }
 }

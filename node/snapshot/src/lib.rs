@@ -15,6 +15,7 @@ mod catalog;
 mod chunk;
 mod columns;
 mod deleted_replicas;
+mod disk_space;
 mod down_replicas;
 mod engine_files;
 mod error;
@@ -27,7 +28,6 @@ mod journal;
 mod losses;
 mod manifest;
 mod marker;
-mod patience;
 mod placement;
 mod plan;
 mod reader;
@@ -36,6 +36,7 @@ mod service;
 mod settle;
 mod snapshot_service;
 mod snapshot_step;
+mod stall_timeout;
 mod step;
 mod store;
 mod take;
@@ -48,7 +49,7 @@ pub use catalog::{
 };
 pub use chunk::{Chunk, ChunkInfo};
 pub use columns::ColumnMap;
-pub use deleted_replicas::is_of_deleted_replicas;
+pub use deleted_replicas::{describe_missing_tokens, is_of_deleted_replicas};
 pub use error::StepError;
 pub use format::{FormatError, Id, decode_document, encode_document};
 pub use journal::{JOURNAL_FEATURE, Journal, Loss, LossKind, Phase, RestoreRecord, Statement};
@@ -59,8 +60,8 @@ pub use service::BackupService;
 pub use settle::{Settlement, TabletRun};
 pub use snapshot_step::{CLUSTER_SNAPSHOTS_FEATURE, SnapshotStep};
 pub use step::{
-    BACKUP_FEATURE, Cursor, Description, Exported, KeptTable, LimitedRequest, Limits, Member,
-    Message, Request, Step, Take,
+    BACKUP_FEATURE, Cursor, Description, Exported, FullReplicas, KeptTable, LimitedRequest, Limits,
+    Member, Message, Request, Step, Take,
 };
 pub use store::{SYNC_SNAPSHOT, Snapshots};
 pub use usage::{TableUsage, held_bytes, usage};

@@ -3,21 +3,17 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cql_schema::{Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in};
 use cql_types::{TableId, Uuid, timeuuid_micros};
 use node_cluster::{ClusterState, load, reload};
-use node_env::Deadline;
+use node_env::offload;
 use node_group0::is_partial_snapshot;
 use node_local::LocalFrame;
 use system_tables::{catalog, system, system_schema};
 
 use crate::journal::{Loss, LossKind, Statement};
 use crate::store::Snapshots;
-
-/// Group 0 waits no longer for the journal, which is then written in the background.
-const SAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Follows the frames of group 0.
 #[derive(Default)]
@@ -45,19 +41,14 @@ impl Recorder {
             must_save |= ttl().is_some() || !snapshots.kept().load().is_empty();
         }
         if must_save {
-            let (node, (done, saved)) = (Arc::clone(snapshots), tokio::sync::oneshot::channel());
-            let save = move || {
-                node.journal.save();
-                let _is_awaited = done.send(());
-            };
-            if let Err(error) = snapshots
-                .env
-                .spawn
-                .offload_job("save the journal", Box::new(save))
-            {
+            let node = Arc::clone(snapshots);
+            let saved = offload(&snapshots.env.spawn, "save the journal", move || {
+                node.journal.save()
+            });
+            if let Err(error) = saved.await {
+                journal.mark_stale();
                 tracing::warn!(%error, "failed to save the journal of DROP and TRUNCATE");
             }
-            let _is_in_time = Deadline::after(SAVE_TIMEOUT).run(saved).await;
         }
     }
 

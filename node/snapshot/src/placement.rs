@@ -24,33 +24,33 @@ pub(crate) fn moved() -> StepError {
 ///
 /// # Cancel safety
 /// As that of `imports`.
-pub(crate) async fn unless_moved(
+pub(crate) async fn unless_moved<T>(
     service: &BackupService,
     routed: &Arc<ClusterState>,
     (target, chunks): (Target, &[Chunk]),
-    imports: impl Future<Output = Result<(), StepError>>,
-) -> Result<(), StepError> {
+    imports: impl Future<Output = Result<T, StepError>>,
+) -> Result<T, StepError> {
     let mut work = pin!(async {
-        imports.await?;
+        let imported = imports.await?;
         // The replicas may have seen moves that this node has not applied yet.
-        service.barrier().await
+        service.barrier().await.map(|()| imported)
     });
     let placement = target.placement(routed, chunks);
     let (mut states, mut version) = (service.states.subscribe(), routed.topology.version);
-    let (mut has_moved, mut is_done) = (false, false);
+    let (mut has_moved, mut done) = (false, None);
     loop {
         let state = states.load();
         has_moved |= state.topology.version - version >= RETURN_VERSIONS_MIN
             || target.placement(state, chunks) != placement;
         version = state.topology.version;
-        if is_done {
-            return if has_moved { Err(moved()) } else { Ok(()) };
+        if let Some(imported) = done {
+            return if has_moved { Err(moved()) } else { Ok(imported) };
         }
         // The imports run to their end in any case, so that a repeated step does not add to their memory.
         tokio::select! {
             biased;
             _ = states.changed() => {}
-            result = &mut work => is_done = result.map(|()| true)?,
+            result = &mut work => done = Some(result?),
         }
     }
 }

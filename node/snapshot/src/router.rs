@@ -17,10 +17,9 @@ use crate::error::StepError;
 use crate::format::Id;
 use crate::import::Target;
 use crate::journal::JOURNAL_FEATURE;
-use crate::patience::Patience;
 use crate::placement::unless_moved;
 use crate::service::{BackupService, fail, respond};
-use crate::step::{BACKUP_FEATURE, LimitedRequest, Limits, Message, Step};
+use crate::step::{BACKUP_FEATURE, FullReplicas, LimitedRequest, Limits, Message, Step};
 
 /// Each replica that is sent an import has a copy of it in memory here.
 const REPLICAS_AT_ONCE: usize = 4;
@@ -121,7 +120,7 @@ impl Router<'_> {
             return self.import(target, &step, chunks).await.map(respond);
         }
         if hosts.is_empty() {
-            return self.service.take_step(step, &[], self.patience()).await;
+            return self.service.take_step(step, &[], &self.limits).await;
         }
         if hosts.len() > state.topology.nodes.len() {
             return Err(StepError::Permanent(
@@ -134,13 +133,25 @@ impl Router<'_> {
         Ok(respond(join_all(calls).await))
     }
 
-    async fn import(&self, target: Target, step: &Step, chunks: &[Chunk]) -> Result<(), StepError> {
+    async fn import(
+        &self,
+        target: Target,
+        step: &Step,
+        chunks: &[Chunk],
+    ) -> Result<FullReplicas, StepError> {
         if !target.is_open(&self.service.states.load()) {
             self.service.barrier().await?;
         }
         let without =
             BTreeSet::from_iter(self.limits.without.iter().map(|host| HostId(host.uuid())));
-        let dead = &without & &self.service.down.load();
+        let mut dead = &without & &self.service.down.load();
+        dead.extend(
+            self.limits
+                .full
+                .iter()
+                .flatten()
+                .map(|host| HostId(host.uuid())),
+        );
         // Each round takes one node from a tablet.
         for _ in &dead {
             let state = self.service.states.load();
@@ -192,17 +203,19 @@ impl Router<'_> {
             if let Step::Import { placement, .. } = &mut step {
                 *placement = Some(target.placement(&state, &chunks));
             }
-            self.call(host, step, &chunks).await.map(drop)
+            let response = self.call(host, step, &chunks).await?;
+            let lack = Message::<Result<Option<String>, StepError>>::decode(response)?.value?;
+            Ok::<_, StepError>(
+                lack.map(|why| (Id::from(host.0), format!("{}: {why}", self.name(host)))),
+            )
         };
         let imports = stream::iter(by_host)
             .map(import)
             .buffer_unordered(REPLICAS_AT_ONCE)
-            .try_collect();
-        unless_moved(self.service, &state, (target, chunks), imports).await
-    }
-
-    const fn patience(&self) -> Patience {
-        Patience(self.limits.stall_seconds)
+            .try_collect::<Vec<_>>();
+        let results = unless_moved(self.service, &state, (target, chunks), imports).await?;
+        let full = Vec::from_iter(results.into_iter().flatten());
+        Ok(Some(full).filter(|full| !full.is_empty()))
     }
 
     /// A node that hangs closes no connection.
@@ -221,7 +234,7 @@ impl Router<'_> {
     /// The response of a step that has succeeded.
     async fn call(&self, host: HostId, step: Step, chunks: &[Chunk]) -> Result<Bytes, StepError> {
         let response = if host == self.service.states.load().local.host_id {
-            self.service.take_step(step, chunks, self.patience()).await
+            self.service.take_step(step, chunks, &self.limits).await
         } else {
             tokio::select! {
                 biased;

@@ -20,17 +20,20 @@ use tokio::sync::{Semaphore, mpsc};
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges, replica_ranges};
 use crate::chunk::{Chunk, RAW_BYTES_MAX};
 use crate::columns::ColumnMap;
+use crate::disk_space::lack_of_space;
 use crate::error::StepError;
 use crate::execute::execute;
 use crate::format::Id;
 use crate::import::Target;
 use crate::journal::JOURNAL_FEATURE;
 use crate::manifest::{Content, Manifest, check_tag};
-use crate::patience::Patience;
 use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read};
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
-use crate::step::{Cursor, Description, Exported, LimitedRequest, Member, Message, Step, Take};
+use crate::stall_timeout::StallTimeout;
+use crate::step::{
+    Cursor, Description, Exported, LimitedRequest, Limits, Member, Message, Step, Take,
+};
 use crate::store::{SNAPSHOTS_MAX, Snapshots};
 use crate::take::write_snapshot;
 
@@ -112,11 +115,7 @@ impl BackupService {
                 StepError::Permanent("statements are not taken from other nodes".to_owned()),
             ),
             Ok(request) => self
-                .take_step(
-                    request.value.step,
-                    &request.chunks,
-                    Patience(request.value.limits.stall_seconds),
-                )
+                .take_step(request.value.step, &request.chunks, &request.value.limits)
                 .await
                 .unwrap_or_else(fail),
             Err(error) => fail(StepError::from(error).context("the request")),
@@ -127,10 +126,11 @@ impl BackupService {
         &self,
         step: Step,
         chunks: &[Chunk],
-        patience: Patience,
+        limits: &Limits,
     ) -> Result<Bytes, StepError> {
+        let timeout = StallTimeout(limits.stall_seconds);
         let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
-        self.pass(BEFORE_STEP, patience).await?;
+        self.pass(BEFORE_STEP, timeout).await?;
         if step.needs_barrier() {
             // A cluster without a majority can still be saved, and the commands compare what nodes return.
             let _is_current = self.barrier().await;
@@ -144,15 +144,15 @@ impl BackupService {
             }
             Step::Settle(tables) => {
                 let (state, down) = view();
-                respond(settle(&self.settlers, &state, &down, &tables, patience).await?)
+                respond(settle(&self.settlers, &state, &down, &tables, timeout).await?)
             }
-            Step::Take(take) => respond(&*self.take_snapshot(take, true, patience).await?),
+            Step::Take(take) => respond(&*self.take_snapshot(take, true, timeout).await?),
             Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
             Step::Record(record) => {
                 let snapshots = Arc::clone(snapshots);
                 let write = move || snapshots.journal.add_restore(record);
                 let written = offload(&env.spawn, "record a restore", write);
-                respond(patience.wait("the disk", written).await??)
+                respond(timeout.wait("the disk", written).await??)
             }
             Step::Plan {
                 statements,
@@ -166,7 +166,7 @@ impl BackupService {
             Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
             Step::Clear(tag) => {
                 let cleared = snapshots.clear(Some(tag), Names::default());
-                respond(patience.wait("another snapshot", cleared).await??)
+                respond(timeout.wait("another snapshot", cleared).await??)
             }
             Step::Snapshots(step) => self.take_snapshot_step(step).await?,
             Step::Export {
@@ -177,7 +177,7 @@ impl BackupService {
                 known,
                 ..
             } => {
-                let (chunk, next) = self.export(&tag, table, first, cursor, patience).await?;
+                let (chunk, next) = self.export(&tag, table, first, cursor, timeout).await?;
                 let exported = Exported {
                     chunk: chunk.as_ref().map(|chunk| chunk.info),
                     next,
@@ -188,7 +188,7 @@ impl BackupService {
                     move || Message::encode(&Ok::<_, StepError>(exported), wanted.as_slice());
                 offload(&env.spawn, "copy a backup chunk", encode).await?
             }
-            Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), patience).await?),
+            Step::HasData(table) => respond(self.has_data(TableId(table.uuid()), timeout).await?),
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,
@@ -206,8 +206,11 @@ impl BackupService {
                     truncation,
                     restore,
                 };
-                let imported = self.import(target, placement, columns, chunks, patience);
-                respond(imported.await?)
+                let imported = self.import(target, placement, columns, chunks, timeout);
+                match imported.await? {
+                    Some(why) if limits.full.is_none() => return Err(StepError::Permanent(why)),
+                    lack => respond(lack),
+                }
             }
         })
     }
@@ -229,14 +232,15 @@ impl BackupService {
         Ok(warnings)
     }
 
+    /// Returns the reason if the node lacks the disk space.
     async fn import(
         &self,
         target: Target,
         placement: Option<Id>,
         columns: ColumnMap,
         chunks: &[Chunk],
-        patience: Patience,
-    ) -> Result<(), StepError> {
+        timeout: StallTimeout,
+    ) -> Result<Option<String>, StepError> {
         let snapshots = &self.snapshots;
         let bytes: u64 = chunks
             .iter()
@@ -246,8 +250,11 @@ impl BackupService {
         let placement = placement.ok_or_else(|| {
             StepError::Permanent("the import is too large, or was not routed".to_owned())
         })?;
-        self.pass(BEFORE_IMPORT, patience).await?;
+        self.pass(BEFORE_IMPORT, timeout).await?;
         let _permit = self.permits.acquire().await;
+        if let Some(why) = lack_of_space(snapshots, bytes).await? {
+            return Ok(Some(why));
+        }
         let import = target.import(
             snapshots,
             (&self.states, &self.strong, &self.group0),
@@ -256,16 +263,21 @@ impl BackupService {
             chunks,
         );
         let is_compacting = || snapshots.storage.is_compaction_behind();
-        patience
-            .wait_unless("an import to be written", is_compacting, import)
-            .await??;
+        let imported = timeout.wait_unless("an import to be written", is_compacting, import);
+        if let Err(error) = imported.await.flatten() {
+            // The disk may have filled meanwhile.
+            return lack_of_space(snapshots, bytes)
+                .await?
+                .map(Some)
+                .ok_or(error);
+        }
         self.pause(bytes).await;
-        Ok(())
+        Ok(None)
     }
 
-    async fn pass(&self, point: InjectionPoint, patience: Patience) -> Result<(), StepError> {
+    async fn pass(&self, point: InjectionPoint, timeout: StallTimeout) -> Result<(), StepError> {
         let passed = self.snapshots.env.injections.pass(point);
-        Ok(patience.wait("an error injection", passed).await??)
+        Ok(timeout.wait("an error injection", passed).await??)
     }
 
     /// The tokens of a table, in runs of tablets that have a majority of live replicas or lack it.
@@ -286,13 +298,17 @@ impl BackupService {
         }
     }
 
-    async fn flush(&self, ranges: Arc<[SpaceRange]>, patience: Patience) -> Result<(), StepError> {
+    async fn flush(
+        &self,
+        ranges: Arc<[SpaceRange]>,
+        timeout: StallTimeout,
+    ) -> Result<(), StepError> {
         let flushed = try_join_all(
             self.shards
                 .iter()
                 .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
         );
-        patience
+        timeout
             .wait("a flush, which needs free disk space,", flushed)
             .await??;
         Ok(())
@@ -306,7 +322,8 @@ impl BackupService {
     /// # Cancel safety
     /// Safe: there is a whole snapshot, or none.
     pub async fn take(&self, take: Take, may_exist: bool) -> Result<Arc<Manifest>, StepError> {
-        self.take_snapshot(take, may_exist, Patience(None)).await
+        self.take_snapshot(take, may_exist, StallTimeout(None))
+            .await
     }
 
     /// The snapshot with this tag; `None` if it can be taken.
@@ -329,7 +346,7 @@ impl BackupService {
         &self,
         take: Take,
         may_exist: bool,
-        patience: Patience,
+        timeout: StallTimeout,
     ) -> Result<Arc<Manifest>, StepError> {
         let (
             Take {
@@ -358,10 +375,10 @@ impl BackupService {
             ));
         }
         if !skip_flush {
-            self.flush(catalog.ranges().map(SavedRange::stored).collect(), patience)
+            self.flush(catalog.ranges().map(SavedRange::stored).collect(), timeout)
                 .await?;
         }
-        self.pass(BEFORE_SNAPSHOT, patience).await?;
+        self.pass(BEFORE_SNAPSHOT, timeout).await?;
         // Only now, so that a flush that waits for space does not keep snapshots from being cleared.
         let alone = Arc::clone(&self.snapshots.changing).lock_owned().await;
         if let Some(manifest) = self.existing(&tag, may_exist)? {
@@ -396,15 +413,15 @@ impl BackupService {
         table: Id,
         first: i64,
         cursor: Option<Cursor>,
-        patience: Patience,
+        timeout: StallTimeout,
     ) -> Result<Read, StepError> {
         let (snapshots, env) = (Arc::clone(&self.snapshots), &self.snapshots.env);
-        self.pass(BEFORE_EXPORT, patience).await?;
+        self.pass(BEFORE_EXPORT, timeout).await?;
         let manifest = snapshots.get(tag).ok_or_else(|| gone(tag))?;
         if manifest.content == Content::Kept {
             self.flush(
                 [find_range(&manifest, table, first)?.stored()].into(),
-                patience,
+                timeout,
             )
             .await?;
         }
@@ -412,7 +429,7 @@ impl BackupService {
         let reading = offload(&env.spawn, "export a backup chunk", move || {
             read(&snapshots, &manifest, table, first, cursor)
         });
-        let (chunk, next) = patience.wait("a read from the disk", reading).await???;
+        let (chunk, next) = timeout.wait("a read from the disk", reading).await???;
         self.pause(
             chunk
                 .as_ref()
@@ -422,7 +439,7 @@ impl BackupService {
         Ok((chunk, next))
     }
 
-    async fn has_data(&self, table: TableId, patience: Patience) -> Result<bool, StepError> {
+    async fn has_data(&self, table: TableId, timeout: StallTimeout) -> Result<bool, StepError> {
         let (state, storage) = (self.states.load(), self.snapshots.storage.clone());
         let spaces = state
             .space_assignments(table)
@@ -433,7 +450,7 @@ impl BackupService {
             first: one.first,
             last: one.last,
         }));
-        self.flush(Arc::clone(&ranges), patience).await?;
+        self.flush(Arc::clone(&ranges), timeout).await?;
         let look = move || {
             for range in &*ranges {
                 let first = storage.export(

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::error::StepError;
 use crate::format::Id;
-use crate::patience::Patience;
+use crate::stall_timeout::StallTimeout;
 
 /// Asks a shard to finish the undecided Paxos proposals of some tables.
 pub type Settlement = (Vec<TableId>, oneshot::Sender<Result<(), String>>);
@@ -58,7 +58,7 @@ pub(crate) async fn settle(
     state: &ClusterState,
     down: &BTreeSet<HostId>,
     tables: &[Id],
-    patience: Patience,
+    timeout: StallTimeout,
 ) -> Result<(), StepError> {
     let (mut transient, mut lacking) = (None, Vec::new());
     for id in tables.iter().map(|id| TableId(id.uuid())) {
@@ -75,7 +75,7 @@ pub(crate) async fn settle(
                     .unwrap_or_else(|_| Err("the node is stopping".to_owned()))
             };
             let what = format!("the other replicas of {name}");
-            result = result.and(patience.wait(&what, ask).await?);
+            result = result.and(timeout.wait(&what, ask).await?);
         }
         let has_majority = tablet_runs(state, down, id)
             .iter()

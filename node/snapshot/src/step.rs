@@ -83,7 +83,13 @@ pub struct Limits {
     pub stall_seconds: Option<u32>,
     /// The replicas that an import may leave out.
     pub without: Vec<Id>,
+    /// Those of them that lack disk space. If it is set, an import reports such replicas in its result instead of failing.
+    #[serde(default)]
+    pub full: Option<Vec<Id>>,
 }
+
+/// The replicas that lack the disk space for an import, each with the reason; `None` if all have the rows.
+pub type FullReplicas = Option<Vec<(Id, String)>>;
 
 /// Something that a node does at once. It has no `Debug`, because a statement may have a password hash.
 #[derive(Clone, Serialize, Deserialize)]
@@ -139,7 +145,7 @@ pub enum Step {
         /// For CREATE TABLE: the order in which its columns are numbered.
         column_order: Vec<String>,
     },
-    /// Imports the chunks on all their replicas.
+    /// Imports the chunks on all their replicas. Returns [`FullReplicas`], or between nodes only the reason.
     Import {
         /// The target.
         table: Id,

@@ -58,8 +58,6 @@ pub struct Snapshots {
     open: Mutex<BTreeMap<String, OpenCheckpoint>>,
     /// Held while a manifest is written: two writers of one tag would share its temporary file.
     saving: Mutex<()>,
-    /// The tags of automatic snapshots whose newest manifest could not be written.
-    unsaved: Mutex<BTreeSet<String>>,
 }
 
 fn unless_missing<T: Default>(result: Result<T, FileError>) -> Result<T, FileError> {
@@ -91,7 +89,6 @@ impl Snapshots {
             kept: Published::new(BTreeSet::new()),
             open: Mutex::default(),
             saving: Mutex::default(),
-            unsaved: Mutex::default(),
         };
         let mut manifests = BTreeMap::new();
         let entries = unless_missing(env.files.list(&this.directory))?;
@@ -216,37 +213,32 @@ impl Snapshots {
     pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
         let _alone = self.saving.lock();
         let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
-        self.storage.disk().make_room(0);
+        let bytes = encode_document(manifest);
+        self.storage.disk().make_room_for_record(bytes.len() as u64);
         files.create_dir_all(&self.directory, SYNC_SNAPSHOT)?;
-        self.write_file(&new, &encode_document(manifest))?;
+        self.write_file(&new, &bytes)?;
         files.rename(&new, &self.path(&manifest.tag, "manifest"))?;
         files.sync_dir(&self.directory, SYNC_SNAPSHOT)
     }
 
-    /// Saves the newest manifest of an automatic snapshot, which may have grown or been cleared. [`Self::run_expiry`] repeats
-    /// it after a failure. Blocks.
+    /// Saves the journal and the newest manifest of an automatic snapshot, unless that was cleared. Blocks.
     pub(crate) fn save_automatic(&self, tag: &str) -> Result<(), FileError> {
-        let saved = self.get(tag).map_or(Ok(()), |newest| self.save(&newest));
-        saved.inspect_err(|_| _ = self.unsaved.lock().insert(tag.to_owned()))
+        let Some(newest) = self.get(tag) else {
+            return Ok(());
+        };
+        if newest.is_of_drop_or_truncate() {
+            self.journal.save_if_stale()?;
+        }
+        self.save(&newest)
     }
 
-    async fn save_unsaved(self: &Arc<Self>) {
-        if self.unsaved.lock().is_empty() {
-            return;
+    /// Retries on a full disk would use up the floor of the reserve, which statements need.
+    async fn save_stale_journal(self: &Arc<Self>) {
+        if self.journal.is_stale() && !self.storage.disk().is_full() {
+            let this = Arc::clone(self);
+            let save = move || this.journal.save_if_stale();
+            let _is_repeated = offload(&self.env.spawn, "save the journal", save).await;
         }
-        let (this, alone) = (
-            Arc::clone(self),
-            Arc::clone(&self.changing).lock_owned().await,
-        );
-        let save = move || {
-            let (_alone, tags) = (alone, std::mem::take(&mut *this.unsaved.lock()));
-            let saved = tags.iter().filter(|tag| this.save_automatic(tag).is_ok());
-            // Its statement may have met the same error.
-            if saved.count() > 0 {
-                this.journal.save();
-            }
-        };
-        let _is_repeated = offload(&self.env.spawn, "save a snapshot", save).await;
     }
 
     /// Needs no free space. Blocks.
@@ -345,8 +337,8 @@ impl Snapshots {
         offload(&self.env.spawn, "clear snapshots", clear).await?
     }
 
-    /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Saves those that could not
-    /// be saved. Never ends.
+    /// Clears snapshots whose time is over, and the oldest automatic ones if there are too many. Saves the journal if that
+    /// has failed. Never ends.
     ///
     /// # Cancel safety
     /// Safe.
@@ -357,7 +349,7 @@ impl Snapshots {
                 changes.changed().await;
             }
             tokio::time::sleep(EXPIRY_INTERVAL).await;
-            self.save_unsaved().await;
+            self.save_stale_journal().await;
             if let Some(mut open) = self.open.try_lock() {
                 open.retain(|_, one| one.used_at + CHECKPOINT_IDLE > self.env.clock.monotonic());
             }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use cql_types::TableId;
-use node_cluster::{ClusterState, NodeLoad};
+use node_cluster::ClusterState;
 use node_env::Published;
 
+use crate::disk_space::check_disk;
 use crate::error::StepError;
 use crate::manifest::{Content, Manifest};
 use crate::reader::read_engine;
@@ -68,7 +69,7 @@ fn write_data(
                 let (chunk, after) = read_engine(Arc::clone(&rows), table.id, range, cursor)?;
                 next = after.map(Some);
                 let Some(chunk) = chunk else { continue };
-                check_disk(snapshots, chunk.info.bytes.into())?;
+                check_disk(snapshots, chunk.info.bytes.into()).map_err(StepError::Permanent)?;
                 snapshots
                     .write_file(&directory.join(chunk.info.id.to_string()), chunk.as_bytes())?;
                 table.disk_bytes += u64::from(chunk.info.bytes);
@@ -106,21 +107,4 @@ fn check_unchanged(
         }
     }
     Ok(())
-}
-
-/// Leaves clients the reserve that streams leave them. Blocks.
-pub(crate) fn check_disk(snapshots: &Snapshots, bytes: u64) -> Result<(), StepError> {
-    let needed = NodeLoad::RESERVE_BYTES / 2 + snapshots.storage.disk().margin_bytes() + bytes;
-    match snapshots
-        .env
-        .files
-        .available_space(snapshots.storage.data_directory())
-    {
-        Ok(free) if free < needed => Err(StepError::Permanent(format!(
-            "the disk has only {} MiB left, and this needs {} MiB; clear other snapshots or add space",
-            free >> 20,
-            needed.div_ceil(1 << 20)
-        ))),
-        Ok(_) | Err(_) => Ok(()),
-    }
 }

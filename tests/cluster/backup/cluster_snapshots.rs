@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use messina_tests::client::{SUPERUSER, cheap_hash};
 use messina_tests::node::Node;
 use messina_tests::program;
 
@@ -62,6 +63,37 @@ async fn one_command_reaches_all_nodes_and_names_those_that_fail() {
     }
     for node in &nodes[..2] {
         assert_eq!(count(node, "system.snapshots").await, 0);
+    }
+}
+
+#[tokio::test]
+async fn the_login_of_a_superuser_at_one_node_reaches_all_nodes() {
+    let password = format!("--auth-superuser-salted-password={}", cheap_hash(SUPERUSER));
+    let logins = ["--authenticator=PasswordAuthenticator", &password];
+    let nodes = Node::start_cluster(program(), &[1, 1], &[&OPTIONS[..], &logins].concat()).await;
+    let role = format!(
+        "CREATE ROLE r WITH LOGIN = true AND HASHED PASSWORD = '{}'",
+        cheap_hash("r")
+    );
+    let script = format!("{KEYSPACE}\nCREATE TABLE k.t (p int PRIMARY KEY)\n{role}");
+    cql(&nodes[0], &script).await;
+    for (command, before, after) in [
+        ("snapshot -t one", 0, 1),
+        ("listsnapshots", 1, 1),
+        ("clearsnapshot -t one", 1, 0),
+    ] {
+        let line = |login: &str| format!("nodetool{login} cluster {command}");
+        if before != after {
+            refused(&nodes[0], &line(""), "--token-file").await;
+            refused(&nodes[0], &line(" -u r -pw r"), "superuser").await;
+        }
+        assert_eq!(count(&nodes[1], "system.snapshots").await, before);
+        let login = format!(" -u {SUPERUSER} -pw {SUPERUSER}");
+        let output = messina(&nodes[0], &line(&login)).await.unwrap();
+        assert!(before != after || output.contains("2/2"), "{output}");
+        for node in &nodes {
+            assert_eq!(count(node, "system.snapshots").await, after);
+        }
     }
 }
 

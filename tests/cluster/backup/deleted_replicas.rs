@@ -42,8 +42,22 @@ async fn changes_are_previewed_and_deleted_replicas_are_restored() {
         .expect(&listed);
     refused(&nodes[0], "restore --undo k", "snapshot").await;
     let restore = format!("restore --snapshot {tag} --only k.t --as k.copy");
-    messina(&nodes[0], &restore).await.unwrap();
+    let summary = messina(&nodes[0], &restore).await.unwrap();
+    assert!(!summary.contains("lacks"), "{summary}");
     assert_eq!(count(&nodes[0], "k.copy").await, 40);
+
+    // Without the part of one node, some tablets are missing.
+    for node in &nodes {
+        if count(node, "system.snapshots").await > 0 {
+            node.nodetool(&["clearsnapshot", "-t", tag]).await.unwrap();
+            break;
+        }
+    }
+    for mode in [" --dry-run", ""] {
+        let line = format!("restore --snapshot {tag} --only k.t --as k.part{mode}");
+        let output = messina(&nodes[0], &line).await.unwrap();
+        assert!(output.contains("% of the tokens of k.t"), "{output}");
+    }
 
     cql(&nodes[0], RAISE).await;
     let dead = host_id(&nodes[2]).await;

@@ -1,9 +1,7 @@
 //! `--undo` takes the last destructive statement in its scope or none, and none twice.
 #![expect(clippy::disallowed_methods, reason = "it damages a real file")]
 
-use std::path::PathBuf;
-
-use super::{count, cql, files, messina, refused, with_rows};
+use super::{count, cql, messina, refused, with_rows};
 use crate::cluster::storage::until;
 
 #[tokio::test]
@@ -115,11 +113,12 @@ async fn a_snapshot_that_could_not_be_saved_at_first_outlasts_a_restart() {
     let mut node = with_rows(&[]).await;
     let directory = node.workdir().join("data/snapshots");
     std::fs::write(&directory, "in the way").unwrap();
-    cql(&node, "DROP TABLE k.t").await;
-    until(async || node.log().contains("failed to save an automatic snapshot")).await;
-    std::fs::remove_file(&directory).unwrap();
-    let is_manifest = |path: &PathBuf| path.extension().is_some_and(|end| end == "manifest");
-    until(async || directory.is_dir() && files(&directory).iter().any(is_manifest)).await;
+    let unblock = async {
+        until(async || node.log().contains("failed to save an automatic snapshot")).await;
+        assert_eq!(count(&node, "k.t").await, 40);
+        std::fs::remove_file(&directory).unwrap();
+    };
+    tokio::join!(cql(&node, "DROP TABLE k.t"), unblock);
     node.kill();
     node.start_again(1).await;
     messina(&node, "restore --undo k").await.unwrap();

@@ -29,6 +29,7 @@ async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::By
     let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
     // As the command does, it goes on without the nodes that are down.
     let limits = Limits {
+        full: None,
         stall_seconds: None,
         without: (shared.down.load().iter())
             .map(|host| host.0.into())

@@ -9,9 +9,9 @@ use crate::error::StepError;
 
 /// The seconds that one wait may last; `None` leaves it to the timeout of the step.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Patience(pub(crate) Option<u32>);
+pub(crate) struct StallTimeout(pub(crate) Option<u32>);
 
-impl Patience {
+impl StallTimeout {
     pub(crate) async fn wait<F: Future>(self, what: &str, work: F) -> Result<F::Output, StepError> {
         self.wait_unless(what, || false, work).await
     }
