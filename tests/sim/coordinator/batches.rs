@@ -266,6 +266,9 @@ fn a_read_that_has_moved_keeps_its_deadline() {
             let is_there = |key: &i32| arrived.owner(table.id, token(*key)) == Some(ShardId(shard));
             (0..KEYS).find(is_there).unwrap()
         };
+        // The first write to a shard makes its commit log segment.
+        let row = || vec![row_of(table, key_on(1), 1)];
+        write_batch(&node, &arrived, row()).await.unwrap();
         // After any move, a shard sends back the reads that were routed before it.
         node.move_tablet(token(key_on(0)), 0, 1).await.unwrap();
         let keys = Partitions::Keys(vec![partition(key_on(1))]);
@@ -279,9 +282,9 @@ fn a_read_that_has_moved_keeps_its_deadline() {
         // The response has taken most of the time, and then the read meets a row whose sync hangs.
         tokio::time::sleep(deadline.remaining() * 3 / 4).await;
         machine.stall.hold(LATER);
-        let (state, row) = (coordinator.state(), vec![row_of(table, key_on(1), 1)]);
+        let state = coordinator.state();
         let writing =
-            Deadline::after(Duration::from_millis(10)).run(write_batch(&node, &state, row));
+            Deadline::after(Duration::from_millis(10)).run(write_batch(&node, &state, row()));
         writing.await.unwrap_err();
         let again = coordinator.on_shard_read(response, Consistency::One, deadline);
         let page = coordinator.page(again.unwrap(), Consistency::One.into());
