@@ -1,4 +1,4 @@
-//! What may still be written of an old update, after tombstones that came later may have been purged.
+//! This module reduces an old update to what may still be written after later tombstones may have been purged.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use crate::view::flat_row;
 const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
 
 impl PartitionUpdate {
-    /// Its tombstones alone. They do no harm however late they are written.
+    /// The result has only the tombstones of this update, which do no harm however late they are written.
     #[must_use]
     pub fn deletions(&self) -> Self {
         self.surviving_in(&Self::default(), Seconds::MIN)
     }
 
-    /// What is left of it on a replica that has applied it, and now has `stored` of its rows, dead or alive.
+    /// The result is what is left of this update on a replica that has applied it. `stored` has that replica's rows, dead or alive.
     ///
-    /// All its tombstones stay. A value stays if the replica has a live cell in its place, becomes a tombstone if the replica has
+    /// All tombstones of the update stay. A value stays if the replica has a live cell in its place, becomes a tombstone if the replica has
     /// deleted it, and is left out if that deletion was purged. So the result has the effect of the update, brings nothing
     /// back, and is about as long.
     #[must_use]
@@ -54,7 +54,7 @@ impl PartitionUpdate {
     }
 }
 
-/// Adds what is left of a row to `out`; `None` if that stays empty.
+/// The result is `out` with what is left of a row, or `None` if that is empty.
 fn surviving_row(
     row: RowRef<'_>,
     stored: RowRef<'_>,
