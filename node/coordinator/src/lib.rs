@@ -45,6 +45,7 @@ mod recall;
 mod remote_replicas;
 mod schema_agreement;
 mod schema_leases;
+mod shortfall;
 mod strong_write;
 mod system_tables;
 mod trace_store;
@@ -73,6 +74,7 @@ pub use read::{PendingRead, ReadOutcome};
 pub use read_barrier::ReadBarrier;
 pub use recall::{Recall, measure_recall};
 pub use schema_agreement::SchemaAgreement;
+pub use shortfall::{Levels, Shortfall};
 pub use trace_store::{TraceStore, TracedRequest};
 pub use view_check::{
     CheckPosition, RequiredCheck, RequiredChecks, ViewCheck, ViewCheckError, ViewCheckReport,

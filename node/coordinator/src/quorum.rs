@@ -62,7 +62,7 @@ fn majority(count: u32) -> u32 {
 }
 
 /// A replica with its data center, unless it is excluded: that one gets no request and no hint, but counts towards the factor.
-fn voter((host, node): (HostId, Option<&ClusterNode>)) -> Option<(HostId, &str)> {
+pub(crate) fn voter((host, node): (HostId, Option<&ClusterNode>)) -> Option<(HostId, &str)> {
     match node {
         Some(node) if node.is_excluded => None,
         node => Some((host, node.map_or("", |node| &node.data_center))),
@@ -71,7 +71,7 @@ fn voter((host, node): (HostId, Option<&ClusterNode>)) -> Option<(HostId, &str)>
 
 /// What levels are counted from while a keyspace changes its replication: the replicas that a tablet has, but no fewer than
 /// both the old and the new factor. So a higher factor causes no outage, and quorums still meet.
-fn replication_in_change<'d>(
+pub(crate) fn replication_in_change<'d>(
     old: &Replication,
     goal: &Replication,
     data_centers: impl Iterator<Item = &'d str>,
@@ -95,7 +95,7 @@ fn replication_in_change<'d>(
     Replication::NetworkTopology { per_dc }
 }
 
-fn total_factor(replication: &Replication) -> u32 {
+pub(crate) fn total_factor(replication: &Replication) -> u32 {
     match replication {
         Replication::Local | Replication::Everywhere => 1,
         Replication::Simple { rf } => *rf,

@@ -100,6 +100,14 @@ impl HintBacklog {
         self.backlog.load().delivered_until.len()
     }
 
+    /// The nodes for which there are hints.
+    #[must_use]
+    pub fn targets(&self) -> BTreeSet<HostId> {
+        let backlog = self.backlog.load();
+        let queues = backlog.delivered_until.keys();
+        queues.map(|queue| queue.target).collect()
+    }
+
     /// Waits until the writes that were acknowledged so far have reached their replicas or become hints.
     ///
     /// # Cancel safety
