@@ -5,6 +5,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +13,7 @@ use node_api::nodetool::remote::{ProgressBar, Remote, RemoteError};
 use node_env::Deadline;
 use node_snapshot::{
     Chunk, ChunkInfo, Cursor, Description, Exported, Id, LimitedRequest, Limits, Member, Message,
-    Names, SavedRange, Step, StepError,
+    Names, RESTORE_HEARTBEAT_INTERVAL, SavedRange, Step, StepError,
 };
 use serde::de::DeserializeOwned;
 
@@ -221,6 +222,21 @@ impl<'c> Cluster<'c> {
             {
                 return StepError::stall("a response", self.stall_seconds);
             }
+        }
+    }
+
+    /// Tells the nodes every few seconds that these tables are being restored. Without that, their health check reports a restore
+    /// that has stopped.
+    pub(crate) async fn announce_restore(&self, members: &[Member], tables: Names) -> Infallible {
+        let hosts = members.iter().map(|member| member.host).collect();
+        let body = encode(hosts, Step::Restoring(tables), self.limits(), &[]);
+        loop {
+            tokio::time::sleep(RESTORE_HEARTBEAT_INTERVAL).await;
+            let sending = self.node.post(PATH, body.clone());
+            // The restore's own steps report a node that fails.
+            let _response = Deadline::after(RESTORE_HEARTBEAT_INTERVAL)
+                .run(sending)
+                .await;
         }
     }
 

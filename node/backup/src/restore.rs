@@ -1,5 +1,6 @@
 //! `messina restore`.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use node_snapshot::{Catalog, ColumnMap, Description, Member, Names, Phase, SavedTable, Step};
@@ -78,6 +79,7 @@ pub(crate) async fn run(
         report.say(line.clone());
     }
     let live = cluster.describe(&keyspaces(&source)).await?;
+    let mut announcing = pin!(cluster.announce_restore(&live.members, Names(names(&source))));
     let mut session = Session::find(cluster, &source, &live).await?;
     let is_loaded = targets(&source, &live.catalog)
         .is_some_and(|id| session.phase() == Some(&Phase::Loaded(id)));
@@ -85,7 +87,10 @@ pub(crate) async fn run(
         report.say("an interrupted run has loaded all rows; only its end is left".to_owned());
         None
     } else {
-        let checked = check(&mut report, &mut source, options).await;
+        let checked = tokio::select! {
+            checked = check(&mut report, &mut source, options) => checked,
+            never = &mut announcing, if !options.is_dry_run => match never {},
+        };
         Some(checked.map_err(|why| format!("{}{why}\nNothing was changed.", report.text()))?)
     };
     if options.is_dry_run {
@@ -110,7 +115,11 @@ pub(crate) async fn run(
         remove_markers(cluster, &source, &mut session).await?;
         session.record(cluster, Phase::Ended(undone)).await
     };
-    restored.await.map_err(|why| {
+    let restored = tokio::select! {
+        restored = restored => restored,
+        never = announcing => match never {},
+    };
+    restored.map_err(|why| {
         format!(
             "{why}\nThe restore is incomplete; fix the cause, and repeat the command to resume it."
         )

@@ -29,6 +29,7 @@ use crate::journal::JOURNAL_FEATURE;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read};
+use crate::restore_activity::RestoreActivity;
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
 use crate::stall_timeout::StallTimeout;
 use crate::step::{
@@ -84,6 +85,8 @@ pub struct BackupService {
     pub import_bytes: u64,
     /// One for each export or import in progress.
     pub permits: Semaphore,
+    /// Which restores still run.
+    pub restores: RestoreActivity,
 }
 
 pub(crate) fn respond(value: impl Serialize) -> Bytes {
@@ -130,7 +133,9 @@ impl BackupService {
     ) -> Result<Bytes, StepError> {
         let timeout = StallTimeout(limits.stall_seconds);
         let (snapshots, env) = (&self.snapshots, &self.snapshots.env);
-        self.pass(BEFORE_STEP, timeout).await?;
+        if !matches!(step, Step::Restoring(_)) {
+            self.pass(BEFORE_STEP, timeout).await?;
+        }
         if step.needs_barrier() {
             // A cluster without a majority can still be saved, and the commands compare what nodes return.
             let _is_current = self.barrier().await;
@@ -153,6 +158,11 @@ impl BackupService {
                 let write = move || snapshots.journal.add_restore(record);
                 let written = offload(&env.spawn, "record a restore", write);
                 respond(timeout.wait("the disk", written).await??)
+            }
+            Step::Restoring(names) => {
+                let (state, now) = (self.states.load(), env.clock.monotonic());
+                self.restores.note_names(&state, &names, now);
+                respond(())
             }
             Step::Plan {
                 statements,
@@ -206,6 +216,9 @@ impl BackupService {
                     truncation,
                     restore,
                 };
+                // The command of release 0.4 gives no other sign of life.
+                let (state, now) = (self.states.load(), env.clock.monotonic());
+                self.restores.note(&state, [target.table], now);
                 let imported = self.import(target, placement, columns, chunks, timeout);
                 match imported.await? {
                     Some(why) if limits.full.is_none() => return Err(StepError::Permanent(why)),

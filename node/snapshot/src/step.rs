@@ -108,6 +108,8 @@ pub enum Step {
     ReadJournal(Names),
     /// Writes the phase of a restore into the node's journal.
     Record(RestoreRecord),
+    /// Says that the command which restores these tables still runs.
+    Restoring(Names),
     /// Tries statements of [`Step::Execute`] one after the other on a copy of the schema. Returns for each why it fails, or `None`.
     Plan {
         /// In CQL.
@@ -178,7 +180,10 @@ impl Step {
 
     /// Whether only nodes with [`crate::JOURNAL_FEATURE`] know it.
     pub(crate) const fn needs_journal(&self) -> bool {
-        matches!(self, Self::ReadJournal(_) | Self::Record(_))
+        matches!(
+            self,
+            Self::ReadJournal(_) | Self::Record(_) | Self::Restoring(_)
+        )
     }
 
     /// How long a node may take. A snapshot may wait for a compaction, or copy all data.

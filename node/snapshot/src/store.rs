@@ -156,6 +156,13 @@ impl Snapshots {
         self.manifests.lock().len()
     }
 
+    /// The tags that begin so, ascending.
+    pub fn tags_with_prefix(&self, prefix: &str) -> Vec<String> {
+        let manifests = self.manifests.lock();
+        let tags = manifests.keys().filter(|tag| tag.starts_with(prefix));
+        tags.cloned().collect()
+    }
+
     pub(crate) fn all(&self) -> Vec<Arc<Manifest>> {
         self.manifests.lock().values().cloned().collect()
     }

@@ -84,6 +84,7 @@ pub(super) fn start_service(node: &NodeShared) -> Vec<ShardBackups> {
             .min(request_bytes / 4)
             .min(IMPORT_BYTES_MAX),
         permits: Semaphore::new(CHUNKS_AT_ONCE),
+        restores: Default::default(),
     });
     let shards = Vec::from_iter(queues.into_iter().map(|settlements| ShardBackups {
         service: Arc::clone(&service),
