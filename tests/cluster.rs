@@ -6,6 +6,7 @@
     reason = "a test may stop at the first surprise and talks to who started it"
 )]
 
+mod availability;
 mod backup;
 mod build_script;
 mod disk;

@@ -35,6 +35,39 @@ tests:
           - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="leaderless"}', value: 1 }
           - { labels: '{alertname="MessinaStrongGroupFailed", instance="failed"}', value: 1 }
 
+  - name: each state of the data has its alert, and a restart raises none
+    interval: 1m
+    input_series:
+      - { series: 'messina_table_tablets_lacking{job="lost", instance="a", table="t", lacks="quorum"}', values: 3x70 }
+      - { series: 'messina_table_tablets_lacking{job="lost", instance="b", table="t", lacks="every_replica"}', values: 1x70 }
+      - { series: 'messina_tablets_without_write_quorum{job="lost"}', values: 3x70 }
+      - { series: 'messina_tablets_without_quorum{job="lost"}', values: 3x70 }
+      - { series: 'messina_tablets_without_write_quorum{job="full"}', values: 3x70 }
+      - { series: 'messina_tablets_without_quorum{job="full"}', values: 0x70 }
+      - { series: 'messina_disk_almost_full{job="full"}', values: 1x70 }
+      - { series: 'messina_tablets_without_local_quorum{job="remote"}', values: 3x70 }
+      - { series: 'messina_table_tablets_lacking{job="rebuild", table="t", lacks="replica"}', values: 3x70 }
+      - { series: 'messina_tablets_under_replicated{job="rebuild"}', values: 3x70 }
+      - { series: 'messina_health_problems{job="rebuild"}', values: 1x70 }
+      - { series: 'messina_replication_factors_unreachable{job="typo"}', values: 1x70 }
+      - { series: 'messina_restores_stopped{job="dead", instance="a"}', values: 1x70 }
+      - { series: 'messina_restores_stopped{job="running", instance="a"}', values: 0x70 }
+      - { series: 'messina_restores_stopped{job="running", instance="joined later"}', values: 1x70 }
+      - { series: 'messina_tablets_under_replicated{job="restart"}', values: 0x65 3x4 }
+      - { series: 'messina_health_problems{job="restart"}', values: 0x65 2x4 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - { labels: '{alertname="MessinaTableUnavailable", job="lost"}', value: 1 }
+          - { labels: '{alertname="MessinaTabletsReadOnly", job="full"}', value: 1 }
+          - { labels: '{alertname="MessinaDiskAlmostFull", job="full"}', value: 1 }
+          - { labels: '{alertname="MessinaLocalQuorumLost", job="remote"}', value: 1 }
+          - { labels: '{alertname="MessinaUnderReplicated", job="rebuild"}', value: 1 }
+          - { labels: '{alertname="MessinaDegraded", job="rebuild"}', value: 1 }
+          - { labels: '{alertname="MessinaReplicationFactorUnreachable", job="typo"}', value: 1 }
+          - { labels: '{alertname="MessinaRestoreStopped", job="dead"}', value: 1 }
+
   - name: each threshold separates a node or table in trouble from one that is well
     interval: 1m
     input_series:

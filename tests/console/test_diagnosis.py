@@ -44,6 +44,25 @@ def test_dead_node(mortal_cluster, console):
     expect(console.rows("Recent warnings", f"{dead.address} is down").first).to_be_visible()
 
 
+def test_unavailable_table(mortal_cluster, console):
+    serving, _, dead = mortal_cluster.nodes
+    with connect(serving) as session:
+        create_keyspace(session)
+        session.execute("CREATE TABLE shop.orders (id int PRIMARY KEY)")
+    rest(serving, "POST", "/storage_service/snapshots?tag=medusa-b")
+    console.open(serving)
+    expect(console.problem("Empty backup", "medusa-b")).to_contain_text("messina backup")
+    dead.kill()
+    expect(console.panel("Health")).to_contain_text("Some data is unavailable")
+    problem = console.problem("Unavailable", "shop.orders")
+    expect(problem).to_contain_text(f"{dead.address} is down")
+    expect(console.panel("Health").get_by_text("shop.orders")).to_have_count(1)
+    expect(console.problem("Node down", dead.address)).to_contain_text("silent for")
+    problem.get_by_role("link").click()
+    expect(console.rows("Availability", "shop.orders")).to_contain_text("Every replica")
+    expect(console.rows("User tables", "shop.orders")).to_contain_text("Unavailable")
+
+
 def test_node_that_holds_repair_back(mortal_cluster, console):
     serving, _, dead = mortal_cluster.nodes
     with connect(serving) as session:

@@ -64,6 +64,9 @@ def unrepaired():
 def test_every_metric_and_label_is_in_a_scrape(unrepaired):
     node, session = unrepaired
     session.execute("CREATE TABLE shop.prices (id int PRIMARY KEY)")
+    # Only a table whose tablets lack something has the metrics that say what.
+    session.execute("CREATE KEYSPACE wide WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}")
+    session.execute("CREATE TABLE wide.t (id int PRIMARY KEY)")
     session.execute("INSERT INTO shop.prices (id) VALUES (1)")
     session.execute("SELECT * FROM shop.prices WHERE id = 1")
     with pytest.raises(InvalidRequest):

@@ -2,7 +2,7 @@
 
 import { compareText } from "./merge.js";
 
-/** @import {Cluster, Reports, Scope, TableName, TabletMap} from "./types.js" */
+/** @import {Availability, Cluster, Reports, Scope, TableName, TabletMap} from "./types.js" */
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 
 /** Well above the time for which the node waits for its peers. */
@@ -65,6 +65,9 @@ export async function tablets(scope) {
   map.nodes.sort((a, b) => compareText(a.address, b.address));
   return map;
 }
+
+/** As the node that serves the console sees it. @param {Query} query @returns {Promise<Availability>} */
+export const availability = (query) => get("availability", query, null);
 
 /** @param {TableName} name @returns {Promise<{cql: string}>} */
 export function schema({ keyspace, table }) {

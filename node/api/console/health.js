@@ -37,8 +37,32 @@ const FINDINGS = {
   },
 };
 
+/** By what tablets lack. @type {Partial<Record<string, {tone: Tone, label: string}>>} */
+export const LACKS = {
+  every_replica: { tone: "bad", label: "Unavailable" },
+  quorum: { tone: "bad", label: "No quorum" },
+  local_quorum: { tone: "bad", label: "No local quorum" },
+  write_quorum: { tone: "bad", label: "Read-only" },
+  replica: { tone: "warn", label: "Replica missing" },
+};
+
+/** The other problems of the cluster's data. @type {Partial<Record<string, {tone: Tone, label: string}>>} */
+const DATA_PROBLEMS = {
+  replication_factor: { tone: "warn", label: "Too few nodes" },
+  restore_stopped: { tone: "bad", label: "Restore stopped" },
+  restore_running: { tone: "busy", label: "Restoring" },
+};
+
+/** Nodes tell of the same problem with different ages. @param {string} text */
+const withoutAges = (text) => text.replace(/ for \d+ (s|min|h|days)\b/g, "");
+
 /** For the sentences of /health. The first match counts. */
 const CAUSES = [
+  {
+    pattern: /^Medusa/,
+    label: "Empty backup",
+    remedy: "Do not rely on any backup that Medusa has made of this cluster.",
+  },
   {
     pattern: /restarted/,
     label: "Storage failure",
@@ -81,8 +105,8 @@ export function nodeStatus({ up, state, report }) {
 /** @param {Host[]} nodes */
 const about = (nodes) => ({ nodes, href: nodeUrl(nodes[0]), action: "Show the node" });
 
-/** @param {Member<Overview>} node @param {boolean} hasLeader @returns {Problem} */
-function silentNode(node, hasLeader) {
+/** @param {Member<Overview>} node @param {Cluster<Overview>} cluster @returns {Problem} */
+function silentNode(node, cluster) {
   if (node.up) {
     return {
       ...about([node]),
@@ -92,13 +116,18 @@ function silentNode(node, hasLeader) {
       remedy: "Check its load, its version and the network.",
     };
   }
-  const caveat = hasLeader ? "" : " Both need a Raft quorum.";
-  const first = node.state === "excluded" ? "It is excluded and cannot return:" : "Restart it. If it is lost,";
+  const said = cluster.nodes.flatMap(({ report }) => report?.problems ?? []);
+  const silence = said.find((text) => text.includes(`(host id ${node.host_id})`))?.match(/, and has been [^:]*/);
+  const caveat = cluster.leader !== null ? "" : " Both need a Raft quorum.";
+  const first =
+    node.state === "excluded"
+      ? "It cannot return. Unless the Tasks page shows its rebuild,"
+      : "Restart it. If it is lost,";
   return {
     ...about([node]),
     tone: "bad",
     label: "Node down",
-    text: `Node ${node.address} is down`,
+    text: `Node ${node.address} is down${silence?.[0] ?? ""}`,
     remedy: `${first} replace it, or remove it for good with \`messina nodetool removenode ${node.host_id}\`.${caveat}`,
   };
 }
@@ -107,20 +136,42 @@ function silentNode(node, hasLeader) {
 function reportedProblems(cluster) {
   // Every peer repeats that a node is down.
   const down = cluster.nodes.filter((node) => !node.up && !node.report);
-  const reported = gather(cluster, ({ problems, health }) => problems.map((text) => ({ text, health }))).filter(
-    ({ text }) => !down.some((node) => text.includes(`is down (host id ${node.host_id})`)),
-  );
+  const reported = gather(cluster, ({ problems, data_problems = [], health }) => {
+    // The problems of the data have their own entries.
+    const isOfData = (/** @type {string} */ text) =>
+      data_problems.some((one) => withoutAges(text).startsWith(withoutAges(one.text)));
+    return problems.filter((text) => !isOfData(text)).map((text) => ({ text, health }));
+  }).filter(({ text }) => !down.some((node) => text.includes(`is down (host id ${node.host_id})`)));
   // So does every shard that rejects writes for a full disk.
   const classified = reported.map((problem) => ({
     ...problem,
     ...(CAUSES.find(({ pattern }) => pattern.test(problem.text)) ?? OTHER_CAUSE),
   }));
-  return groups(classified, ({ label, node, text }) => (label === "Disk full" ? node.host_id : text)).map((same) => {
-    const { text, label, remedy } = same[same.length - 1];
-    const nodes = [...new Set(same.map(({ node }) => node))];
-    const reporters = nodes.length > 3 ? `${nodes.length} nodes` : nodes.map((node) => node.address).join(", ");
-    const tone = same.some(({ health }) => health === "unhealthy") ? "bad" : "warn";
-    return { ...about(nodes), tone, label, remedy, text: `${reporters}: ${text}` };
+  return groups(classified, ({ label, node, text }) => (label === "Disk full" ? node.host_id : withoutAges(text))).map(
+    (same) => {
+      const { text, label, remedy } = same[same.length - 1];
+      const nodes = [...new Set(same.map(({ node }) => node))];
+      const reporters = nodes.length > 3 ? `${nodes.length} nodes` : nodes.map((node) => node.address).join(", ");
+      const tone = same.some(({ health }) => health === "unhealthy") ? "bad" : "warn";
+      return { ...about(nodes), tone, label, remedy, text: `${reporters}: ${text}` };
+    },
+  );
+}
+
+/** One for each kind, in the words of the node that serves the console if it has any. @param {Cluster<Overview>} cluster @returns {Problem[]} */
+function dataProblems(cluster) {
+  const all = gather(cluster, (report) => report.data_problems ?? []);
+  return groups(all, ({ kind, subject }) => [kind, subject]).map((same) => {
+    const { kind, text, remedy, node } = same.find(({ node }) => node.host_id === cluster.local) ?? same[0];
+    const page = kind.startsWith("restore") ? "tasks" : "tables";
+    return {
+      ...(LACKS[kind] ?? DATA_PROBLEMS[kind] ?? { tone: "warn", label: words(kind) }),
+      text: node.host_id === cluster.local ? text : `${node.address}: ${text}`,
+      remedy: `${remedy.charAt(0).toUpperCase()}${remedy.slice(1)}.`,
+      href: pageUrl(page, {}),
+      action: `Show the ${page}`,
+      nodes: [],
+    };
   });
 }
 
@@ -143,18 +194,25 @@ function findings(cluster) {
   });
 }
 
-/** Faults of nodes first, then findings about the workload. @param {Cluster<Overview>} cluster */
+/** What clients cannot do first, then faults of nodes, then findings about the workload. @param {Cluster<Overview>} cluster */
 export function problems(cluster) {
   const silent = cluster.nodes.filter((node) => !node.report);
+  const data = dataProblems(cluster);
   return [
-    ...silent.map((node) => silentNode(node, cluster.leader !== null)),
+    ...data.filter(({ tone }) => tone === "bad"),
+    ...silent.map((node) => silentNode(node, cluster)),
     ...reportedProblems(cluster),
+    ...data.filter(({ tone }) => tone !== "bad"),
     ...findings(cluster),
   ];
 }
 
 /** @param {Cluster<Overview>} cluster @returns {{tone: Tone, label: string, text: string}} */
 export function verdict({ nodes }) {
+  const kinds = nodes.flatMap(({ report }) => report?.data_problems ?? []).map(({ kind }) => kind);
+  if (["every_replica", "quorum", "local_quorum"].some((kind) => kinds.includes(kind))) {
+    return { tone: "bad", label: "Data unavailable", text: "Some data is unavailable" };
+  }
   if (nodes.some(({ report }) => report?.health === "unhealthy")) {
     return { tone: "bad", label: "Unhealthy", text: "The cluster is unhealthy" };
   }

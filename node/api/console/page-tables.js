@@ -1,6 +1,7 @@
 // All tables, and one table.
 
 import { report, schema } from "./api.js";
+import { availabilityPanel } from "./availability.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
@@ -67,6 +68,7 @@ const NOTE = "Sizes are of flushed data, on every replica. Requests count on the
 /** @param {View} view */
 export function tablesPage(view) {
   view.title("Tables");
+  const mark = availabilityPanel(view);
   const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name" });
   const sort = select("Order", [
     ["size", "Largest"],
@@ -95,7 +97,10 @@ export function tablesPage(view) {
         grid.render(rows, {
           ifEmpty: filter.value ? "No table matches." : "There are no user tables yet.",
           key: format.tableName,
-          columns: [{ title: "Table", value: format.tableName, cell: tableLink }, ...FIGURES],
+          columns: [
+            { title: "Table", value: format.tableName, cell: (row) => [tableLink(row), ...mark(row)] },
+            ...FIGURES,
+          ],
         }),
       ];
     },
@@ -143,6 +148,7 @@ export function tablePage(view) {
   const { scope } = view;
   if (!scope.keyspace || !scope.table) return tablesPage(view);
   view.title(format.tableName(scope));
+  availabilityPanel(view);
   const controls = [
     link(pageUrl("statements", scope), "Its statements"),
     muted("·"),

@@ -19,10 +19,17 @@
  */
 
 /**
+ * @typedef {{kind: string, subject: string, text: string, remedy: string}} DataProblem
+ * @typedef {TableName & {lacks: string, data_center: string | null, tablets: number, of_tablets: number,
+ *   since: number}} TabletsLacking
+ * @typedef {{lacking: TabletsLacking[], total: number}} Availability
+ */
+
+/**
  * @typedef {TableName & {kind: string, text: string}} Finding
  * @typedef {{health: string, mode: string, version: string, commit?: string, uptime_seconds: Figure, shards: Figure,
  *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
- *   connections: Figure, tablets: Figure, hint_queues: Figure}} Overview
+ *   connections: Figure, tablets: Figure, hint_queues: Figure, data_problems?: DataProblem[]}} Overview
  * @typedef {"reads" | "writes" | "others" | "errors" | "read_p50" | "read_p99" | "write_p50" | "write_p99"} Metric
  * @typedef {{time: number} & Record<Metric, Figure>} Sample
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency

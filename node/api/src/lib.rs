@@ -18,6 +18,7 @@
 
 mod admin;
 mod aliases;
+mod availability;
 mod error;
 pub mod fuzz;
 mod guard;
@@ -42,6 +43,7 @@ pub use admin::{
     Liveness, LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement,
     RaftAdminOp, RecallRequest, Tablet, TabletMove, Target, UnknownLogger,
 };
+pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};

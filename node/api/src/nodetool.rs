@@ -3,6 +3,7 @@
 //! A file of commands has `commands`, which declares them, and `run`, which turns one into an `Output`.
 
 mod arguments;
+mod availability;
 mod client;
 mod cluster_snapshots;
 mod compaction;
@@ -66,6 +67,7 @@ pub fn command() -> Command {
         )
         .subcommands(placement::commands())
         .subcommands(node::commands())
+        .subcommands(availability::commands())
         .subcommands([table_stats::command(), top_partitions::command()])
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
@@ -154,6 +156,8 @@ async fn dispatch(
     }
     match name {
         "repair" => repair::run(node, given, false, console).await,
+        "availability" => availability::tables(node).await,
+        "ok-to-stop" => availability::ok_to_stop(node, given, console).await,
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,

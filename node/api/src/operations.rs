@@ -78,16 +78,19 @@ pub enum TaskModule {
     ViewCheck,
     /// The repairs that this node coordinates.
     Repair,
+    /// The tables that are being restored.
+    Restore,
 }
 
 impl TaskModule {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::NodeOps,
         Self::Tablets,
         Self::Streaming,
         Self::ViewCheck,
         Self::Repair,
+        Self::Restore,
     ];
 
     /// The name that tools know.
@@ -99,6 +102,7 @@ impl TaskModule {
             Self::Streaming => "streaming",
             Self::ViewCheck => "view_check",
             Self::Repair => "repair",
+            Self::Restore => "restore",
         }
     }
 }

@@ -5,6 +5,8 @@
 use node_env::LatencyHistogram;
 use serde::{Deserialize, Serialize};
 
+use crate::availability::StopRequest;
+
 /// The most tables or clients in one report.
 pub const ROWS_MAX: usize = 1_000;
 
@@ -15,6 +17,10 @@ pub enum Report {
     /// Health, and likely causes of trouble.
     #[default]
     Overview,
+    /// An [`Availability`](crate::Availability).
+    Availability,
+    /// What a check of [`MonitorRequest::OkToStop`] must know of it.
+    Standing,
     /// Throughput, latency and errors of the last hour.
     History,
     /// Latency by kind of request.
@@ -105,6 +111,8 @@ pub enum MonitorRequest {
     Local(Report),
     /// That of every node.
     Cluster(Report),
+    /// A [`StopVerdict`](crate::StopVerdict).
+    OkToStop(StopRequest),
     /// Where the tablets are, and which move.
     Tablets,
     /// The most read and written partitions.

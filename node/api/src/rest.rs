@@ -12,6 +12,7 @@
 mod access;
 mod arguments;
 mod auth;
+mod availability;
 mod body;
 mod config;
 mod console;

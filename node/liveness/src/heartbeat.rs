@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cql_types::Uuid;
 use node_rpc::Generation;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,49 @@ pub struct Heartbeat {
     /// It has freed the disk space of all tablets that it has lost up to this version of the topology.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clean_version: Option<i64>,
+    /// What it cannot do for its replicas, if anything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub impairment: Option<Impairment>,
+    /// It counts the receiver as down, so the receiver's requests may not reach it either.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub misses_receiver: bool,
+}
+
+/// What a node that is up cannot do for its replicas. Only the health check reads it, so older versions may ignore it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Impairment {
+    /// Its disk is full, or its engine has failed.
+    pub rejects_writes: bool,
+    /// Its replicas of strongly consistent tablets that are suspended or have failed.
+    pub stopped_groups: StoppedGroups,
+}
+
+/// The Raft groups of tablets in which a node takes no part.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoppedGroups {
+    /// Their ids, in two halves.
+    ids: Vec<(u64, u64)>,
+    /// They are too many to list, or not known yet.
+    are_all: bool,
+}
+
+impl StoppedGroups {
+    /// These groups; `None` stands for all.
+    #[must_use]
+    pub fn new(ids: Option<Vec<Uuid>>) -> Self {
+        Self {
+            are_all: ids.is_none(),
+            ids: ids.iter().flatten().map(Uuid::as_u64_pair).collect(),
+        }
+    }
+
+    /// Whether a group is among them.
+    #[must_use]
+    pub fn includes(&self, group: Uuid) -> bool {
+        self.are_all || self.ids.contains(&group.as_u64_pair())
+    }
 }
 
 #[cfg(test)]
@@ -58,6 +102,8 @@ mod tests {
             is_disk_full: false,
             schema_version: Some((2, 3)),
             clean_version: None,
+            impairment: None,
+            misses_receiver: false,
         };
         assert_eq!(
             body::to_bytes(&heartbeat).escape_ascii().to_string(),

@@ -20,5 +20,5 @@ mod monitor;
 
 pub use client_view::ClientView;
 pub use failure_detector::FailureDetector;
-pub use heartbeat::{HEARTBEAT_INTERVAL, Heartbeat, Phase};
+pub use heartbeat::{HEARTBEAT_INTERVAL, Heartbeat, Impairment, Phase, StoppedGroups};
 pub use monitor::{HeartbeatMonitor, LivenessView};

@@ -19,11 +19,12 @@ use node_config::Source;
 use node_env::{Deadline, Published, Sampling};
 use node_group0::NodeOperation;
 use node_topology::{missing_replicas, unreachable_factors};
+use system_tables::types::NodeState;
 use tokio::sync::{Mutex, mpsc};
 
 use crate::boot::{NodeShared, PROGRAM, Phase, QueuedStep, VERSIONS};
 use crate::health::HealthMonitor;
-use crate::lifecycle::{Drainer, membership, own_membership};
+use crate::lifecycle::{Drainer, listed_nodes, membership, own_membership};
 use crate::maintenance::Maintainer;
 use crate::metrics::{LocalStatus, node_status};
 use crate::monitor::{MoveProgress, requests, tables};
@@ -117,7 +118,7 @@ impl AdminApi for NodeAdmin {
             self.node.down.load(),
             self.node.reports.load(),
         );
-        let others = state.topology.present();
+        let others = listed_nodes(&state.topology);
         let others = others.filter(|(host, _)| *host != local.host_id);
         let others = others.filter_map(|(host, node)| {
             let version = reports.get(&host).and_then(|report| report.schema_version);
@@ -132,7 +133,7 @@ impl AdminApi for NodeAdmin {
                 disk_bytes: self.node.disk_bytes_of(host),
                 schema_version: version
                     .map(|(high, low)| Uuid::from_u64_pair(high, low).to_string()),
-                liveness: if down.contains(&host) {
+                liveness: if down.contains(&host) || node.state == NodeState::Left {
                     Liveness::Down
                 } else {
                     Liveness::Up
@@ -269,18 +270,20 @@ impl AdminApi for NodeAdmin {
         let (node, local) = (self.node.clone(), self.local_status.load());
         let (mode, uptime) = (self.mode(), self.uptime());
         let directory = self.node.config.load().data_directory();
-        let (cluster, stalled) = (self.health.now(), self.moves.stalled().len());
+        let cluster = (self.health.now(), self.health.data());
+        let stalled = self.moves.stalled().len();
         Box::pin(async move {
             node_status(&node, &local, &cluster, stalled, mode, uptime, directory).await
         })
     }
 
     fn series(&self) -> BoxedFuture<Vec<Series>> {
-        let node = self.node.clone();
+        let (node, lacking) = (self.node.clone(), self.health.data().series());
         Box::pin(async move {
             let mut series = requests::series(&node);
             series.extend(tables::series(&node).await);
             series.extend(crate::monitor::repairs::series(&node));
+            series.extend(lacking);
             series
         })
     }

@@ -66,6 +66,7 @@ pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
 pub use leave::Handover;
+pub(crate) use liveness::impairment;
 pub use liveness::{Heartbeat, Phase};
 pub(crate) use offline::OfflineTables;
 pub use options::{BalancerOptions, Identity, NodeOptions};
@@ -134,7 +135,11 @@ pub(crate) async fn boot_with(
     let control = peers::ControlRpc::open(
         &env, &endpoint, &options, &published, listener, incoming, &tasks,
     )?;
-    let liveness = control.liveness(&env, storage.clone(), senders.events.clone());
+    let liveness = control.liveness(
+        &env,
+        (storage.clone(), strong.clone()),
+        senders.events.clone(),
+    );
     let (recovery, start_recovery) =
         recovery::prepare(&env, &options, &opened, &control, &liveness, &tasks)?;
     let is_member = guard.is_member;

@@ -1,16 +1,34 @@
 //! Watches the cluster for the log, the status, the metrics, `/health` and `/ready`.
 
 mod alarms;
+mod availability;
 mod cluster;
+mod outages;
+mod restores;
+mod stop;
+mod stop_check;
+mod tablets;
+mod words;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use node_api::Task;
+use node_env::offload;
+use parking_lot::Mutex;
+
 use crate::boot::{NodeShared, Phase};
 use alarms::{Alarms, Event};
+use availability::Assessment;
+use outages::Outages;
+use restores::{Restore, Restores};
 
+pub use availability::DataHealth;
+#[cfg(test)]
+pub(crate) use availability::lacking_series;
 pub use cluster::ClusterHealth;
+pub use stop_check::{Response, Standing, StopCheck};
 
 /// Between two looks at the cluster.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -20,6 +38,8 @@ const PERIOD: Duration = Duration::from_millis(500);
 pub struct HealthMonitor {
     node: NodeShared,
     is_election_overdue: Arc<AtomicBool>,
+    assessment: Arc<Mutex<Arc<Assessment>>>,
+    restores: Arc<Mutex<Restores>>,
 }
 
 impl HealthMonitor {
@@ -29,6 +49,8 @@ impl HealthMonitor {
         Self {
             node,
             is_election_overdue: Arc::default(),
+            assessment: Arc::default(),
+            restores: Arc::default(),
         }
     }
 
@@ -38,11 +60,62 @@ impl HealthMonitor {
         ClusterHealth::of(&self.node, self.is_election_overdue.load(Ordering::Relaxed))
     }
 
-    /// Logs when a fault of the cluster begins and when it ends, until the node stops.
+    /// What clients can do at this moment. It looks at tablets only if they or the nodes have changed since the last call.
+    #[must_use]
+    pub fn data(&self) -> DataHealth {
+        let (node, clock) = (&self.node, &self.node.env.clock);
+        // Whoever holds the lock reads the inputs, so no older state follows a newer one.
+        let mut assessment = self.assessment.lock();
+        let (state, now) = (node.published.load(), clock.monotonic());
+        let (outages, wall_millis) = (Outages::of(node, &state), clock.request_time().millis());
+        if !assessment.is_of(&state, &outages) {
+            *assessment = Arc::new(assessment.next(&state, outages, now));
+        }
+        let mut restores = self.restores.lock();
+        restores.observe(&state, now, wall_millis);
+        DataHealth {
+            assessment: Arc::clone(&assessment),
+            restores: restores.unfinished(&node.backups().restores, now),
+            now,
+            wall_millis,
+        }
+    }
+
+    /// The unfinished restores, and the latest that have ended.
+    #[must_use]
+    pub fn restore_tasks(&self) -> Vec<Task> {
+        let mut tasks = Vec::from_iter(self.data().restores.iter().map(Restore::task));
+        tasks.extend(self.restores.lock().ended.iter().cloned());
+        tasks
+    }
+
+    /// Follows the cluster until the node stops.
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn watch(self) {
+        tokio::join!(self.log_faults(), self.follow_data());
+    }
+
+    /// Notes when tablets begin to lack something, whether or not anybody asks. Control must not look at all tablets itself.
+    async fn follow_data(&self) {
+        let (node, mut seen) = (&self.node, None);
+        while *node.phase.load() != Phase::Stopping {
+            let state = node.published.load();
+            let inputs = Some((state.version, Outages::of(node, &state)));
+            drop(state);
+            if inputs != seen {
+                let monitor = self.clone();
+                let assess = move || drop(monitor.data());
+                let done = offload(&node.env.spawn, "assess the tablets", assess).await;
+                seen = inputs.filter(|_| done.is_ok());
+            }
+            tokio::time::sleep(PERIOD).await;
+        }
+    }
+
+    /// Logs when a fault of the cluster begins and when it ends.
+    async fn log_faults(&self) {
         let mut alarms = Alarms::default();
         while *self.node.phase.load() != Phase::Stopping {
             for event in alarms.observe(&self.now(), self.node.env.clock.monotonic()) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::{AdminError, Membership};
-use node_cluster::{ClusterNode, ClusterState};
+use node_cluster::{ClusterNode, ClusterState, Topology};
 use node_env::Deadline;
 use system_tables::types::{NodeRequest, NodeState};
 use tokio::sync::{mpsc, oneshot};
@@ -32,6 +32,22 @@ pub(crate) fn membership(node: &ClusterNode) -> Membership {
         (NodeState::Normal, request) if request != Some(NodeRequest::Replace) => Membership::Normal,
         _ => Membership::Joining,
     }
+}
+
+/// The nodes that an operator is shown: one that is being removed stays until its replicas are rebuilt, unless another node has
+/// taken its address, by which tools tell nodes apart.
+pub(crate) fn listed_nodes(topology: &Topology) -> impl Iterator<Item = (HostId, &ClusterNode)> {
+    let address = |node: &ClusterNode| node.addresses.map(|at| at.internal);
+    let nodes = topology.nodes.iter().map(|(host, node)| (*host, node));
+    nodes.filter(move |(host, node)| {
+        let is_unfinished =
+            node.request == Some(NodeRequest::Remove) || topology.cancelled_removals.contains(host);
+        let is_taken = || {
+            let mut present = topology.present();
+            present.any(|(_, other)| address(other) == address(node))
+        };
+        node.state != NodeState::Left || is_unfinished && !is_taken()
+    })
 }
 
 pub(crate) fn own_membership(state: &ClusterState) -> Membership {

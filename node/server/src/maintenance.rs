@@ -82,4 +82,19 @@ pub(crate) fn notices(node: &NodeShared) -> impl Iterator<Item = String> {
         .filter(|(applies, _)| *applies)
         .map(|(_, text)| text.to_owned())
         .chain(damage::notice(node))
+        .chain(medusa_notice(node))
+}
+
+/// Medusa takes a snapshot, finds no SSTables in it, and reports a good backup.
+fn medusa_notice(node: &NodeShared) -> Option<String> {
+    let tags = node.snapshots.tags_with_prefix("medusa-");
+    let (first, more) = tags.split_first()?;
+    let more = match more.len() {
+        0 => String::new(),
+        count => format!(" and {count} more like it"),
+    };
+    Some(format!(
+        "Medusa cannot read Messina's files, so its backups hold no data although it reports success: use `messina backup` instead, \
+         and remove its snapshot {first}{more} with `messina nodetool clearsnapshot -t TAG`"
+    ))
 }

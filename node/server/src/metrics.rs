@@ -14,11 +14,10 @@ use node_api::{LevelStatus, Mode, NodeStatus, ShardStatus};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Metric, metrics, offload};
 use node_query::ANONYMOUS;
-use node_storage::ShardStore;
-use system_tables::catalog;
+use node_storage::{DiskState, ShardStore};
 
 use crate::boot::{ClockSkews, NodeShared, clock_problems};
-use crate::health::ClusterHealth;
+use crate::health::{ClusterHealth, DataHealth};
 use crate::lifecycle::replacement_notice;
 use crate::operations::pending_requests;
 use process::process_metrics;
@@ -65,7 +64,7 @@ impl From<&ShardStore> for LocalStatus {
 pub(crate) async fn node_status(
     node: &NodeShared,
     local: &LocalStatus,
-    cluster: &ClusterHealth,
+    (cluster, data): &(ClusterHealth, DataHealth),
     stalled_moves: usize,
     mode: Mode,
     uptime: Duration,
@@ -75,6 +74,7 @@ pub(crate) async fn node_status(
     let engine = node.storage.engine().health();
     let mut needs_restart = matches!(engine, Health::Failed { .. }) || local.failure.is_some();
     let mut problems = Vec::from_iter(engine_problem(engine));
+    let tablets = tablets_by_shard(&state);
     let mut shards = Vec::with_capacity(node.requests.len());
     for (handle, requests) in node.requests.iter().zip(&node.counters) {
         let Some(store) = handle.stats().await else {
@@ -92,7 +92,7 @@ pub(crate) async fn node_status(
         }
         let tablets = metrics! {
             /// Tablet replicas of user tables owned by the shard.
-            Gauge "messina_shard_tablets" = tablets(&state, shard),
+            Gauge "messina_shard_tablets" = tablets.get(&shard).copied().unwrap_or(0),
         };
         let metrics = [tablets, requests.metrics(), store.metrics].concat();
         shards.push(ShardStatus {
@@ -130,7 +130,9 @@ pub(crate) async fn node_status(
     problems.extend(cluster.problems());
     problems.extend(crate::data_at_risk::second_cluster(node, &state));
     problems.extend(replacement_notice(&state));
-    problems.extend(crate::strong::problems(node, &state));
+    problems.extend(data.problems());
+    let unavailable = data.strong_without_quorum();
+    problems.extend(crate::strong::problems(node, &state, unavailable));
     problems.extend(crate::maintenance::notices(node));
     let clocks = clock_metrics(node, &mut problems);
     let parts = [
@@ -138,10 +140,12 @@ pub(crate) async fn node_status(
         clocks,
         mode.metrics(ready),
         cluster.metrics(),
+        data.metrics(),
+        health_metrics(node, &problems),
         state_metrics(&state),
-        topology_metrics(&state, stalled_moves),
+        topology_metrics(&state, tablets.values().sum(), stalled_moves),
         node.streams.metrics(),
-        crate::strong::metrics(node, &state),
+        crate::strong::metrics(node, unavailable),
         node.repairs.counters.counts(),
         node.view_checks.metrics(),
         local.metrics.clone(),
@@ -174,6 +178,15 @@ fn node_metrics(node: &NodeShared, uptime: Duration, free: Option<u64>) -> Vec<M
         Gauge "messina_hint_queues" = node.hint_backlog.queues(),
         /// Prepared statements in the cache.
         Gauge "messina_prepared_statements" = node.clients.statements.len(),
+    }
+}
+
+fn health_metrics(node: &NodeShared, problems: &[String]) -> Vec<Metric> {
+    metrics! {
+        /// Problems that `/health` lists.
+        Gauge "messina_health_problems" = problems.len(),
+        /// 1 while `/health` says that a disk is almost full.
+        Gauge "messina_disk_almost_full" = node.storage.disk().state() == DiskState::Low,
     }
 }
 
@@ -264,12 +277,10 @@ fn state_metrics(state: &ClusterState) -> Vec<Metric> {
     }
 }
 
-fn topology_metrics(state: &ClusterState, stalled_moves: usize) -> Vec<Metric> {
-    let tablets = state.user_tablets().flat_map(|(_, map)| map.tablets());
-    let stored = tablets.filter(|tablet| tablet.storage_on(state.local.host_id).is_some());
+fn topology_metrics(state: &ClusterState, stored: usize, stalled_moves: usize) -> Vec<Metric> {
     metrics! {
         /// Tablet replicas of user tables on this node, including those that are arriving.
-        Gauge "messina_tablets" = stored.count(),
+        Gauge "messina_tablets" = stored,
         /// Tablets of the cluster that are changing their replicas.
         Gauge "messina_tablets_in_transition" = state.tablets.transitions().count(),
         /// Tablet transitions that have made no progress for 20 s; a stalled stream is counted by its receiver.
@@ -291,14 +302,14 @@ fn engine_problem(health: Health) -> Option<String> {
     }
 }
 
-/// How many tablets of user tables a shard of this node owns.
-fn tablets(state: &ClusterState, shard: ShardId) -> usize {
-    let tables = state.tablets.iter();
-    let of_users = tables.filter(|(table, _)| catalog::find(*table).is_none());
-    of_users
-        .flat_map(|(_, map)| map.tablets())
-        .filter(|tablet| tablet.shard_on(state.local.host_id, state.local.shards) == Some(shard))
-        .count()
+/// How many tablets of user tables each shard of this node owns.
+fn tablets_by_shard(state: &ClusterState) -> BTreeMap<ShardId, usize> {
+    let (local, mut counts) = (&state.local, BTreeMap::new());
+    let tablets = state.user_tablets().flat_map(|(_, map)| map.tablets());
+    for shard in tablets.filter_map(|tablet| tablet.shard_on(local.host_id, local.shards)) {
+        *counts.entry(shard).or_default() += 1;
+    }
+    counts
 }
 
 /// A disk that hangs does not answer, and the caller wants to know the rest.
@@ -368,7 +379,8 @@ mod tests {
         fault(&sim, &control.shared.env);
         let local = LocalStatus::from(control.running.store().store());
         let (uptime, directory) = (Duration::from_secs(1), config.data_directory());
-        let cluster = HealthMonitor::new(control.shared.clone()).now();
+        let monitor = HealthMonitor::new(control.shared.clone());
+        let cluster = (monitor.now(), monitor.data());
         let status = node_status(
             &control.shared,
             &local,
@@ -382,6 +394,16 @@ mod tests {
         let mut series = requests::series(&control.shared);
         series.push(TableStats::default().series("", ""));
         series.push(crate::monitor::repairs::overdue_series("", "", "", 0));
+        series.push(crate::health::lacking_series(node_api::TabletsLacking {
+            keyspace: String::new(),
+            table: String::new(),
+            lacks: node_api::Lack::Replica,
+            data_center: None,
+            tablets: 0,
+            of_tablets: 0,
+            seconds: 0,
+            since: 0,
+        }));
         (status, series)
     }
 

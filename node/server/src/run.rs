@@ -245,7 +245,7 @@ fn admin_api(
     spawn_until_stopped(tasks, "system table status", reporting)?;
     let health = HealthMonitor::new(node.clone());
     spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
-    let task_log = TaskLog::new(node.clone());
+    let task_log = TaskLog::new(node.clone(), health.clone());
     spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
     let closed = shards.iter().map(|shard| shard.clients_closed.clone());
     let (drainer, draining) = Drainer::new(node.clone(), stops_cql.clone(), closed.collect());
@@ -256,7 +256,7 @@ fn admin_api(
         moves: moves.clone(),
         node: node.clone(),
         local_status,
-        health,
+        health: health.clone(),
         task_log,
         maintainer,
         backup_steps,
@@ -266,6 +266,7 @@ fn admin_api(
     let init = MonitorInit {
         node: node.clone(),
         admin: Arc::clone(&admin),
+        health,
         moves,
         queues: node.monitor.open(),
     };

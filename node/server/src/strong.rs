@@ -32,23 +32,10 @@ fn lost_tablets(state: &ClusterState) -> impl Iterator<Item = (&Arc<Table>, Toke
     tablets.filter(|(_, _, tablet)| !survivors(state, tablet).is_empty())
 }
 
-/// The tablets of the cluster of which half the voters or more are down. An idle group does not notice that by itself.
-fn unavailable_tablets(node: &NodeShared, state: &ClusterState) -> usize {
-    let down = node.down.load();
-    let is_down = |host| down.contains(&host) || state.topology.is_excluded(host);
-    let tables = state.tablets.strongly_consistent();
-    let tablets = tables
-        .filter_map(|id| state.tablets.get(id))
-        .flat_map(|map| map.tablets());
-    tablets
-        .filter(|tablet| tablet.lacks_majority(is_down))
-        .count()
-}
-
-pub(crate) fn metrics(node: &NodeShared, state: &ClusterState) -> Vec<Metric> {
+pub(crate) fn metrics(node: &NodeShared, unavailable: u64) -> Vec<Metric> {
     let cluster = metrics! {
-        /// Strongly consistent tablets of the cluster that lack a majority, because this node sees their replicas as down.
-        Gauge "messina_strong_tablets_unavailable" = unavailable_tablets(node, state) as u64,
+        /// Strongly consistent tablets of the cluster that lack a majority, because their replicas are down, starting or suspended.
+        Gauge "messina_strong_tablets_unavailable" = unavailable,
     };
     [cluster, node.strong.metrics()].concat()
 }
@@ -57,6 +44,7 @@ pub(crate) fn metrics(node: &NodeShared, state: &ClusterState) -> Vec<Metric> {
 pub(crate) fn problems(
     node: &NodeShared,
     state: &ClusterState,
+    unavailable: u64,
 ) -> impl Iterator<Item = String> + use<> {
     let (lost, leaderless, failed) = (
         lost_tablets(state).count(),
@@ -67,7 +55,7 @@ pub(crate) fn problems(
         Some(format!(
             "{lost} strongly consistent tablets have lost their Raft majority; see `messina nodetool recovertablets`"
         ))
-    } else if let unavailable @ 1.. = unavailable_tablets(node, state) {
+    } else if unavailable > 0 {
         Some(format!(
             "{unavailable} strongly consistent tablets have no Raft majority, and take no writes; start the nodes that are down, or if they are gone for good, run `messina nodetool recover --all`"
         ))

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use system_tables::types::TabletStage;
 
 use crate::boot::NodeShared;
+use crate::health::HealthMonitor;
 
 /// How many ended transitions are remembered.
 const ENDED_MAX: usize = 1_000;
@@ -54,6 +55,7 @@ struct Seen {
 #[derive(Clone)]
 pub(crate) struct TaskLog {
     node: NodeShared,
+    health: HealthMonitor,
     seen: Arc<Mutex<Seen>>,
 }
 
@@ -84,9 +86,10 @@ pub(crate) fn transition_outcome(
 }
 
 impl TaskLog {
-    pub(crate) fn new(node: NodeShared) -> Self {
+    pub(crate) fn new(node: NodeShared, health: HealthMonitor) -> Self {
         Self {
             node,
+            health,
             seen: Arc::default(),
         }
     }
@@ -178,13 +181,15 @@ impl TaskLog {
                 .collect(),
             TaskModule::ViewCheck => self.node.view_checks.list(),
             TaskModule::Repair => crate::repair::tasks(&self.node),
+            TaskModule::Restore => self.health.restore_tasks(),
         };
         tasks.sort_by_key(|task| task.started);
         let options = &self.node.config.load().options;
         let ttl = match module {
-            TaskModule::NodeOps | TaskModule::ViewCheck | TaskModule::Repair => {
-                options.user_task_ttl_in_seconds
-            }
+            TaskModule::NodeOps
+            | TaskModule::ViewCheck
+            | TaskModule::Repair
+            | TaskModule::Restore => options.user_task_ttl_in_seconds,
             TaskModule::Tablets | TaskModule::Streaming => options.task_ttl_in_seconds,
         };
         let expiry = self.node.env.clock.request_time().millis() - i64::from(ttl) * 1_000;
@@ -193,6 +198,8 @@ impl TaskLog {
         for task in &mut tasks {
             task.is_expired = task.ended.is_some_and(|ended| ended <= expiry)
                 || drained.is_some_and(|ids| ids.contains(&task.id));
+            // A restore that has stopped is not over, and a later one of the same table has the same id.
+            task.is_expired &= module != TaskModule::Restore || task.ended.is_some();
         }
         tasks
     }

@@ -1,6 +1,12 @@
 //! The metrics of strongly consistent tables.
 
 use std::sync::atomic::AtomicU64;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use cql_types::Uuid;
+
+/// The most stopped groups that a node names; each of its heartbeats carries them.
+pub(crate) const STOPPED_NAMED_MAX: usize = 64;
 
 node_env::counters! {
     /// What the strongly consistent tables of a node have done.
@@ -40,4 +46,12 @@ pub(crate) struct Gauges {
     pub(crate) failed: AtomicU64,
     pub(crate) suspended: AtomicU64,
     pub(crate) log_bytes: AtomicU64,
+    stopped: Mutex<Vec<Uuid>>,
+}
+
+impl Gauges {
+    /// The suspended and the failed groups, up to one more than [`STOPPED_NAMED_MAX`].
+    pub(crate) fn stopped(&self) -> MutexGuard<'_, Vec<Uuid>> {
+        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }

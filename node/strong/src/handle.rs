@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cql_schema::Table;
-use cql_types::{HostId, ShardId, TableId, Token, WriteTime};
+use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Metric, Published, metrics};
 use node_replica::{NoResponse, WriteCause, WriteError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use crate::counters::{Gauges, StrongCounters};
+use crate::counters::{Gauges, STOPPED_NAMED_MAX, StrongCounters};
 use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
 
 /// Events that may wait for one shard.
@@ -156,6 +156,14 @@ impl StrongHandle {
     #[must_use]
     pub fn suspended_groups(&self) -> u64 {
         self.total(|gauges| &gauges.suspended)
+    }
+
+    /// The groups whose replica on this node is suspended or has failed; `None` if they are too many to name, or not known yet.
+    #[must_use]
+    pub fn stopped_groups(&self) -> Option<Vec<Uuid>> {
+        let shards = self.shards.iter();
+        let all = Vec::from_iter(shards.flat_map(|shard| shard.gauges.stopped().clone()));
+        (all.len() <= STOPPED_NAMED_MAX && !self.awaits_suspects()).then_some(all)
     }
 
     /// The metrics of the node.

@@ -232,8 +232,12 @@ impl GroupHost {
         self.cx.state = self.cx.replica.state();
         self.groups.restore(stored, &mut self.cx);
         self.groups.follow(&mut self.cx);
+        let mut has_stopped = false;
         loop {
             self.turn().await?;
+            if has_stopped || !self.groups.suspended.is_empty() || !self.groups.failed.is_empty() {
+                has_stopped = self.publish_stopped();
+            }
             let suspended = self.groups.suspended.len() as u64;
             self.inbox
                 .gauges
@@ -704,6 +708,16 @@ impl GroupHost {
         {
             maintenance::shorten_log(group, cx);
         }
+    }
+
+    /// Returns whether there are any.
+    fn publish_stopped(&self) -> bool {
+        let ids = self.groups.suspended.keys().chain(&self.groups.failed);
+        let ids = ids.take(crate::counters::STOPPED_NAMED_MAX + 1);
+        let mut stopped = self.inbox.gauges.stopped();
+        stopped.clear();
+        stopped.extend(ids.map(|id| Uuid::from_u128(id.0)));
+        !stopped.is_empty()
     }
 
     fn publish_gauges(&self, awake: &[GroupId]) {

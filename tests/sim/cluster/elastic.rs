@@ -1,5 +1,6 @@
 //! Clusters whose nodes come and go, and whose tablets move between nodes.
 
+mod availability;
 mod cancellations;
 mod injected_bugs;
 mod last_copy;

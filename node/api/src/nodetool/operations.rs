@@ -59,7 +59,7 @@ pub(super) fn commands() -> [Command; 8] {
                 Command::new("modules").about("Print the modules that have tasks"),
                 Command::new("list")
                     .about("Print the running tasks of all modules, or all tasks of one")
-                    .arg(Arg::new("module").help("node_ops, tablets, streaming or view_check")),
+                    .arg(Arg::new("module").help("node_ops, tablets, streaming, view_check, repair or restore")),
                 of_task("status", "Print the state, progress and reason of a task"),
                 of_task("tree", "Print a task and its parts on this node"),
                 Command::new("drain")
@@ -346,7 +346,7 @@ async fn tasks(
                     list(node, module.as_str())
                         .await?
                         .into_iter()
-                        .filter(TaskStatus::is_running),
+                        .filter(|task| task.is_running() || is_stopped_restore(module, task)),
                 );
             }
             Ok(task_table(&running))
@@ -399,6 +399,11 @@ async fn tasks(
         "abort" => abort(node, &id).await,
         other => unreachable!("unknown command `tasks {other}`"),
     }
+}
+
+/// It has failed and not ended: its table stays incomplete until somebody resumes it.
+fn is_stopped_restore(module: TaskModule, task: &TaskStatus) -> bool {
+    module == TaskModule::Restore && task.end_time.is_empty()
 }
 
 /// Cancels a task, and says what remains of it.

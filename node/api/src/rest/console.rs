@@ -36,6 +36,7 @@ macro_rules! files {
 
 const FILES: &[(&str, &str)] = files![
     "api.js",
+    "availability.js",
     "charts.js",
     "console.css",
     "dom.js",

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, config, console, docs, gossip, health, hints, injection, maintenance, monitoring,
-    openapi, raft, repair, ring, roles, snapshots, status_page, storage_service, swagger, system,
-    tasks, topology, traces, views,
+    access, availability, config, console, docs, gossip, health, hints, injection, maintenance,
+    monitoring, openapi, raft, repair, ring, roles, snapshots, status_page, storage_service,
+    swagger, system, tasks, topology, traces, views,
 };
 use crate::error::ApiError;
 
@@ -52,6 +52,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         status_page::ENDPOINTS,
         monitoring::ENDPOINTS,
         health::ENDPOINTS,
+        availability::ENDPOINTS,
         docs::ENDPOINTS,
         ENDPOINTS,
         storage_service::ENDPOINTS,

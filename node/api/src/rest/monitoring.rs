@@ -109,6 +109,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .unprotected()
     .with(TABLES),
     Endpoint::get(
+        "/messina/availability",
+        "for each table the tablets that lack a replica, a quorum or every replica, and since when; the worst first",
+        handler!(Local(Report::Availability)),
+    )
+    .unprotected()
+    .with(&[KEYSPACE, TABLE, LIMIT]),
+    Endpoint::get(
         "/messina/requests",
         "latency percentiles of this node by kind of request",
         handler!(Local(Report::Requests)),

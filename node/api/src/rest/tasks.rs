@@ -23,7 +23,7 @@ const WAIT_PERIOD: Duration = Duration::from_millis(250);
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/task_manager/list_modules",
-        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives, `view_check` for its view checks",
+        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives, `view_check` for its view checks, `repair` for its repairs, `restore` for the tables that are being restored",
         Handler::Sync(|_, _| json(TaskModule::ALL.map(TaskModule::as_str))),
     )
     .unprotected(),
@@ -148,6 +148,7 @@ impl TaskStatus {
             TaskModule::Streaming => ("node", "tablet"),
             TaskModule::ViewCheck => ("node", "table"),
             TaskModule::Repair => ("node", "keyspace"),
+            TaskModule::Restore => ("cluster", "table"),
         };
         let (state, error) = match task.state {
             TaskState::Running => ("running", String::new()),

@@ -34,6 +34,62 @@ groups:
           summary: "{{ $labels.instance }} sees no Raft leader"
           description: "Schema and roles cannot change. Check the network between the voters."
 
+      - alert: MessinaTableUnavailable
+        expr: max by (job, keyspace, table) (messina_table_tablets_lacking{lacks=~"every_replica|quorum"}) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} tablets of {{ $labels.keyspace }}.{{ $labels.table }} have no quorum"
+          description: "Their QUORUM requests fail. `messina nodetool health` gives the cause."
+
+      - alert: MessinaLocalQuorumLost
+        expr: max by (job) (messina_tablets_without_local_quorum) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} tablets have no quorum in one of their data centers"
+          description: "LOCAL_QUORUM fails there. `messina nodetool availability` names the tables."
+
+      - alert: MessinaTabletsReadOnly
+        expr: max by (job) (messina_tablets_without_write_quorum - messina_tablets_without_quorum) > 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} tablets take no writes at QUORUM"
+          description: "Too many of their replicas reject writes. The usual cause is a full disk."
+
+      - alert: MessinaUnderReplicated
+        expr: max by (job) (messina_tablets_under_replicated) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} tablets lack a replica"
+          description: "A node is down or being rebuilt. Stop no other without `messina nodetool ok-to-stop`."
+
+      - alert: MessinaReplicationFactorUnreachable
+        expr: max by (job) (messina_replication_factors_unreachable) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A replication factor exceeds the nodes"
+          description: "/health names the keyspace. Add nodes, or lower the factor."
+
+      - alert: MessinaRestoreStopped
+        expr: min by (job) (messina_restores_stopped) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The restore of {{ $value }} tables has stopped unfinished"
+          description: "Reads may miss rows. Repeat the `messina restore` command."
+
+      - alert: MessinaDegraded
+        expr: max by (job) (messina_health_problems) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A node has reported problems for an hour"
+          description: "The console and /health list them."
+
       - alert: MessinaStrongTabletsUnavailable
         expr: messina_strong_tablets_unavailable > 0 or messina_strong_groups_leaderless > 0
         for: 30s
@@ -180,13 +236,14 @@ groups:
 
       - alert: MessinaDiskAlmostFull
         expr: >-
-          messina_disk_free_bytes < 2 ^ 30
+          messina_disk_almost_full == 1
+          or messina_disk_free_bytes < 2 ^ 30
           or messina_disk_free_bytes / (messina_disk_free_bytes + messina_engine_disk_bytes) < 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "The data disk of {{ $labels.instance }} is almost full"
-          description: "Less than 1 GiB or 10% is free. Free space or add a node."
+          description: "Writes will soon be rejected, or less than 1 GiB or 10% is free. Free space or add a node."
 
       - alert: MessinaWritesRejected
         expr: sum without (shard) (rate(messina_writes_rejected_total[5m])) > 0

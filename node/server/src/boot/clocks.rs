@@ -69,7 +69,7 @@ impl Liveness {
 
     async fn read_clock(&self, host: HostId) -> Option<PeerClock> {
         let phase = Some(*self.phase.load()).filter(|phase| *phase != Phase::Stopping)?;
-        let heartbeat = self.heartbeat(&self.published.load(), phase);
+        let heartbeat = self.heartbeat(&self.published.load(), phase, false);
         let (peer, sent) = (self.address_book.peer(host)?, self.clock.monotonic());
         let call = self
             .peers

@@ -11,11 +11,12 @@ use node_cluster::{ClusterNode, ClusterState};
 use node_coordinator::PeerSchemas;
 use node_env::{NodeClock, Published};
 use node_group0::Reports;
-use node_liveness::{ClientView, HEARTBEAT_INTERVAL, HeartbeatMonitor};
+use node_liveness::{ClientView, HEARTBEAT_INTERVAL, HeartbeatMonitor, Impairment, StoppedGroups};
 pub use node_liveness::{Heartbeat, Phase};
 use node_query::Events;
 use node_rpc::{Endpoint, Peers, body, verb};
-use node_storage::Storage;
+use node_storage::{DiskState, Storage};
+use node_strong::StrongHandle;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
@@ -61,6 +62,7 @@ pub(super) struct Liveness {
     pub(super) clock: Arc<NodeClock>,
     pub(super) published: Arc<Published<ClusterState>>,
     pub(super) storage: Storage,
+    pub(super) strong: StrongHandle,
     pub(super) group0_reports: Reports,
     pub(super) phase: Published<Phase>,
     /// The nodes that are stopping, or whose heartbeats have timed out.
@@ -109,15 +111,25 @@ impl Liveness {
 
     fn broadcast(&self, phase: Phase) {
         let state = self.published.load();
-        let mut bytes = None;
-        for peer in others(&state).filter_map(|(host, _)| self.address_book.peer(host)) {
-            let bytes = bytes.get_or_insert_with(|| self.heartbeat(&state, phase));
+        let (down, mut for_up, mut for_down) = (self.down.load(), None, None);
+        for (host, _) in others(&state) {
+            let Some(peer) = self.address_book.peer(host) else {
+                continue;
+            };
+            let is_down = down.contains(&host);
+            let bytes = if is_down { &mut for_down } else { &mut for_up };
+            let bytes = bytes.get_or_insert_with(|| self.heartbeat(&state, phase, is_down));
             self.peers.notify(peer, &verb::HEARTBEAT, bytes);
         }
     }
 
     /// The body of a heartbeat.
-    pub(super) fn heartbeat(&self, state: &ClusterState, phase: Phase) -> Vec<u8> {
+    pub(super) fn heartbeat(
+        &self,
+        state: &ClusterState,
+        phase: Phase,
+        misses_receiver: bool,
+    ) -> Vec<u8> {
         body::to_bytes(&Heartbeat {
             serves_clients: phase == Phase::Serving,
             is_stopping: phase == Phase::Stopping,
@@ -126,6 +138,8 @@ impl Liveness {
             is_disk_full: self.storage.disk().is_full(),
             schema_version: Some(state.schema.version().as_u64_pair()),
             clean_version: self.clean_version(state),
+            impairment: impairment(&self.storage, &self.strong),
+            misses_receiver,
         })
     }
 
@@ -188,6 +202,16 @@ impl Liveness {
             let _ = shard.try_send(Arc::clone(events));
         }
     }
+}
+
+/// What this node cannot do for its replicas, if anything.
+pub(crate) fn impairment(storage: &Storage, strong: &StrongHandle) -> Option<Impairment> {
+    let impairment = Impairment {
+        rejects_writes: storage.disk().state() >= DiskState::Full
+            || !matches!(storage.engine().health(), backend::Health::Ok),
+        stopped_groups: StoppedGroups::new(strong.stopped_groups()),
+    };
+    (impairment != Impairment::default()).then_some(impairment)
 }
 
 pub(super) fn others(state: &ClusterState) -> impl Iterator<Item = (HostId, &ClusterNode)> {

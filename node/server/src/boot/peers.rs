@@ -283,7 +283,7 @@ impl ControlRpc {
     pub(super) fn liveness(
         &self,
         env: &Env,
-        storage: Storage,
+        (storage, strong): (Storage, node_strong::StrongHandle),
         events: Vec<mpsc::Sender<Events>>,
     ) -> Liveness {
         Liveness {
@@ -295,6 +295,7 @@ impl ControlRpc {
             clock: Arc::clone(&env.clock),
             published: Arc::clone(&self.address_book.published),
             storage,
+            strong,
             group0_reports: Default::default(),
             phase: Published::new(Phase::Starting),
             down: Published::new(BTreeSet::new()),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_env::{Metric, metrics};
 
+use super::words;
 use crate::boot::NodeShared;
 
 /// A write of the Raft log that takes longer counts as stalled.
@@ -37,6 +38,8 @@ pub(super) struct Member {
     pub(super) presence: Presence,
     pub(super) is_in_local_data_center: bool,
     pub(super) is_excluded: bool,
+    /// Since its last heartbeat, or else since this node started.
+    silence: Duration,
 }
 
 /// The cluster at one moment.
@@ -56,6 +59,7 @@ pub struct ClusterHealth {
 impl ClusterHealth {
     pub(super) fn of(node: &NodeShared, is_election_overdue: bool) -> Self {
         let (state, down, reports) = (node.published.load(), node.down.load(), node.reports.load());
+        let (now, heard) = (node.env.clock.monotonic(), node.recovery.last_heard.load());
         let members = state.topology.present().map(|(host, member)| {
             let presence = if down.contains(&host) {
                 Presence::Down
@@ -72,10 +76,10 @@ impl ClusterHealth {
                 presence,
                 is_in_local_data_center: member.data_center == state.local.data_center,
                 is_excluded: member.is_excluded,
+                silence: now.saturating_sub(heard.get(&host).copied().unwrap_or(node.started)),
             };
             (host, member)
         });
-        let now = node.env.clock.monotonic();
         let writing_since = *node.group0.writing_since().load();
         Self {
             is_stalled: writing_since.is_some_and(|since| now.saturating_sub(since) >= STALL),
@@ -185,17 +189,16 @@ impl ClusterHealth {
         }
         let with_remedy = |(fault, text): (Fault, String)| match fault {
             Fault::NodeDown(host) => {
-                let is_excluded = self
-                    .members
-                    .get(&host)
-                    .is_some_and(|member| member.is_excluded);
+                let member = self.members.get(&host);
+                let is_excluded = member.is_some_and(|member| member.is_excluded);
+                let silence = words::duration(member.map_or(Duration::ZERO, |one| one.silence));
                 let first = if is_excluded {
                     "it can never come back, so"
                 } else {
                     "restart it; if it is lost,"
                 };
                 format!(
-                    "{text}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
+                    "{text}, and has been silent for {silence}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
                 )
             }
             Fault::NoQuorum | Fault::NoLeader | Fault::Stalled => text,
@@ -249,6 +252,7 @@ pub(super) mod tests {
                 },
                 is_in_local_data_center: !word.contains('r'),
                 is_excluded: false,
+                silence: Duration::ZERO,
             };
             (*host, member)
         });

@@ -21,6 +21,7 @@ use super::hot_keys::HotKeys;
 use super::moves::MoveProgress;
 use super::{clients, cluster, findings, large_data, requests, statements, tables, tablets, tasks};
 use crate::boot::{NodeShared, PROGRAM};
+use crate::health::{HealthMonitor, StopCheck};
 use crate::monitor_queue::MonitorJob;
 
 /// Requests of each queue that run at a time.
@@ -33,6 +34,7 @@ const SAMPLES_PER_CLEANUP: usize = 12;
 pub(crate) struct MonitorInit {
     pub(crate) node: NodeShared,
     pub(crate) admin: Arc<dyn AdminApi>,
+    pub(crate) health: HealthMonitor,
     pub(crate) moves: MoveProgress,
     pub(crate) queues: [mpsc::Receiver<MonitorJob>; 2],
 }
@@ -42,6 +44,8 @@ impl MonitorInit {
     pub(crate) async fn run(self) {
         let monitor = &Monitor {
             peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
+            stop_check: StopCheck::new(self.node.clone()),
+            health: self.health,
             node: self.node,
             admin: self.admin,
             moves: self.moves,
@@ -59,6 +63,8 @@ impl MonitorInit {
 struct Monitor {
     node: NodeShared,
     admin: Arc<dyn AdminApi>,
+    health: HealthMonitor,
+    stop_check: StopCheck,
     peers: Peers,
     moves: MoveProgress,
     history: RefCell<History>,
@@ -124,6 +130,10 @@ impl Monitor {
         Ok(match request {
             MonitorRequest::Local(report) => self.report(report, &selection).await.to_string(),
             MonitorRequest::Cluster(report) => cluster::to_json(node, &gather(report).await?),
+            MonitorRequest::OkToStop(request) => {
+                let ask = async |host| self.stop_check.ask(&self.peers, host).await;
+                cluster::encode(&self.stop_check.run(&request, ask).await?)
+            }
             MonitorRequest::Tablets => {
                 let nodes = gather(Report::Moves).await?;
                 cluster::encode(&tablets::map(&node.published.load(), &selection, &nodes))
@@ -140,6 +150,8 @@ impl Monitor {
         let (node, state) = (&self.node, self.node.published.load());
         match report {
             Report::Overview => self.overview().await,
+            Report::Availability => json!(self.health.data().report(selection)),
+            Report::Standing => json!(self.stop_check.standing()),
             Report::History => self.history.borrow().report(selection.since),
             Report::Requests => requests::report(node),
             Report::Tables => json!(tables::report(node, selection).await),
@@ -182,6 +194,7 @@ impl Monitor {
             "uptime_seconds": self.admin.uptime().as_secs(),
             "shards": self.node.requests.len(),
             "problems": status.problems,
+            "data_problems": self.health.data().data_problems(),
             "findings": findings::all(&self.node, &self.hot_keys, &self.moves),
             "disk_bytes": self.admin.disk_bytes(),
             "disk_free_bytes": gauge("messina_disk_free_bytes"),

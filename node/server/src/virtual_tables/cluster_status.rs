@@ -4,14 +4,15 @@ use cql_types::length_u32;
 use node_api::Membership;
 use node_cluster::NodeAddresses;
 use system_tables::system;
+use system_tables::types::NodeState;
 
 use super::view::{NodeView, Rows, RowsResult};
-use crate::lifecycle::membership;
+use crate::lifecycle::{listed_nodes, membership};
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let (state, down) = (&view.state, view.node.down.load());
     let count = state.topology.present().count();
-    for (host, node) in state.topology.present() {
+    for (host, node) in listed_nodes(&state.topology) {
         let is_own = host == state.local.host_id;
         let peer = match node.addresses {
             Some(NodeAddresses { internal, .. }) => internal,
@@ -32,7 +33,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             rack: node.rack.clone(),
             status: node.state.to_string().to_uppercase(),
             tokens: length_u32(node.tokens.len()).cast_signed(),
-            up: !down.contains(&host),
+            up: !down.contains(&host) && node.state != NodeState::Left,
         };
         rows.add(system::cluster_status::insert(&key, &row, view.now))?;
     }

@@ -22,6 +22,7 @@ mod churn;
 mod counter;
 mod ddl;
 mod faults;
+mod health;
 mod hints;
 mod index;
 mod list;
@@ -55,13 +56,13 @@ use world::Counts;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 15] = [
+const WORKLOADS: [&str; 16] = [
     "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
-    "cas-list", "counter", "index", "view", "repair",
+    "cas-list", "counter", "index", "view", "repair", "health",
 ];
 
 /// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
-const CHURN_WORKLOADS: [&str; 12] = [
+const CHURN_WORKLOADS: [&str; 13] = [
     "churn-register",
     "churn-list",
     "churn-batch",
@@ -74,6 +75,7 @@ const CHURN_WORKLOADS: [&str; 12] = [
     "churn-index",
     "churn-view",
     "churn-repair",
+    "churn-health",
 ];
 
 const CHURN: &str = "churn";
@@ -101,7 +103,7 @@ const RECOVERY_WORKLOADS: [&str; 16] = [
 const RECOVERY: &str = "recovery";
 
 /// Workloads on a strongly consistent table. [`STRONG`] stands for all of them.
-const STRONG_WORKLOADS: [&str; 10] = [
+const STRONG_WORKLOADS: [&str; 11] = [
     "strong-cas",
     "strong-cas-list",
     "strong-counter",
@@ -112,6 +114,7 @@ const STRONG_WORKLOADS: [&str; 10] = [
     "churn-strong-counter",
     "churn-strong-batch",
     "churn-strong-truncate",
+    "strong-health",
 ];
 
 const STRONG: &str = "strong";
@@ -272,6 +275,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         "survivors" => run_scenario::<survivors::Survivors>(config),
         "purge" => run_scenario::<purge::Purges>(config),
         "repair" => run_scenario::<repair::Repairs>(config),
+        "health" => run_scenario::<health::Health>(config),
         "ddl" => run_scenario::<ddl::Ddl>(config),
         "register" => run_scenario::<register::Registers>(config),
         "list" => run_scenario::<list::Lists>(config),
@@ -491,6 +495,16 @@ mod tests {
             responses.sum::<u64>() > 100 * SEEDS,
             "too few statements succeeded"
         );
+    }
+
+    #[test]
+    fn health_tells_the_truth() {
+        let mut counts = Counts::new();
+        for seed in 0..6 {
+            let more = run("health", &config_of("health", seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        assert!(counts[health::CHECKS] > 10, "{counts:?}");
     }
 
     #[test]

@@ -1,0 +1,201 @@
+//! Which nodes do not serve their replicas, and why.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cql_types::HostId;
+use node_cluster::{ClusterState, Tablet};
+use node_liveness::{Impairment, StoppedGroups};
+
+use crate::boot::{NodeShared, impairment};
+
+/// Nodes that a sentence names for one cause.
+const NAMED_MAX: usize = 5;
+
+/// Why a node's replicas do not count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Outage {
+    Excluded,
+    Down,
+    Starting,
+    /// This node has just started, and has had no heartbeat of it.
+    Unheard,
+    /// Its heartbeats arrive, and say that those of this node do not.
+    Unreached,
+    /// It still serves reads.
+    RejectsWrites,
+    /// It serves its other replicas.
+    StoppedGroups,
+    /// This and the following are known only after all nodes were asked.
+    Silent,
+    DownForOthers,
+    AwaitsHints,
+    Reserved,
+}
+
+impl Outage {
+    /// What is said of one node, and of several, and the remedy.
+    const fn words(self) -> [&'static str; 3] {
+        match self {
+            Self::Excluded => [
+                "is gone, and its replicas are not rebuilt yet",
+                "are gone, and their replicas are not rebuilt yet",
+                "follow the rebuild with `messina nodetool tasks`, and if none runs, remove or replace the nodes that are gone",
+            ],
+            Self::Down => [
+                "is down",
+                "are down",
+                "start the nodes that are down, or replace them",
+            ],
+            Self::Starting => [
+                "is starting",
+                "are starting",
+                "wait until `messina nodetool ready` succeeds there",
+            ],
+            Self::Unheard => [
+                "has sent no heartbeat yet",
+                "have sent no heartbeat yet",
+                "wait for the next heartbeats",
+            ],
+            Self::Unreached => [
+                "does not hear this node",
+                "do not hear this node",
+                "check the network, and firewalls on the internode port",
+            ],
+            Self::RejectsWrites => [
+                "rejects writes",
+                "reject writes",
+                "see `messina nodetool health` there, and free disk space",
+            ],
+            Self::StoppedGroups => [
+                "has suspended or failed replicas",
+                "have suspended or failed replicas",
+                "see `messina nodetool health` there",
+            ],
+            Self::Silent => [
+                "does not respond",
+                "do not respond",
+                "check that those nodes run",
+            ],
+            Self::DownForOthers => [
+                "is down for some nodes",
+                "are down for some nodes",
+                "check the network if that lasts",
+            ],
+            Self::AwaitsHints => [
+                "has yet to receive hints",
+                "have yet to receive hints",
+                "wait for the hints, which `messina_hint_queues` counts on their senders",
+            ],
+            Self::Reserved => [
+                "is about to be stopped by another operator",
+                "are about to be stopped by other operators",
+                "wait for that restart, or for the reservation to expire",
+            ],
+        }
+    }
+}
+
+/// The nodes that serve less than all of their replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Outages {
+    nodes: BTreeMap<HostId, Outage>,
+    groups: BTreeMap<HostId, StoppedGroups>,
+}
+
+impl Outages {
+    /// From the heartbeats. This node serves, or it could not be asked.
+    pub(super) fn of(node: &NodeShared, state: &ClusterState) -> Self {
+        let (down, reports, mut all) = (node.down.load(), node.reports.load(), Self::default());
+        let own = impairment(&node.storage, &node.strong);
+        for (host, member) in &state.topology.nodes {
+            let report = reports.get(host);
+            let serving = match report {
+                _ if member.is_excluded => Err(Outage::Excluded),
+                _ if *host == state.local.host_id => Ok(own.as_ref()),
+                _ if down.contains(host) => Err(Outage::Down),
+                None => Err(Outage::Unheard),
+                Some(report) if !report.serves_clients => Err(Outage::Starting),
+                Some(report) if report.misses_receiver => Err(Outage::Unreached),
+                Some(report) => Ok(report.impairment.as_ref()),
+            };
+            match serving {
+                Ok(None) => {}
+                Ok(Some(impairment)) => all.impair(*host, impairment),
+                Err(outage) => all.add(*host, outage),
+            }
+        }
+        all
+    }
+
+    fn impair(&mut self, host: HostId, impairment: &Impairment) {
+        if impairment.rejects_writes {
+            self.add(host, Outage::RejectsWrites);
+        }
+        if impairment.stopped_groups != StoppedGroups::default() {
+            self.groups.insert(host, impairment.stopped_groups.clone());
+        }
+    }
+
+    /// The first cause counts, unless the node still serves something in spite of it.
+    pub(super) fn add(&mut self, host: HostId, outage: Outage) {
+        let known = self.nodes.entry(host).or_insert(outage);
+        if matches!(known, Outage::RejectsWrites | Outage::AwaitsHints)
+            && outage != Outage::AwaitsHints
+        {
+            *known = outage;
+        }
+    }
+
+    pub(super) fn get(&self, host: HostId) -> Option<Outage> {
+        self.nodes.get(&host).copied()
+    }
+
+    fn runs_group(&self, host: HostId, tablet: &Tablet) -> bool {
+        let group = tablet.raft_group.as_ref();
+        group.is_none_or(|group| {
+            let stopped = self.groups.get(&host);
+            stopped.is_none_or(|stopped| !stopped.includes(group.id))
+        })
+    }
+
+    pub(super) fn serves_reads(&self, host: HostId, tablet: &Tablet) -> bool {
+        matches!(self.get(host), None | Some(Outage::RejectsWrites))
+            && self.runs_group(host, tablet)
+    }
+
+    pub(super) fn serves_writes(&self, host: HostId, tablet: &Tablet) -> bool {
+        self.get(host).is_none() && self.runs_group(host, tablet)
+    }
+
+    /// The nodes of a tablet that do not serve it in full.
+    pub(super) fn of_tablet<'o>(&'o self, tablet: &'o Tablet) -> impl Iterator<Item = HostId> {
+        let hosts = tablet.all_replicas().map(|replica| replica.host);
+        hosts.filter(|host| !self.serves_writes(*host, tablet))
+    }
+
+    /// What is wrong with these nodes, and what to do; `None` if there are none.
+    pub(super) fn explain(
+        &self,
+        state: &ClusterState,
+        hosts: &BTreeSet<HostId>,
+    ) -> Option<(String, String)> {
+        let mut by_outage = BTreeMap::<_, Vec<_>>::new();
+        for host in hosts {
+            let outage = self.get(*host).unwrap_or(Outage::StoppedGroups);
+            by_outage.entry(outage).or_default().push(*host);
+        }
+        let explain = |(outage, hosts): (Outage, Vec<HostId>)| {
+            let [one, several, remedy] = outage.words();
+            let named = hosts.iter().copied().take(NAMED_MAX);
+            let names = state.topology.format_addresses(named).unwrap_or_default();
+            let cause = match hosts.len() {
+                1 => format!("{names} {one}"),
+                ..=NAMED_MAX => format!("{names} {several}"),
+                count => format!("{names} and {} more {several}", count - NAMED_MAX),
+            };
+            (cause, remedy)
+        };
+        let (causes, remedies): (Vec<_>, Vec<_>) = by_outage.into_iter().map(explain).unzip();
+        (!causes.is_empty()).then(|| (causes.join("; "), remedies.join("; ")))
+    }
+}

@@ -1,0 +1,117 @@
+//! What the tablets of each user table lack, and since when. Pure.
+//!
+//! # Cost
+//! A table's tablets are looked at only when they, its replication or the outages have changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::{Replication, Table};
+use cql_types::{HostId, TableId};
+use node_api::Lack;
+use node_cluster::{ClusterState, ReplicationChange, TabletMap};
+use node_coordinator::Levels;
+
+use super::outages::Outages;
+
+/// A lack, and the data center of [`Lack::LocalQuorum`].
+pub(super) type Need = (Lack, Option<Arc<str>>);
+
+/// The tablets of a table that lack the same.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Gap {
+    pub(super) tablets: u64,
+    /// On the monotonic clock.
+    pub(super) since: Duration,
+    /// Their nodes that do not serve them.
+    pub(super) hosts: BTreeSet<HostId>,
+}
+
+/// One table, with what its gaps follow from.
+pub(super) struct TableGaps {
+    pub(super) table: Arc<Table>,
+    map: TabletMap,
+    replication: (Replication, Option<ReplicationChange>),
+    pub(super) gaps: BTreeMap<Need, Gap>,
+}
+
+impl TableGaps {
+    pub(super) fn tablets(&self) -> u64 {
+        self.map.tablets().len() as u64
+    }
+
+    pub(super) fn lacking(&self, lack: Lack) -> u64 {
+        self.gaps.get(&(lack, None)).map_or(0, |gap| gap.tablets)
+    }
+
+    fn is_current(&self, map: &TabletMap, levels: &Levels<'_>) -> bool {
+        let (replication, change) = &self.replication;
+        self.map.is(map) && replication == levels.replication && change.as_ref() == levels.change
+    }
+}
+
+/// All user tables.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub(super) outages: Outages,
+    pub(super) tables: BTreeMap<TableId, Arc<TableGaps>>,
+}
+
+impl Survey {
+    /// The survey that follows this one.
+    pub(super) fn next(&self, state: &ClusterState, outages: Outages, now: Duration) -> Self {
+        let has_same_outages = outages == self.outages;
+        let tables = state.user_tablets().filter_map(|(id, map)| {
+            let table = state.schema.table_by_id(id)?;
+            let (levels, old) = (Levels::of(state, &table.keyspace)?, self.tables.get(&id));
+            if let Some(old) = old.filter(|old| has_same_outages && old.is_current(map, &levels)) {
+                return Some((id, Arc::clone(old)));
+            }
+            let mut gaps = gaps(map, &levels, &outages);
+            for (need, gap) in &mut gaps {
+                let before = old.and_then(|old| old.gaps.get(need));
+                gap.since = before.map_or(now, |before| before.since);
+            }
+            let new = TableGaps {
+                table: Arc::clone(table),
+                map: map.clone(),
+                replication: (levels.replication.clone(), levels.change.cloned()),
+                gaps,
+            };
+            Some((id, Arc::new(new)))
+        });
+        Self {
+            tables: tables.collect(),
+            outages,
+        }
+    }
+}
+
+fn gaps(map: &TabletMap, levels: &Levels<'_>, outages: &Outages) -> BTreeMap<Need, Gap> {
+    let mut gaps = BTreeMap::<Need, Gap>::new();
+    for tablet in map.tablets() {
+        let writes = levels.shortfall(tablet, |host| outages.serves_writes(host, tablet));
+        if !writes.lacks_replica {
+            continue;
+        }
+        let reads = levels.shortfall(tablet, |host| outages.serves_reads(host, tablet));
+        let lacks = [
+            (Lack::EveryReplica, reads.lacks_every_replica),
+            (Lack::Quorum, reads.lacks_quorum),
+            (Lack::WriteQuorum, writes.lacks_quorum),
+            (Lack::Replica, true),
+        ];
+        let lacks = lacks.into_iter().filter(|(_, applies)| *applies);
+        let local = writes.data_centers.into_iter();
+        let needs = lacks
+            .map(|(lack, _)| (lack, None))
+            .chain(local.map(|name| (Lack::LocalQuorum, Some(name))));
+        for need in needs {
+            let gap = gaps.entry(need).or_default();
+            gap.tablets += 1;
+            gap.hosts.extend(outages.of_tablet(tablet));
+        }
+    }
+    gaps
+}
