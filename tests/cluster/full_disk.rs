@@ -371,6 +371,20 @@ async fn commands_report_a_flush_that_cannot_succeed() {
 }
 
 #[tokio::test]
+async fn a_node_knows_of_the_full_disk_of_its_peer() {
+    let Some(disk) = SmallDisk::mount(32) else {
+        return;
+    };
+    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    create(&nodes[0], "k", 2, "", &["t"]).await;
+    fill_until_full(&disk, &nodes[1]).await;
+    until_health_says(&nodes[0], "read-only at QUORUM: 2 of 2 tablets of k.t").await;
+    assert!(!health(&nodes[0]).await.contains("unavailable"));
+    disk.free();
+    until_health_says(&nodes[0], r#""ok""#).await;
+}
+
+#[tokio::test]
 async fn a_full_commit_log_disk_leaves_room_for_the_schema() {
     let Some(disk) = SmallDisk::mount(24) else {
         return;

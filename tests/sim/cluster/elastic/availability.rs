@@ -232,25 +232,6 @@ fn a_node_that_is_cut_off_lets_no_other_stop() {
 }
 
 #[test]
-fn a_node_knows_of_the_full_disks_of_its_peers() {
-    run(1, async {
-        let cluster = serving(3, 3).await;
-        for number in [2, 3] {
-            let files = &cluster.node(number).machine.sim.files;
-            files.set_quota(Some(files.used()));
-        }
-        let first = cluster.node(1);
-        until("writes lack a quorum", || {
-            problems(first).contains("read-only at QUORUM")
-        })
-        .await;
-        assert_eq!(monitor(first).data().lacking(Lack::Quorum), 0);
-        first.insert(Quorum, "k.t", 1).await.unwrap_err();
-        first.run(Quorum, SCAN).await;
-    });
-}
-
-#[test]
 fn a_suspended_replica_is_no_part_of_a_majority() {
     run(1, async {
         let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 2).await;
