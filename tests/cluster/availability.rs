@@ -129,6 +129,7 @@ async fn a_high_factor_a_restore_and_medusa_are_problems() {
         "DROP KEYSPACE k",
         &keyspace("one", 1),
         "CREATE TABLE one.t (p int PRIMARY KEY)",
+        "CREATE TABLE one.kept (p int PRIMARY KEY)",
         "INSERT INTO one.t (p) VALUES (1)",
         "DROP TABLE one.t",
     ] {

@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use node_api::Task;
 use node_env::offload;
+use node_liveness::Phase;
 use parking_lot::Mutex;
 
-use crate::boot::{NodeShared, Phase};
+use crate::boot::NodeShared;
 use alarms::{Alarms, Event};
 use availability::Assessment;
 use outages::Outages;

@@ -127,13 +127,7 @@ pub(crate) async fn node_status(
         && !is_transport_disabled;
     let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(disk.map(|(warning, _)| warning));
-    problems.extend(cluster.problems());
-    problems.extend(crate::data_at_risk::second_cluster(node, &state));
-    problems.extend(replacement_notice(&state));
-    problems.extend(data.problems());
-    let unavailable = data.strong_without_quorum();
-    problems.extend(crate::strong::problems(node, &state, unavailable));
-    problems.extend(crate::maintenance::notices(node));
+    problems.extend(notices(node, &state, cluster, data));
     let clocks = clock_metrics(node, &mut problems);
     let parts = [
         node_metrics(node, uptime, free),
@@ -145,7 +139,7 @@ pub(crate) async fn node_status(
         state_metrics(&state),
         topology_metrics(&state, tablets.values().sum(), stalled_moves),
         node.streams.metrics(),
-        crate::strong::metrics(node, unavailable),
+        crate::strong::metrics(node, data.strong_without_quorum()),
         node.repairs.counters.counts(),
         node.view_checks.metrics(),
         local.metrics.clone(),
@@ -166,6 +160,26 @@ pub(crate) async fn node_status(
         shards,
         levels: levels(node, &state),
     }
+}
+
+/// The problems of the cluster and its data, and what an operator has to look after.
+fn notices(
+    node: &NodeShared,
+    state: &ClusterState,
+    cluster: &ClusterHealth,
+    data: &DataHealth,
+) -> Vec<String> {
+    let mut problems = cluster.problems();
+    problems.extend(crate::data_at_risk::second_cluster(node, state));
+    problems.extend(replacement_notice(state));
+    problems.extend(data.problems());
+    problems.extend(crate::strong::problems(
+        node,
+        state,
+        data.strong_without_quorum(),
+    ));
+    problems.extend(crate::maintenance::notices(node));
+    problems
 }
 
 fn node_metrics(node: &NodeShared, uptime: Duration, free: Option<u64>) -> Vec<Metric> {

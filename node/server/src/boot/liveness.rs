@@ -11,17 +11,18 @@ use node_cluster::{ClusterNode, ClusterState};
 use node_coordinator::PeerSchemas;
 use node_env::{NodeClock, Published};
 use node_group0::Reports;
-use node_liveness::{ClientView, HEARTBEAT_INTERVAL, HeartbeatMonitor, Impairment, StoppedGroups};
+use node_liveness::{ClientView, HEARTBEAT_INTERVAL, HeartbeatMonitor};
 pub use node_liveness::{Heartbeat, Phase};
 use node_query::Events;
 use node_rpc::{Endpoint, Peers, body, verb};
-use node_storage::{DiskState, Storage};
+use node_storage::Storage;
 use node_strong::StrongHandle;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
 use super::clock_readings::{ClockSkews, Hellos};
 use super::discovery::AddressBook;
+use super::impairment::impairment;
 use crate::operations::ranges_to_clean;
 
 /// The heartbeats that this node has received.
@@ -202,16 +203,6 @@ impl Liveness {
             let _ = shard.try_send(Arc::clone(events));
         }
     }
-}
-
-/// What this node cannot do for its replicas, if anything.
-pub(crate) fn impairment(storage: &Storage, strong: &StrongHandle) -> Option<Impairment> {
-    let impairment = Impairment {
-        rejects_writes: storage.disk().state() >= DiskState::Full
-            || !matches!(storage.engine().health(), backend::Health::Ok),
-        stopped_groups: StoppedGroups::new(strong.stopped_groups()),
-    };
-    (impairment != Impairment::default()).then_some(impairment)
 }
 
 pub(super) fn others(state: &ClusterState) -> impl Iterator<Item = (HostId, &ClusterNode)> {

@@ -44,7 +44,7 @@ impl Outage {
             Self::Down => [
                 "is down",
                 "are down",
-                "start the nodes that are down, or replace them",
+                "start the nodes that are down; replace only those that are lost for good",
             ],
             Self::Starting => [
                 "is starting",

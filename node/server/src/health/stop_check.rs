@@ -14,6 +14,7 @@ use node_api::reports::{Report, Selection};
 use node_api::{AdminError, Membership, StopRequest, StopVerdict};
 use node_cluster::ClusterState;
 use node_env::Deadline;
+use node_liveness::Phase;
 use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -21,7 +22,7 @@ use serde_json::json;
 
 use super::outages::{Outage, Outages};
 use super::stop::Stop;
-use crate::boot::{NodeShared, Phase};
+use crate::boot::NodeShared;
 use crate::lifecycle::membership;
 use crate::tasks::names;
 
