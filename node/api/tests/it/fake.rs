@@ -286,6 +286,18 @@ impl AdminApi for FakeNode {
         request: MonitorRequest,
         selection: Selection,
     ) -> BoxFuture<'static, Result<String, AdminError>> {
+        if let MonitorRequest::OkToStop(stop) = &request {
+            let reason = "k.t would lack a quorum".to_owned();
+            let verdict = node_api::StopVerdict {
+                ok: stop.allows_low_replication,
+                nodes: vec!["127.0.0.1".to_owned()],
+                reasons: Vec::from_iter((!stop.allows_low_replication).then_some(reason)),
+                is_final: !stop.allows_low_replication,
+                warnings: Vec::new(),
+            };
+            self.operations.lock().unwrap().push(format!("{stop:?}"));
+            return ready(Ok(serde_json::json!(verdict).to_string())).boxed();
+        }
         ready(Ok(
             serde_json::json!([format!("{request:?}"), selection]).to_string()
         ))
