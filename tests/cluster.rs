@@ -15,6 +15,7 @@ mod fragments;
 mod full_disk;
 mod group0_upgrade;
 mod guided_recovery;
+mod history;
 mod joins;
 mod journal;
 mod migration;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::cluster;
 
-async fn get(node: &Node, path: &str) -> Value {
+pub(crate) async fn get(node: &Node, path: &str) -> Value {
     let (status, body) = node.api("GET", path).await.unwrap();
     assert_eq!(status, 200, "{path}: {body}");
     serde_json::from_str(&body).unwrap()
@@ -46,7 +46,7 @@ async fn until_metrics(node: &Node, lines: &[&str]) -> String {
     eventually(async || node.metrics().await.unwrap(), has_all).await
 }
 
-async fn run(node: &Node, statements: impl IntoIterator<Item = impl AsRef<str>>) {
+pub(crate) async fn run(node: &Node, statements: impl IntoIterator<Item = impl AsRef<str>>) {
     let mut client = node.connect().await;
     for statement in statements {
         client.query(statement.as_ref()).await.unwrap();
@@ -290,7 +290,7 @@ async fn nodetool_and_the_latency_tables_show_the_statistics() {
             "tablestats k.t",
             "\t\tSpace used by snapshots (total): 0\n\t\tOff heap memory used (total): NaN\n",
         ),
-        ("tablestats k.t --json", "\"memtable_data_size\": null,"),
+        ("tablestats k.t --json", "\"memtable_cell_count\": null,"),
         ("tablestats -s writes -t 1", "\tTable: k.t\n"),
         ("cfstats -i k.idle", "\t\tLocal write count: 7\n"),
         ("tablestats -s local_write_count -t 1", "\tTable: k.t\n"),

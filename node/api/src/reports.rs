@@ -21,8 +21,14 @@ pub enum Report {
     Availability,
     /// What a check of [`MonitorRequest::OkToStop`] must know of it.
     Standing,
-    /// Throughput, latency and errors of the last hour.
+    /// Throughput, latency and errors of the last hour. A peer that selects a node gets all figures that are kept of it.
     History,
+    /// The samples that it keeps of all nodes or of one, merged by time.
+    Timeline,
+    /// What has happened in the cluster.
+    Events,
+    /// The keyspaces of users, with their replication.
+    Keyspaces,
     /// Latency by kind of request.
     Requests,
     /// A [`TableList`].
@@ -68,6 +74,9 @@ pub struct Selection {
     pub keyspace: Option<String>,
     /// Only this table of it.
     pub table: Option<String>,
+    /// Only this node, by its host id or address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
     /// Only tables with this in `keyspace.table`, in any case.
     pub filter: String,
     /// The order of tables.
@@ -161,16 +170,19 @@ pub struct TableList {
     pub tables: Vec<TableReport>,
 }
 
-/// One table on one node. Sizes are estimates of its flushed data, unknown until first measured; counts are since the node started.
+/// One table on one node. Sizes are estimates, unknown until first measured; counts are since the node started.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct TableReport {
     /// Its keyspace.
     pub keyspace: String,
     /// Its name.
     pub table: String,
-    /// With its attached indexes.
+    /// Its flushed data, with its attached indexes.
     pub disk_bytes: Option<u64>,
-    /// Partitions.
+    /// The memory that its unflushed rows take.
+    #[serde(default)]
+    pub memtable_bytes: Option<u64>,
+    /// Partitions, flushed or not.
     pub partitions: Option<u64>,
     /// The mean size of the first ones, before compression; of a large one only the beginning counts.
     pub partition_bytes: Option<u64>,

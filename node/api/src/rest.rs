@@ -26,6 +26,7 @@ mod injection;
 mod listing;
 mod maintenance;
 mod markdown;
+mod metric_list;
 mod monitoring;
 mod not_found;
 mod openapi;

@@ -101,6 +101,12 @@ impl Config {
         self.sources.get(name).cloned().unwrap_or(Source::Default)
     }
 
+    /// The processors and the memory that the process may use.
+    #[must_use]
+    pub const fn machine(&self) -> Machine {
+        self.machine
+    }
+
     /// Shards.
     #[must_use]
     pub fn shards(&self) -> u32 {

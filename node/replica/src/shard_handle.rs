@@ -10,13 +10,14 @@
 //! Requests wait in a bounded queue; responses never wait, since there are no more of them than slots. So two full queues
 //! cannot wait for each other.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use cql_types::{ShardId, TableId, Token};
+use cql_types::{ShardId, Space, TableId, Token};
 use node_env::Metric;
 use node_env::scheduler::Share;
-use node_storage::{SpaceRange, UnflushedRows};
+use node_storage::{SpaceRange, UnflushedRows, UnflushedSize};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::error::{FetchError, NoResponse};
@@ -60,6 +61,8 @@ pub(crate) enum Control {
     FlushRanges(Arc<[SpaceRange]>, oneshot::Sender<Result<(), FetchError>>),
     /// How the shard's store is doing.
     Stats(oneshot::Sender<ShardStats>),
+    /// What its memtables hold of each space.
+    UnflushedSizes(oneshot::Sender<BTreeMap<Space, UnflushedSize>>),
 }
 
 #[derive(Debug)]
@@ -211,6 +214,14 @@ impl ShardHandle {
     /// Safe.
     pub async fn stats(&self) -> Option<ShardStats> {
         self.control(Control::Stats).await
+    }
+
+    /// What its memtables hold of each space; `None` when it stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn unflushed_sizes(&self) -> Option<BTreeMap<Space, UnflushedSize>> {
+        self.control(Control::UnflushedSizes).await
     }
 
     async fn control<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {

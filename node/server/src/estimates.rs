@@ -107,16 +107,3 @@ pub(crate) fn estimate(samples: &[SpaceSample], tablet: &RangeInclusive<Token>) 
 pub(crate) fn read_budget(tables: usize) -> u64 {
     (READ_MAX / tables.max(1) as u64).max(TABLE_READ_MIN)
 }
-
-/// All tablets of a table that this node holds.
-pub(crate) fn estimate_all(
-    state: &ClusterState,
-    storage: &Storage,
-    table: TableId,
-    bytes_max: u64,
-) -> Result<Estimate, StorageError> {
-    Ok(estimate(
-        &samples(state, storage, table, bytes_max)?,
-        &(Token::MIN..=Token::MAX),
-    ))
-}

@@ -22,7 +22,7 @@ use crate::lifecycle::replacement_notice;
 use crate::operations::pending_requests;
 use process::process_metrics;
 
-pub(crate) use process::resident_bytes;
+pub(crate) use process::{cpu_time, resident_bytes};
 
 /// How long a status waits for the disk to say how much is free.
 const DISK_TIMEOUT: Duration = Duration::from_millis(200);

@@ -1,4 +1,5 @@
-//! Monitoring for the console, `nodetool` and Prometheus. It is kept in memory, and lost at a restart.
+//! Monitoring for the console, `nodetool` and Prometheus. It is kept in memory. A node that restarts gets the
+//! samples and events back from its peers, and loses the rest.
 //!
 //! ```text
 //!  REST ─► queue ─► service ─┬─► reports of this node ◄─ shards' statistics, storage, and a sample every 5 s
@@ -7,13 +8,19 @@
 
 mod clients;
 mod cluster;
+mod event_sources;
+mod events;
 mod findings;
 mod history;
 mod hot_keys;
+mod keyspaces;
 mod large_data;
 mod moves;
+mod peer_history;
 pub(crate) mod repairs;
 pub(crate) mod requests;
+mod sample;
+mod sampler;
 mod service;
 mod statements;
 pub(crate) mod tables;

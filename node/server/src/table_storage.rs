@@ -1,17 +1,19 @@
-//! What the engine holds and has cached of each table, measured when an operator asks.
+//! What the engine and the memtables hold of each table, and what is cached of it, measured when an operator asks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use backend::CacheLookups;
-use cql_types::{Space, TableId};
+use cql_types::{Space, TableId, Token};
+use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, offload};
-use node_storage::Storage;
+use node_replica::ShardHandle;
+use node_storage::{FirstTokens, Storage, UnflushedSize};
 use parking_lot::Mutex;
 
-use crate::estimates::{estimate_all, read_budget};
+use crate::estimates::{estimate, read_budget, samples};
 
 /// A measurement that takes longer is followed by a pause of so many times the excess.
 const QUICK: Duration = Duration::from_millis(100);
@@ -21,15 +23,17 @@ const PAUSE_FACTOR: u32 = 20;
 const TABLE_READ_MAX: u64 = 1 << 20;
 
 /// The flushed data of one table on this node, estimated.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct TableSize {
     pub(crate) disk_bytes: u64,
     pub(crate) partitions: u64,
     /// The mean, before compression.
     pub(crate) partition_bytes: u64,
+    pub(crate) first_tokens: FirstTokens,
 }
 
 pub(crate) type TableSizes = Arc<BTreeMap<TableId, TableSize>>;
+pub(crate) type UnflushedSizes = Arc<BTreeMap<TableId, UnflushedSize>>;
 
 #[derive(Default)]
 struct Measured {
@@ -43,6 +47,7 @@ pub(crate) struct TableStorage {
     /// Held during a measurement.
     measured: Arc<tokio::sync::Mutex<Measured>>,
     sizes: Mutex<TableSizes>,
+    unflushed: Mutex<UnflushedSizes>,
     cache_lookups: Mutex<BTreeMap<TableId, CacheLookups>>,
 }
 
@@ -83,6 +88,31 @@ impl TableStorage {
         Arc::clone(&self.sizes.lock())
     }
 
+    /// What the memtables hold of user tables. If a shard takes longer than `timeout`, the last sizes are returned.
+    pub(crate) async fn unflushed(
+        &self,
+        shards: &[ShardHandle],
+        state: &ClusterState,
+        timeout: Duration,
+    ) -> UnflushedSizes {
+        let asking = join_all(shards.iter().map(ShardHandle::unflushed_sizes));
+        if let Ok(shards) = Deadline::after(timeout).run(asking).await {
+            let owners = BTreeMap::from_iter(
+                state
+                    .user_tablets()
+                    .flat_map(|(table, _)| spaces(state, table).map(move |space| (space, table))),
+            );
+            let mut tables = BTreeMap::<_, UnflushedSize>::new();
+            for (space, size) in shards.iter().flatten().flatten() {
+                if let Some(table) = owners.get(space) {
+                    tables.entry(*table).or_default().add(size);
+                }
+            }
+            *self.unflushed.lock() = Arc::new(tables);
+        }
+        Arc::clone(&self.unflushed.lock())
+    }
+
     /// Block cache lookups since the start; `None` if the engine does not count them.
     pub(crate) fn cache_lookups(
         &self,
@@ -115,7 +145,12 @@ fn spaces(state: &ClusterState, table: TableId) -> impl Iterator<Item = Space> {
 pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, TableSize> {
     let bytes_max = read_budget(state.user_tablets().count()).min(TABLE_READ_MAX);
     let size = |table| {
-        let estimate = estimate_all(state, storage, table, bytes_max).ok()?;
+        let samples = samples(state, storage, table, bytes_max).ok()?;
+        let estimate = estimate(&samples, &(Token::MIN..=Token::MAX));
+        let mut first_tokens = FirstTokens::default();
+        for (_, sample) in &samples {
+            first_tokens.add(&sample.first_tokens());
+        }
         let stored: Option<u64> = BTreeSet::from_iter(spaces(state, table))
             .into_iter()
             .map(|space| storage.disk_bytes(space))
@@ -131,6 +166,7 @@ pub(crate) fn measure(state: &ClusterState, storage: &Storage) -> BTreeMap<Table
                 disk_bytes,
                 partitions: estimate.partitions,
                 partition_bytes: estimate.partition_bytes,
+                first_tokens,
             },
         ))
     };

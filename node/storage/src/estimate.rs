@@ -43,6 +43,50 @@ pub struct Sample {
     partition_bytes: u64,
 }
 
+/// The lowest tokens of some partitions, by which the overlap of two sets of partitions is estimated.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FirstTokens {
+    /// Ascending; a token repeats if several of the sets that were added have it.
+    tokens: Vec<Token>,
+    /// No token up to this one is missing; `None` if none is missing at all.
+    until: Option<Token>,
+}
+
+impl FirstTokens {
+    /// Of more tokens only the lowest ones are kept.
+    const TOKENS_MAX: usize = 256;
+
+    /// `tokens` are ascending.
+    pub(crate) fn new(tokens: Vec<Token>, is_complete: bool) -> Self {
+        let until = tokens.last().copied().filter(|_| !is_complete);
+        Self { tokens, until }
+    }
+
+    /// Adds the tokens of other partitions.
+    pub fn add(&mut self, other: &Self) {
+        self.tokens.extend(&other.tokens);
+        self.tokens.sort();
+        let bound = self.tokens.get(Self::TOKENS_MAX).copied();
+        self.until = [self.until, other.until, bound].into_iter().flatten().min();
+        self.tokens.truncate(self.up_to(self.until).len());
+    }
+
+    fn up_to(&self, last: Option<Token>) -> &[Token] {
+        let end = self
+            .tokens
+            .partition_point(|token| last.is_none_or(|last| *token <= last));
+        self.tokens.split_at(end).0
+    }
+
+    /// How many different tokens `other` lacks, and among how many tokens they were found.
+    pub(crate) fn missing_in(&self, other: &Self) -> (u64, u64) {
+        let compared = self.up_to(other.until);
+        let different = compared.chunk_by(Token::eq).filter_map(<[Token]>::first);
+        let missing = different.filter(|token| other.tokens.binary_search(token).is_err());
+        (missing.count() as u64, compared.len() as u64)
+    }
+}
+
 /// The tokens from one to another, both included.
 fn width(first: Token, last: Token) -> u128 {
     let between = last.unsigned().checked_sub(first.unsigned());
@@ -62,6 +106,12 @@ impl Sample {
         self.tokens
             .retain(|token| held.iter().any(|range| range.contains(token)));
         self
+    }
+
+    /// The tokens of the partitions that were counted.
+    #[must_use]
+    pub fn first_tokens(&self) -> FirstTokens {
+        FirstTokens::new(self.tokens.clone(), self.searched.is_none())
     }
 
     /// How much there is from one token to another, both included.

@@ -16,6 +16,7 @@ mod heavy_partitions;
 mod partition;
 mod row;
 mod rows;
+mod space_usage;
 mod token_map;
 
 use std::collections::BTreeMap;
@@ -29,6 +30,7 @@ pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
 use self::heavy_partitions::HeavyPartitions;
+use self::space_usage::{SpaceUsage, Usage};
 use self::token_map::TokenMap;
 use crate::commitlog::{LogId, LogPosition};
 use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
@@ -61,6 +63,7 @@ pub(crate) struct Memtable {
     pins: BTreeMap<Space, WatermarkPin>,
     postings: MemtablePostings,
     heavy: HeavyPartitions,
+    spaces: SpaceUsage,
     /// How long the parts of large rows are.
     part_bytes: usize,
     origin: Origin,
@@ -108,6 +111,7 @@ impl Memtable {
             pins: BTreeMap::new(),
             postings: MemtablePostings::default(),
             heavy: HeavyPartitions::default(),
+            spaces: SpaceUsage::default(),
             part_bytes,
             origin,
         }
@@ -146,6 +150,7 @@ impl Memtable {
         long: Vec<LongCell>,
         position: LogPosition,
     ) {
+        self.spaces.enter(space, self.usage());
         // The watermark comes down before anything can be read or flushed.
         let of_long = long.iter().filter_map(LongCell::timestamp);
         if let Some(oldest) = update.min_timestamp().into_iter().chain(of_long).min() {
@@ -196,6 +201,7 @@ impl Memtable {
 
     /// Frees the first rows of a partition, as far as its range tombstones hide them.
     pub(crate) fn drop_shadowed_rows(&mut self, space: Space, token: Token) {
+        self.spaces.enter(space, self.usage());
         if let Some(Slot::One(partition)) = self.partitions.get_mut(SpaceToken::new(space, token)) {
             resize(&mut self.bytes, partition.drop_shadowed_rows(), 0);
         }
@@ -298,6 +304,18 @@ impl Memtable {
     /// About the bytes of memory that it takes.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    #[inline]
+    fn usage(&self) -> Usage {
+        Usage {
+            partitions: self.partitions.len(),
+            bytes: self.bytes,
+        }
+    }
+
+    pub(crate) fn usage_by_space(&self) -> BTreeMap<Space, Usage> {
+        self.spaces.by_space(self.usage())
     }
 
     pub(crate) fn last(&self) -> LogPosition {

@@ -16,11 +16,13 @@ mod migration;
 mod nearest;
 mod reading;
 mod shard;
+mod unflushed_sizes;
 
 pub use migration::UnflushedRows;
+pub use unflushed_sizes::UnflushedSize;
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -268,6 +270,17 @@ impl ShardStore {
     #[must_use]
     pub fn memtable_bytes(&self) -> u64 {
         self.shard.budget.limit_bytes
+    }
+
+    /// What its memtables hold of each space.
+    #[must_use]
+    pub fn unflushed_sizes(&self) -> BTreeMap<Space, UnflushedSize> {
+        let mut sizes = BTreeMap::new();
+        unflushed_sizes::add_memtable(&mut sizes, &self.shard.active.borrow());
+        for sealed in self.shard.sealed.borrow().iter() {
+            unflushed_sizes::add_memtable(&mut sizes, &sealed.memtable);
+        }
+        sizes
     }
 
     /// Whether the node's flushes take more of a busy CPU to keep up. Background writers pause then.

@@ -195,7 +195,9 @@ fn print_table(
         let value = statistic.value.and_then(|value| value(table));
         let text = value.unwrap_or(f64::NAN).to_string();
         let shown = match text.parse() {
-            Ok(bytes) if has_units && key.starts_with("space") => size(bytes),
+            Ok(bytes) if has_units && (key.starts_with("space") || key == "memtable_data_size") => {
+                size(bytes)
+            }
             _ if key.ends_with("_ms") => format!("{:.3} ms", value.unwrap_or(f64::NAN)),
             _ if key == "local_read_write_ratio" => format!("{:.5}", value.unwrap_or(f64::NAN)),
             _ => text.clone(),

@@ -65,7 +65,9 @@ pub(super) const STATISTICS: [Statistic; 40] = [
         |table| Some(table.report.partitions? as f64),
     ),
     unmeasured("Memtable cell count", "memtable_cell_count"),
-    unmeasured("Memtable data size", "memtable_data_size"),
+    measured("Memtable data size", "memtable_data_size", |table| {
+        Some(table.report.memtable_bytes? as f64)
+    }),
     unmeasured(
         "Memtable off heap memory used",
         "memtable_off_heap_memory_used",

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 
 use super::arguments::Arguments;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter};
+use super::metric_list;
 use super::services::Services;
 use crate::error::ApiError;
 use crate::reports::MonitorRequest::{self, Cluster, Local, Tablets};
@@ -27,6 +28,7 @@ const SINCE: Parameter = Parameter::optional(
     "since",
     "only later samples; in milliseconds since the epoch",
 );
+const NODE: Parameter = Parameter::optional("node", "only this node, by host id or address");
 const TABLES: &[Parameter] = &[
     KEYSPACE,
     TABLE,
@@ -56,6 +58,34 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     )
     .unprotected()
     .with(&[SINCE]),
+    Endpoint::get(
+        "/messina/history",
+        "requests, errors by kind, CPU, memory, disk, compaction and hints of the cluster in the last hour",
+        handler!(Local(Report::Timeline)),
+    )
+    .unprotected()
+    .with(&[NODE, SINCE]),
+    Endpoint::get(
+        "/messina/events",
+        "schema changes, restarts, topology changes and other events of the cluster, newest first",
+        handler!(Local(Report::Events)),
+    )
+    .with(&[
+        NODE,
+        Parameter::optional("filter", "a part of the kind or text"),
+        Parameter::optional("since", "only later events; in milliseconds since the epoch"),
+        LIMIT,
+    ]),
+    Endpoint::get(
+        "/messina/keyspaces",
+        "user keyspaces with their replication",
+        handler!(Local(Report::Keyspaces)),
+    )
+    .with(&[
+        Parameter::optional("filter", "a part of the name"),
+        Parameter::optional("offset", "keyspaces to skip"),
+        LIMIT,
+    ]),
     Endpoint::get(
         "/messina/cluster/tables",
         "each node's table statistics, as in `/messina/tables`",
@@ -119,6 +149,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/messina/requests",
         "latency percentiles of this node by kind of request",
         handler!(Local(Report::Requests)),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/messina/counters",
+        "the counters and gauges of this node and its shards, with their descriptions",
+        Handler::Async(|services, _| metric_list::respond(services)),
     )
     .unprotected(),
     Endpoint::get(
@@ -206,6 +242,7 @@ fn selection(arguments: &Arguments) -> Result<Selection, ApiError> {
     Ok(Selection {
         keyspace,
         table,
+        node: arguments.optional("node").map(str::to_owned),
         filter,
         sort,
         offset: arguments.parsed("offset", 0)?,

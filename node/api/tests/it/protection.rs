@@ -36,7 +36,7 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 14] = [
+const PROTECTED_READS: [&str; 16] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
@@ -45,6 +45,8 @@ const PROTECTED_READS: [&str; 14] = [
     "/messina/cluster/warnings",
     "/messina/dry_run/alter_keyspace",
     "/messina/dry_run/remove_node",
+    "/messina/events",
+    "/messina/keyspaces",
     "/messina/schema/{keyspace}/{table}",
     "/messina/snapshots",
     "/messina/top_partitions",

@@ -287,6 +287,7 @@ impl ShardServer {
                 let _ = reply.send(flushed.map_err(FetchError::from));
             }),
             Control::Stats(reply) => drop(reply.send(replica.stats())),
+            Control::UnflushedSizes(reply) => drop(reply.send(replica.store.unflushed_sizes())),
         }
     }
 

@@ -25,6 +25,11 @@ pub(crate) fn resident_bytes() -> Option<u64> {
     resident(&status)
 }
 
+/// User and system CPU time in seconds, if the system says so.
+pub(crate) fn cpu_time() -> Option<f64> {
+    cpu_seconds(&std::fs::read_to_string("/proc/self/stat").ok()?)
+}
+
 fn resident(status: &str) -> Option<u64> {
     field(status, "VmRSS:").map(|kib| kib.saturating_mul(1_024))
 }

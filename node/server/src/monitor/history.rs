@@ -1,129 +1,156 @@
-//! Throughput, latency and errors of the last hour.
+//! The samples of the last hour, of every node. A node keeps those of its peers, so the past stays when one of them is lost.
 
-use std::collections::VecDeque;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-use node_env::LatencyHistogram;
-use node_query::stats::{ClassStats, ErrorClass, RequestClass};
-use serde::Serialize;
+use cql_types::HostId;
 use serde_json::{Value, json};
+
+use super::sample::Sample;
 
 /// Between two samples.
 pub(super) const INTERVAL_MS: i64 = 5_000;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Rates per second, and latencies in microseconds.
-#[derive(Serialize)]
-struct Sample {
-    time: i64,
-    reads: f64,
-    writes: f64,
-    others: f64,
-    errors: f64,
-    read_p50: Option<f64>,
-    read_p99: Option<f64>,
-    write_p50: Option<f64>,
-    write_p99: Option<f64>,
-}
-
-#[derive(Default)]
-struct Totals {
-    reads: LatencyHistogram,
-    writes: LatencyHistogram,
-    others: u64,
-    errors: u64,
-}
+/// How far the clock of a peer may be ahead.
+const AHEAD_MS: i64 = 60_000;
 
 #[derive(Default)]
 pub(super) struct History {
-    samples: VecDeque<Sample>,
-    totals: Totals,
+    /// By node and time: about 200 KB for each node.
+    samples: BTreeMap<HostId, BTreeMap<i64, Sample>>,
+    /// The time of this node's last sample, or of its start.
+    now: i64,
+    /// The peers have been asked for their samples up to this time. A later sum would look like a drop in throughput.
+    complete_until: i64,
+    /// Counts the samples that came after their time was complete.
+    late: u64,
 }
 
 impl History {
-    /// `requests` are all since the start.
-    pub(super) fn add(
-        &mut self,
-        time: i64,
-        elapsed: Duration,
-        requests: impl IntoIterator<Item = (RequestClass, ClassStats)>,
-    ) {
-        let mut now = Totals::default();
-        for (class, stats) in requests {
-            match class {
-                RequestClass::Read | RequestClass::Scan => now.reads.merge(&stats.latency),
-                RequestClass::Write
-                | RequestClass::Batch
-                | RequestClass::Lwt
-                | RequestClass::Counter => now.writes.merge(&stats.latency),
-                RequestClass::Other => now.others += stats.latency.count(),
-            }
-            // An application never sees UNPREPARED.
-            let errors = ErrorClass::ALL
-                .into_iter()
-                .zip(stats.errors)
-                .filter(|(error, _)| *error != ErrorClass::Unprepared);
-            now.errors += errors.map(|(_, count)| count).sum::<u64>();
-        }
-        let before = &self.totals;
-        let (reads, writes) = (
-            now.reads.since(&before.reads),
-            now.writes.since(&before.writes),
-        );
-        let rate = |count: u64| (count as f64 * 100.0 / elapsed.as_secs_f64()).round() / 100.0;
-        // Later samples are from before the clock was set back.
-        self.samples
-            .retain(|sample| time - HOUR_MS < sample.time && sample.time < time);
-        self.samples.push_back(Sample {
-            time,
-            reads: rate(reads.count()),
-            writes: rate(writes.count()),
-            others: rate(now.others - before.others),
-            errors: rate(now.errors - before.errors),
-            read_p50: reads.quantile(0.5),
-            read_p99: reads.quantile(0.99),
-            write_p50: writes.quantile(0.5),
-            write_p99: writes.quantile(0.99),
+    /// Forgets the samples that are too old, and those from before the clock was set back.
+    pub(super) fn advance(&mut self, now: i64) {
+        self.now = now;
+        self.samples.retain(|_, samples| {
+            *samples = samples.split_off(&(now - HOUR_MS + 1));
+            samples.split_off(&(now + AHEAD_MS));
+            !samples.is_empty()
         });
-        self.totals = now;
     }
 
-    pub(super) fn report(&self, since: i64) -> Value {
-        let samples = Vec::from_iter(self.samples.iter().filter(|sample| sample.time > since));
+    /// Keeps a sample unless the node has one for that time. The times that it accepts bound the memory.
+    pub(super) fn add(&mut self, host: HostId, time: i64, sample: Sample) {
+        if time % INTERVAL_MS == 0 && self.now - HOUR_MS < time && time < self.now + AHEAD_MS {
+            let samples = self.samples.entry(host).or_default();
+            samples.entry(time).or_insert_with(|| {
+                self.late += u64::from(time <= self.complete_until);
+                sample
+            });
+        }
+    }
+
+    pub(super) fn complete(&mut self, until: i64) {
+        self.complete_until = until;
+    }
+
+    fn of(&self, host: HostId) -> impl DoubleEndedIterator<Item = (i64, &Sample)> {
+        let samples = self.samples.get(&host).into_iter().flatten();
+        samples.map(|(time, sample)| (*time, sample))
+    }
+
+    /// The times of the oldest and the newest sample of a node.
+    pub(super) fn span(&self, host: HostId) -> Option<(i64, i64)> {
+        Some((self.of(host).next()?.0, self.of(host).next_back()?.0))
+    }
+
+    pub(super) fn newest(&self, host: HostId) -> Option<Value> {
+        let (time, sample) = self.of(host).next_back()?;
+        Some(sample.json(time))
+    }
+
+    /// The samples of a node after `since`, oldest first.
+    pub(super) fn after(&self, host: HostId, since: i64) -> Vec<(i64, &Sample)> {
+        let newer = self.of(host).rev().take_while(|(time, _)| *time > since);
+        let mut samples = Vec::from_iter(newer);
+        samples.reverse();
+        samples
+    }
+
+    /// Throughput, latency and errors of one node.
+    pub(super) fn requests(&self, host: HostId, since: i64) -> Value {
+        let samples = self.after(host, since).into_iter();
+        let samples = Value::from_iter(samples.map(|(time, sample)| sample.requests_json(time)));
         json!({ "interval_ms": INTERVAL_MS, "samples": samples })
+    }
+
+    /// All figures of one node, or of all nodes together. Earlier samples are the same as long as `late_samples` is.
+    pub(super) fn timeline(&self, only: Option<HostId>, since: i64) -> Value {
+        let mut merged = BTreeMap::new();
+        let hosts = self.samples.keys();
+        for host in hosts.filter(|host| only.is_none_or(|only| only == **host)) {
+            for (time, sample) in self.after(*host, since) {
+                merged.entry(time).or_insert(Sample::UNKNOWN).merge(sample);
+            }
+        }
+        let complete = merged.range(..=self.complete_until);
+        json!({
+            "interval_ms": INTERVAL_MS,
+            "end": self.complete_until,
+            "late_samples": self.late,
+            "samples": Value::from_iter(complete.map(|(time, sample)| sample.json(*time))),
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use cql_types::Uuid;
+
     use super::*;
 
+    fn host(number: u32) -> HostId {
+        HostId(Uuid::from_u128(number.into()))
+    }
+
+    fn sample(value: f64) -> Sample {
+        Sample::of(["reads", "read_p99", "sorted_runs_limit"].map(|name| (name, Some(value))))
+    }
+
     #[test]
-    fn samples_show_their_own_interval_for_an_hour() {
-        let (mut history, mut stats) = (History::default(), ClassStats::default());
-        for tick in 1..=1_000 {
-            stats
-                .latency
-                .record(if tick < 1_000 { 100 } else { 9_000 }, 50);
-            stats.errors[ErrorClass::Timeout as usize] += 5;
-            stats.errors[ErrorClass::Unprepared as usize] += 5;
-            history.add(
-                tick * INTERVAL_MS,
-                Duration::from_secs(5),
-                [(RequestClass::Scan, stats.clone())],
-            );
+    fn samples_stay_for_an_hour_whatever_times_a_peer_sends() {
+        let mut history = History::default();
+        for time in (1..=1_000).map(|tick| tick * INTERVAL_MS) {
+            history.advance(time);
+            history.add(host(1), time, sample(1.0));
+            for odd in [i64::MIN, i64::MAX, time + 1, time + HOUR_MS, time - HOUR_MS] {
+                history.add(host(2), odd, sample(1.0));
+            }
         }
-        assert_eq!(history.samples.len(), 720);
-        let last = &history.report(999 * INTERVAL_MS)["samples"][0];
+        assert_eq!(history.after(host(1), i64::MIN).len(), 720);
+        assert_eq!(history.span(host(2)), None);
+    }
+
+    #[test]
+    fn the_timeline_merges_the_nodes_up_to_the_last_complete_time() {
+        let mut history = History::default();
+        history.advance(10_000);
+        history.add(host(1), 5_000, sample(1.0));
+        history.add(host(2), 5_000, sample(2.0));
+        history.add(host(1), 10_000, sample(4.0));
+        history.complete(5_000);
+        // A sample never replaces one that may have been shown.
+        history.add(host(2), 5_000, sample(9.0));
+        let all = history.timeline(None, 0);
+        let merged = json!({ "time": 5_000, "nodes": 2.0, "reads": 3.0, "read_p99": 2.0, "sorted_runs_limit": 1.0 });
         assert_eq!(
-            json!([
-                last["reads"],
-                last["errors"],
-                last["read_p50"],
-                last["write_p50"]
-            ]),
-            json!([10.0, 1.0, 9_216.0, null])
+            (&all["samples"], &all["late_samples"]),
+            (&json!([merged]), &json!(0))
         );
+        assert_eq!(
+            history.timeline(Some(host(2)), 0)["samples"][0]["reads"],
+            2.0
+        );
+        history.add(host(3), 5_000, sample(1.0));
+        assert_eq!(history.timeline(None, 0)["late_samples"], 1);
     }
 }

@@ -5,21 +5,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Internals, describe_table};
-use cql_types::{ShardId, WriteTime};
-use futures_util::future::{join, join_all};
+use cql_types::{HostId, ShardId, WriteTime};
+use futures_util::future::join_all;
 use futures_util::stream::{StreamExt as _, poll_fn};
 use node_api::reports::{MonitorRequest, Report, Selection};
 use node_api::{AdminApi, AdminError};
 use node_cluster::ClusterState;
 use node_env::metrics::{Reading, Value as Number};
 use node_rpc::Peers;
+use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
+use super::events::Events;
 use super::history::{History, INTERVAL_MS};
 use super::hot_keys::HotKeys;
 use super::moves::MoveProgress;
+use super::peer_history::{self, PeerHistory};
+use super::sampler::Sampler;
 use super::{clients, cluster, findings, large_data, requests, statements, tables, tablets, tasks};
+use super::{event_sources, keyspaces};
 use crate::boot::{NodeShared, PROGRAM};
 use crate::health::{HealthMonitor, StopCheck};
 use crate::monitor_queue::MonitorJob;
@@ -42,7 +47,9 @@ pub(crate) struct MonitorInit {
 impl MonitorInit {
     /// Never ends.
     pub(crate) async fn run(self) {
+        let started = self.node.env.clock.request_time().millis();
         let monitor = &Monitor {
+            started,
             peers: Peers::new(self.node.endpoint.clone(), ShardId(0)),
             stop_check: StopCheck::new(self.node.clone()),
             health: self.health,
@@ -50,13 +57,28 @@ impl MonitorInit {
             admin: self.admin,
             moves: self.moves,
             history: RefCell::default(),
+            events: RefCell::default(),
             hot_keys: HotKeys::default(),
         };
         let serving = self.queues.map(|mut queue| {
             poll_fn(move |context| queue.poll_recv(context))
                 .for_each_concurrent(CONCURRENT_MAX, |job| monitor.serve(job))
         });
-        join(monitor.take_samples(), join_all(serving)).await;
+        let copying = PeerHistory {
+            node: &monitor.node,
+            peers: &monitor.peers,
+            history: &monitor.history,
+            events: &monitor.events,
+            started,
+        };
+        monitor.history.borrow_mut().advance(started);
+        let (sampled, samples) = watch::channel((started / INTERVAL_MS - 1) * INTERVAL_MS);
+        tokio::join!(
+            monitor.take_samples(sampled),
+            event_sources::watch(&monitor.node, &monitor.events, started),
+            copying.run(samples),
+            join_all(serving),
+        );
     }
 }
 
@@ -67,12 +89,17 @@ struct Monitor {
     stop_check: StopCheck,
     peers: Peers,
     moves: MoveProgress,
+    /// In milliseconds since the epoch.
+    started: i64,
     history: RefCell<History>,
+    events: RefCell<Events>,
     hot_keys: HotKeys,
 }
 
 impl Monitor {
-    async fn take_samples(&self) {
+    /// Sends the time of each sample to `sampled`.
+    async fn take_samples(&self, sampled: watch::Sender<i64>) {
+        let (mut sampler, own) = (Sampler::new(), self.node.published.load().local.host_id);
         let (node, clock) = (&self.node, &self.node.env.clock);
         let (mut last, mut warned) = (clock.monotonic(), WriteTime::MIN);
         loop {
@@ -83,9 +110,10 @@ impl Monitor {
                 tokio::time::sleep(Duration::from_millis(next.abs_diff(now))).await;
                 let now = clock.monotonic();
                 let elapsed = now.saturating_sub(std::mem::replace(&mut last, now));
-                self.history
-                    .borrow_mut()
-                    .add(next, elapsed, requests::by_class(node));
+                let sample = sampler.take(node, elapsed).await;
+                self.history.borrow_mut().advance(next);
+                self.history.borrow_mut().add(own, next, sample);
+                sampled.send_replace(next);
                 self.hot_keys.sample(node, elapsed);
                 self.moves.observe(node);
                 warned = statements::warn_of_tombstones(node, warned);
@@ -110,10 +138,11 @@ impl Monitor {
     async fn respond(
         &self,
         request: MonitorRequest,
-        selection: Selection,
+        mut selection: Selection,
     ) -> Result<String, AdminError> {
         let node = &self.node;
         check_names(&node.published.load(), &selection)?;
+        resolve_node(&node.published.load(), &mut selection)?;
         let gather = async |report| {
             let local = self.report(report, &selection);
             Ok::<_, AdminError>(
@@ -129,6 +158,17 @@ impl Monitor {
         };
         Ok(match request {
             MonitorRequest::Local(report) => self.report(report, &selection).await.to_string(),
+            MonitorRequest::Cluster(Report::History) => {
+                let mut nodes = gather(Report::History).await?;
+                for down in nodes.iter_mut().filter(|one| !one.up) {
+                    let history = self.history.borrow();
+                    let host =
+                        parse_host(&down.host_id).filter(|host| history.span(*host).is_some());
+                    let kept = host.map(|host| history.requests(host, selection.since));
+                    down.report = kept.and_then(|kept| to_raw_value(&kept).ok());
+                }
+                cluster::to_json(node, &nodes)
+            }
             MonitorRequest::Cluster(report) => cluster::to_json(node, &gather(report).await?),
             MonitorRequest::OkToStop(request) => {
                 let ask = async |host| self.stop_check.ask(&self.peers, host).await;
@@ -148,11 +188,21 @@ impl Monitor {
 
     async fn report(&self, report: Report, selection: &Selection) -> Value {
         let (node, state) = (&self.node, self.node.published.load());
+        let host = selection.node.as_deref().and_then(parse_host);
         match report {
             Report::Overview => self.overview().await,
             Report::Availability => json!(self.health.data().report(selection)),
             Report::Standing => json!(self.stop_check.standing()),
-            Report::History => self.history.borrow().report(selection.since),
+            Report::History => {
+                let (history, since) = (self.history.borrow(), selection.since);
+                match host {
+                    Some(host) => peer_history::report(&history, host, since, self.started),
+                    None => history.requests(state.local.host_id, since),
+                }
+            }
+            Report::Timeline => self.history.borrow().timeline(host, selection.since),
+            Report::Events => json!(self.events.borrow().list(selection)),
+            Report::Keyspaces => keyspaces::report(&state, selection),
             Report::Requests => requests::report(node),
             Report::Tables => json!(tables::report(node, selection).await),
             Report::Schema => {
@@ -198,12 +248,31 @@ impl Monitor {
             "findings": findings::all(&self.node, &self.hot_keys, &self.moves),
             "disk_bytes": self.admin.disk_bytes(),
             "disk_free_bytes": gauge("messina_disk_free_bytes"),
+            "memtable_bytes": gauge("messina_memtable_bytes"),
+            "sample": self.history.borrow().newest(self.node.published.load().local.host_id),
             "resident_bytes": gauge("process_resident_memory_bytes"),
             "connections": gauge("messina_connections"),
             "tablets": gauge("messina_tablets"),
             "hint_queues": gauge("messina_hint_queues"),
         })
     }
+}
+
+fn parse_host(id: &str) -> Option<HostId> {
+    id.parse().ok().map(HostId)
+}
+
+/// Leaves the selected node as its host id. That of a node which has left still selects its past.
+fn resolve_node(state: &ClusterState, selection: &mut Selection) -> Result<(), AdminError> {
+    if let Some(name) = &mut selection.node {
+        let known = parse_host(name).filter(|host| state.topology.nodes.contains_key(host));
+        let host = known.or_else(|| state.topology.find_node(name));
+        let host = host.ok_or_else(|| AdminError::Rejected {
+            why: format!("the cluster has no node `{name:.64}`; `messina nodetool status` lists the host ids and addresses"),
+        })?;
+        *name = host.to_string();
+    }
+    Ok(())
 }
 
 fn check_names(state: &ClusterState, selection: &Selection) -> Result<(), AdminError> {

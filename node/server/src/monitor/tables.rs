@@ -15,7 +15,6 @@ use node_query::stats::TableRequests;
 use node_repair::RepairStatus;
 
 use crate::boot::NodeShared;
-use crate::table_storage::TableSize;
 
 /// How long a scrape, and a report, waits for current sizes.
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(50);
@@ -46,9 +45,20 @@ pub(crate) fn requests(node: &NodeShared, table: TableId) -> TableRequests {
     sum
 }
 
+/// Estimates of a table on this node.
+#[derive(Clone, Copy)]
+struct Size {
+    disk_bytes: u64,
+    memtable_bytes: u64,
+    /// Flushed or not.
+    partitions: u64,
+    /// The mean of the flushed ones.
+    partition_bytes: u64,
+}
+
 #[derive(Default)]
 pub(crate) struct TableStats {
-    size: Option<TableSize>,
+    size: Option<Size>,
     cache: Option<CacheLookups>,
     repair: Option<RepairStatus>,
     /// With the scans among the reads.
@@ -63,10 +73,25 @@ async fn select<T>(
     map: impl Fn(&ClusterState, &Table, TableStats) -> T,
 ) -> (usize, Vec<T>) {
     let state = node.published.load();
+    // The memtables come first, so that rows which are flushed meanwhile are not missed.
+    let unflushed = node
+        .table_storage
+        .unflushed(&node.requests, &state, timeout)
+        .await;
     let sizes = node
         .table_storage
         .sizes(&node.env, &node.storage, &state, timeout)
         .await;
+    let size_of = |table: TableId| {
+        let (flushed, unflushed) = (sizes.get(&table)?, unflushed.get(&table));
+        let new = unflushed.map_or(0, |size| size.new_partitions(&flushed.first_tokens));
+        Some(Size {
+            disk_bytes: flushed.disk_bytes,
+            memtable_bytes: unflushed.map_or(0, |size| size.bytes),
+            partitions: flushed.partitions.saturating_add(new),
+            partition_bytes: flushed.partition_bytes,
+        })
+    };
     let cache = node.table_storage.cache_lookups(&node.storage, &state);
     let mut counts = BTreeMap::<TableId, u64>::new();
     if selection.sort == TableOrder::Requests {
@@ -84,7 +109,7 @@ async fn select<T>(
         tables.sort_by_cached_key(|table| {
             Reverse((
                 counts.get(&table.id),
-                sizes.get(&table.id).map(|size| size.disk_bytes),
+                size_of(table.id).map(|size| size.disk_bytes.saturating_add(size.memtable_bytes)),
             ))
         });
     }
@@ -102,7 +127,7 @@ async fn select<T>(
                 &state,
                 table,
                 TableStats {
-                    size: sizes.get(&table.id).copied(),
+                    size: size_of(table.id),
                     repair: crate::repair::status(node, &state, table),
                     cache,
                     requests,
@@ -139,6 +164,7 @@ pub(super) async fn report(node: &NodeShared, selection: &Selection) -> TableLis
             keyspace: table.keyspace.to_string(),
             table: table.name.to_string(),
             disk_bytes: size.map(|size| size.disk_bytes),
+            memtable_bytes: size.map(|size| size.memtable_bytes),
             partitions: size.map(|size| size.partitions),
             partition_bytes: size.map(|size| size.partition_bytes),
             data_files: Some(data_files),
@@ -219,7 +245,9 @@ impl TableStats {
                 Counter "messina_table_cache_misses_total" = cache.map(|cache| cache.misses),
                 /// Estimated size of the flushed data and attached indexes on this node, in bytes.
                 Gauge "messina_table_disk_bytes" = size.map(|size| size.disk_bytes),
-                /// Estimated number of flushed partitions on this node.
+                /// Memory that the table's unflushed rows take on this node, in bytes.
+                Gauge "messina_table_memtable_bytes" = size.map(|size| size.memtable_bytes),
+                /// Estimated number of partitions on this node, flushed or not.
                 Gauge "messina_table_partitions" = size.map(|size| size.partitions),
                 /// Time since all tablets were repaired, or since the table was created or truncated; absent with one replica.
                 Gauge "messina_table_repair_age_seconds" = repair.as_ref().map(|repair| repair.age_s),

@@ -45,6 +45,11 @@ impl<T> TokenMap<T> {
         }
     }
 
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.sorted.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.chunks.is_empty()
     }
