@@ -34,7 +34,7 @@ def open_schema(console, node):
     return console.panel("Schema")
 
 
-@pytest.mark.parametrize("path", [*(f"cluster/{report}" for report in PROTECTED), "schema/shop/staff"])
+@pytest.mark.parametrize("path", [*(f"cluster/{report}" for report in PROTECTED), "events", "keyspaces", "schema/shop/staff"])
 def test_the_node_itself_withholds_protected_data(node, path):
     with pytest.raises(HTTPError, match="401"):
         rest(node, "GET", f"/messina/{path}")

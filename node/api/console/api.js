@@ -2,7 +2,7 @@
 
 import { compareText } from "./merge.js";
 
-/** @import {Availability, Cluster, Reports, Scope, TableName, TabletMap} from "./types.js" */
+/** @import {Availability, Cluster, LocalReports, Reports, Scope, TableName, TabletMap} from "./types.js" */
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 
 /** Well above the time for which the node waits for its peers. */
@@ -26,22 +26,29 @@ export function queryString(query) {
 }
 
 /** @param {string} path @param {Query} query @param {string | null} authorization */
-async function get(path, query, authorization) {
+async function request(path, query, authorization) {
   // Keeps a 401 from opening the browser's own login dialog.
   const headers = new Headers({ "X-Requested-With": "console" });
   if (authorization) headers.set("Authorization", authorization);
   const signal = AbortSignal.timeout(TIMEOUT_MS);
-  const response = await fetch(`messina/${path}${queryString(query)}`, { headers, signal, cache: "no-store" }).catch(
-    () => {
-      throw new ApiError(null, "The node does not respond.");
-    },
-  );
+  const response = await fetch(`${path}${queryString(query)}`, { headers, signal, cache: "no-store" }).catch(() => {
+    throw new ApiError(null, "The node does not respond.");
+  });
+  if (response.ok) return response;
   const body = await response.json().catch(() => null);
-  if (response.ok && body) return body;
-  throw new ApiError(response.status, body?.message ?? `Unreadable response with HTTP status ${response.status}.`);
+  throw body?.message ? new ApiError(response.status, body.message) : unreadable(response);
 }
 
-const OPEN_REPORTS = ["overview", "history", "tables", "tasks"];
+/** @param {Response} response */
+const unreadable = ({ status }) => new ApiError(status, `Unreadable response with HTTP status ${status}.`);
+
+/** @param {Response} response */
+const json = (response) => response.json().catch(() => Promise.reject(unreadable(response)));
+
+/** @param {string} path @param {Query} query @param {string | null} authorization */
+const get = (path, query, authorization) => request(`messina/${path}`, query, authorization).then(json);
+
+const OPEN_REPORTS = ["overview", "tables", "tasks"];
 
 /**
  * One report from every node. The nodes are sorted by data center and address.
@@ -56,6 +63,24 @@ export async function report(name, query = {}) {
     throw new ApiError(null, "No node sent a report.");
   cluster.nodes.sort((a, b) => compareText(a.data_center, b.data_center) || compareText(a.address, b.address));
   return cluster;
+}
+
+/**
+ * What the node that serves the console knows by itself.
+ * @template {keyof LocalReports} N
+ * @param {N} name @param {Query} query @returns {Promise<LocalReports[N]>}
+ */
+export function local(name, query = {}) {
+  return get(name, query, ["history", "counters"].includes(name) ? null : credentials);
+}
+
+/** @returns {Promise<import("./types.js").Endpoint[]>} */
+export const endpoints = () => request("api-doc/", {}, null).then(json);
+
+/** A page of the manual, as Markdown. @param {"limits" | "errors"} name */
+export async function manual(name) {
+  const response = await request(name, {}, null);
+  return response.text().catch(() => Promise.reject(unreadable(response)));
 }
 
 /** @param {Scope} scope */

@@ -1,155 +1,201 @@
-// The live graphs, drawn by uPlot.
+// The graphs of requests and resources, for the cluster or for one node.
 
+import { mount } from "./chart.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
-import { HOUR_MS, loadHistory, timeline } from "./history.js";
-import { max, sum } from "./merge.js";
-import { color } from "./theme.js";
-import { missingNodes, muted, select } from "./widgets.js";
+import { History, HOUR_MS } from "./history.js";
+import { ratio } from "./merge.js";
+import { notice, pageUrl, select } from "./widgets.js";
 
-/** @import {Metric} from "./types.js" */
+/** @import {Chart, Line} from "./chart.js" */
 /** @import {View} from "./view.js" */
-/** @typedef {{metric: Metric, label: string, hue: string, dash?: number[]}} Line */
 
-/**
- * @typedef {object} Chart
- * @property {string} title
- * @property {string} unit
- * @property {typeof sum} merge Combines the nodes' values.
- * @property {typeof format.rate} text
- * @property {number} [leastTop] The y axis reaches at least this value.
- * @property {Line[]} lines
- */
+const DASH = [3, 3];
 
-const HEIGHT = 160;
+/** @param {string} figure @param {string} label @param {string} hue @param {number[]} [dash] @returns {Line} */
+const line = (figure, label, hue, dash) => ({ label, hue, dash, value: (sample) => sample[figure] });
+
+/** @param {string} figure */
+const limit = (figure, label = "Limit") => line(figure, label, "bad", DASH);
+
+/** The values of the label `error` of messina_client_errors_total, and their colors. */
+const ERRORS = {
+  timeout: "orange",
+  unavailable: "bad",
+  overloaded: "others",
+  failure: "pink",
+  unauthorized: "writes",
+  invalid: "reads",
+  server: "warn",
+};
 
 /** @type {Chart[]} */
-const CHARTS = [
+const REQUESTS = [
   {
     title: "Throughput",
     unit: "requests per second",
-    merge: sum,
     text: format.rate,
-    lines: [
-      { metric: "reads", label: "Reads", hue: "reads" },
-      { metric: "writes", label: "Writes", hue: "writes" },
-      { metric: "others", label: "Other", hue: "others" },
-    ],
+    lines: [line("reads", "Reads", "reads"), line("writes", "Writes", "writes"), line("others", "Other", "others")],
   },
-  // Percentiles cannot be added or averaged.
   {
     title: "Latency",
     unit: "at the coordinator",
-    merge: max,
     text: format.micros,
     leastTop: 100,
     lines: [
-      { metric: "read_p99", label: "Read p99", hue: "reads" },
-      { metric: "write_p99", label: "Write p99", hue: "writes" },
-      { metric: "read_p50", label: "Read p50", hue: "reads", dash: [3, 3] },
-      { metric: "write_p50", label: "Write p50", hue: "writes", dash: [3, 3] },
+      line("read_p99", "Read p99", "reads"),
+      line("write_p99", "Write p99", "writes"),
+      line("read_p50", "Read p50", "reads", DASH),
+      line("write_p50", "Write p50", "writes", DASH),
     ],
   },
   {
     title: "Errors",
     unit: "per second",
-    merge: sum,
     text: format.rate,
-    lines: [{ metric: "errors", label: "Errors", hue: "bad" }],
+    link: { href: pageUrl("statements", {}), text: "Show the failures" },
+    lines: [
+      line("errors", "All errors", "muted", DASH),
+      ...Object.entries(ERRORS).map(
+        ([kind, hue]) =>
+          /** @type {Line} */ ({
+            label: format.words(kind),
+            hue,
+            optional: true,
+            value: (sample) => sample[`errors_${kind}`] ?? 0,
+          }),
+      ),
+    ],
   },
 ];
 
-/**
- * The legend shows the newest value unless the cursor is on another.
- * @param {Chart["text"]} text
- * @returns {import("uplot").Series.Value}
- */
-const legendValue = (text) => (plot, value, series, index) => text(index === null ? plot.data[series]?.at(-1) : value);
+const BYTES = { text: format.bytes, steps: Array.from({ length: 60 }, (_, power) => 2 ** power) };
+const RESOURCES = [
+  { name: "cpu", title: "CPU", unit: "cores", used: "cpu_cores", text: format.rate },
+  { name: "memory", title: "Memory", unit: "resident", used: "memory_bytes", ...BYTES },
+  { name: "disk", title: "Disk", unit: "all files", used: "disk_bytes", ...BYTES },
+];
 
-/** The samples between two gaps, which no line would show. @param {import("uplot")} plot @param {number} series */
-function isolatedPoints(plot, series) {
-  const values = plot.data[series];
-  return [...values.keys()].filter((at) => values[at] != null && values[at - 1] == null && values[at + 1] == null);
-}
+/** @type {Chart[]} */
+const OF_NODE = RESOURCES.map(({ name, used, ...chart }) => ({
+  ...chart,
+  lines: [line(used, "Used", "reads"), limit(`${name}_limit`)],
+}));
 
-/** @param {Chart} chart @returns {import("uplot").Options} */
-function options({ text, lines, leastTop = 1 }) {
-  const axis = { stroke: () => color("muted"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
-  return {
-    width: 280,
-    height: HEIGHT,
-    ms: 1,
-    padding: [12, 16, 0, 0],
-    cursor: { y: false, sync: { key: "history" }, drag: { x: false } },
-    legend: {
-      markers: {
-        stroke: (_, series) => `var(--${lines[series - 1].hue})`,
-        fill: (_, series) => (lines[series - 1].dash ? "none" : `var(--${lines[series - 1].hue})`),
-      },
+/** A sum would hide the one node that is at its limit. @type {Chart[]} */
+const OF_CLUSTER = RESOURCES.map(({ name, title, used }) => ({
+  title,
+  unit: "share of the limit",
+  text: format.percent,
+  steps: [0.25, 0.5, 1, 2, 5, 10, 50],
+  lines: [
+    { label: "Highest node", hue: "orange", value: (sample) => ratio(sample[`${name}_percent`] ?? null, 100) },
+    {
+      label: "All nodes",
+      hue: "reads",
+      value: (sample) => ratio(sample[used] ?? null, sample[`${name}_limit`] ?? null),
     },
-    scales: { y: { range: (_plot, _least, most) => [0, Math.max((most ?? 0) * 1.1, leastTop)] } },
-    axes: [
+    { label: "Limit", hue: "bad", dash: DASH, value: () => 1 },
+  ],
+}));
+
+/** @type {Chart[]} */
+const BACKGROUND = [
+  {
+    title: "Compaction",
+    unit: "sorted runs",
+    text: format.count,
+    lines: [
+      line("sorted_runs", "Runs", "reads"),
       {
-        ...axis,
-        size: 26,
-        grid: { show: false },
-        incrs: [1, 2, 5, 10, 15, 30].map((minutes) => minutes * 60_000),
-        values: (_, times) => times.map((time) => format.timeOfDay(time).slice(0, 5)),
+        label: "Writes slow down",
+        hue: "warn",
+        dash: DASH,
+        value: ({ sorted_runs_limit }) => ratio(sorted_runs_limit ?? null, 2),
       },
-      { ...axis, size: 50, grid: { stroke: () => color("line"), width: 1 }, values: (_, values) => values.map(text) },
+      limit("sorted_runs_limit"),
     ],
-    series: [
-      { label: "Time", value: legendValue(format.timeOfDay) },
-      ...lines.map(({ label, hue, dash }) => ({
-        label,
-        dash,
-        width: 1.5,
-        stroke: () => color(hue),
-        fill: dash ? undefined : () => `${color(hue)}12`,
-        points: { show: false, filter: isolatedPoints, size: 4, fill: () => color(hue) },
-        value: legendValue(text),
-      })),
+  },
+  {
+    title: "Compaction backlog",
+    unit: "files that wait",
+    ...BYTES,
+    leastTop: 2 ** 20,
+    lines: [line("compaction_backlog_bytes", "Backlog", "reads")],
+  },
+  {
+    title: "Hints",
+    unit: "per second",
+    text: format.rate,
+    lines: [
+      line("hints_written", "Stored", "reads"),
+      line("hints_sent", "Delivered", "writes"),
+      line("hints_dropped", "Dropped", "bad"),
     ],
-  };
+  },
+  {
+    title: "Hint window",
+    unit: "longest downtime",
+    text: (seconds) => format.seconds(seconds).replace(/ 0 \w+$/, ""),
+    steps: [1, 5, 15, 60, 300, 900, 3600, 10_800, 43_200, 86_400, 604_800],
+    lines: [line("downtime_seconds", "Downtime", "reads"), limit("hint_window_seconds", "Window")],
+  },
+];
+
+/** @param {Chart[]} charts @param {AbortSignal} signal @param {string} [style] */
+function group(charts, signal, style = "") {
+  const mounted = charts.map((chart) => mount(chart, signal));
+  const figures = mounted.map(({ figure }) => figure);
+  return { mounted, element: h("div", { class: `charts ${style}`, "data-key": charts[0].title }, figures) };
 }
 
-/** @param {Chart} chart @param {AbortSignal} signal */
-function mount(chart, signal) {
-  const figure = h("figure", {}, h("figcaption", {}, h("strong", {}, chart.title), " ", muted(chart.unit)));
-  const plot = new uPlot(options(chart), [[], ...chart.lines.map(() => [])], figure);
-  const resizes = new ResizeObserver(() => plot.setSize({ width: figure.clientWidth, height: HEIGHT }));
-  resizes.observe(figure);
-  addEventListener("themechange", () => plot.redraw(), { signal });
-  signal.addEventListener("abort", () => {
-    resizes.disconnect();
-    plot.destroy();
-  });
-  return { ...chart, figure, plot };
+/** @param {View} view @param {string} [hostId] */
+function downNodes(view, hostId) {
+  const down = view.cluster.nodes.filter((node) => !node.up && (!hostId || node.host_id === hostId));
+  const subject = down.length > 3 ? `${down.length} nodes` : down.map((node) => node.address).join(", ");
+  const text = down.length > 1 ? "are down. The graphs keep their past." : "is down. The graphs keep its past.";
+  return down.length > 0 && notice("warn", `${subject} ${text}`);
 }
 
-/** @param {View} view @param {string} [hostId] Default: all nodes. */
-export function chartsPanel(view, hostId) {
-  const span = select("Time span", [
-    [HOUR_MS, "Last hour"],
-    [HOUR_MS / 4, "Last 15 minutes"],
-    [HOUR_MS / 12, "Last 5 minutes"],
-  ]);
-  const charts = CHARTS.map((chart) => mount(chart, view.signal));
-  const element = h(
-    "div",
-    { class: "charts" },
-    charts.map(({ figure }) => figure),
-  );
-  const note = hostId
-    ? "Coordinated by this node."
-    : "Rates are the sum of all nodes, and latency is the slowest node's.";
-  span.onchange = view.livePanel({ title: "Requests", note, controls: [span] }, loadHistory, (cluster) => {
-    const points = timeline(Number(span.value), hostId);
-    for (const { plot, lines, merge } of charts) {
-      const series = lines.map(({ metric }) => points.map(({ samples }) => merge(samples, (sample) => sample[metric])));
-      plot.setData([points.map(({ time }) => time), ...series]);
-      plot.setLegend({ idx: plot.cursor.idx ?? undefined });
-    }
-    return [!hostId && missingNodes(cluster), element];
-  });
+/** The two panels of graphs, which share their samples and their time span. */
+export class Graphs {
+  #view;
+  #hostId;
+  #groups;
+
+  /** @param {View} view @param {string} [hostId] Default: all nodes. */
+  constructor(view, hostId) {
+    this.#view = view;
+    this.#hostId = hostId;
+    this.#groups = {
+      requests: group(REQUESTS, view.signal),
+      resources: group(hostId ? OF_NODE : OF_CLUSTER, view.signal),
+      background: group(BACKGROUND, view.signal, "four"),
+    };
+  }
+
+  /** It loads the samples of both panels. */
+  requestsPanel() {
+    const span = select("Time span", [
+      [HOUR_MS, "Last hour"],
+      [HOUR_MS / 4, "Last 15 minutes"],
+      [HOUR_MS / 12, "Last 5 minutes"],
+    ]);
+    const history = new History(this.#hostId);
+    const note = this.#hostId
+      ? "Coordinated by this node."
+      : "Rates are the sum of all nodes, and latency is the slowest node's.";
+    const render = () => {
+      const samples = history.timeline(Number(span.value));
+      for (const { draw } of Object.values(this.#groups).flatMap(({ mounted }) => mounted)) draw(samples);
+      return [downNodes(this.#view, this.#hostId), this.#groups.requests.element];
+    };
+    span.onchange = this.#view.livePanel({ title: "Requests", note, controls: [span] }, () => history.load(), render);
+  }
+
+  resourcesPanel() {
+    const note = "At its limit, a disk rejects writes. A node that is down beyond the hint window needs a repair.";
+    const { resources, background } = this.#groups;
+    this.#view.panel({ title: "Resources", note }, () => [resources.element, background.element])(null);
+  }
 }

@@ -14,7 +14,7 @@ import { button, empty } from "./widgets.js";
  * @property {string} title
  * @property {(row: T) => string | Figure | undefined} [value] The sort key, and the text unless there is `cell`.
  * @property {(row: T) => Content} [cell]
- * @property {"number" | "wide"} [style]
+ * @property {"number" | "wide" | "widest"} [style]
  */
 
 /** @typedef {{title: string, descending: boolean}} Order */

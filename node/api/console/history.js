@@ -1,57 +1,47 @@
-// The last hour of every node's samples. It outlasts page changes, so that only new samples are fetched.
+// The last hour of samples of the cluster or of one node. The serving node keeps those of all nodes, and merges them.
 
-import { report } from "./api.js";
-import { max } from "./merge.js";
+import { local } from "./api.js";
 
 /** @import {Sample} from "./types.js" */
 
 export const HOUR_MS = 3_600_000;
 
-/** By host id, then by time. A node's past stays when it goes down. @type {Map<string, Map<number, Sample>>} */
-const samples = new Map();
-/** The host ids in the last response. @type {Set<string>} */
-let reporting = new Set();
-let intervalMs = 5000;
-let end = 0;
+export class History {
+  /** By time. @type {Map<number, Sample>} */
+  #samples = new Map();
+  #intervalMs = 5000;
+  #end = 0;
+  #lateSamples = 0;
+  #node;
 
-export async function loadHistory() {
-  // With an overlap, for nodes whose clocks are behind.
-  let cluster = await report("history", { since: Math.max(0, end - 3 * intervalMs) });
-  // A node that was cut off has older samples that we lack.
-  if (end > 0 && cluster.nodes.some((node) => node.report && !reporting.has(node.host_id))) {
-    cluster = await report("history");
+  /** @param {string} [hostId] Default: all nodes. */
+  constructor(hostId) {
+    this.#node = hostId;
   }
-  reporting = new Set();
-  for (const { host_id, report } of cluster.nodes) {
-    if (!report) continue;
-    const byTime = samples.get(host_id) ?? new Map();
-    for (const sample of report.samples) byTime.set(sample.time, sample);
-    samples.set(host_id, byTime);
-    reporting.add(host_id);
-    intervalMs = report.interval_ms;
-  }
-  for (const byTime of samples.values()) {
-    for (const time of byTime.keys()) if (time < cluster.now - HOUR_MS) byTime.delete(time);
-  }
-  // Until every node has the newest sample, its sum would look like a drop in throughput.
-  const newest = max(cluster.nodes, (node) => node.report?.samples.at(-1)?.time) ?? 0;
-  const now = Math.floor(cluster.now / intervalMs) * intervalMs;
-  end = Math.max(now - 2 * intervalMs, Math.min(now, newest));
-  if (![...reporting].every((host) => samples.get(host)?.has(end))) end -= intervalMs;
-  return cluster;
-}
 
-/**
- * The samples at each time. The span starts at the oldest sample if that is later, but covers at least two minutes.
- * @param {number} spanMs
- * @param {string} [hostId] Default: all nodes.
- */
-export function timeline(spanMs, hostId) {
-  const nodes = [...samples].filter(([host]) => !hostId || host === hostId);
-  const points = [];
-  for (let time = end - Math.floor(spanMs / intervalMs) * intervalMs; time <= end; time += intervalMs) {
-    const found = nodes.flatMap(([, byTime]) => byTime.get(time) ?? []);
-    if (points.length > 0 || found.length > 0 || time >= end - 120_000) points.push({ time, samples: found });
+  /** Fetches only the new samples, unless a node that was cut off has delivered older ones. */
+  async load() {
+    let loaded = await local("history", { node: this.#node, since: this.#end });
+    if (this.#end > 0 && loaded.late_samples !== this.#lateSamples)
+      loaded = await local("history", { node: this.#node });
+    for (const sample of loaded.samples) this.#samples.set(sample.time, sample);
+    for (const time of this.#samples.keys()) if (time < loaded.end - HOUR_MS) this.#samples.delete(time);
+    [this.#intervalMs, this.#end, this.#lateSamples] = [loaded.interval_ms, loaded.end, loaded.late_samples];
   }
-  return points;
+
+  /**
+   * A sample for each time; it has no figures where no node ran. The span starts at the oldest sample if that is later,
+   * but covers at least two minutes.
+   * @param {number} spanMs
+   */
+  timeline(spanMs) {
+    const [end, step] = [this.#end, this.#intervalMs];
+    /** @type {Sample[]} */
+    const points = [];
+    for (let time = end - Math.floor(spanMs / step) * step; end > 0 && time <= end; time += step) {
+      const sample = this.#samples.get(time);
+      if (points.length > 0 || sample || time >= end - 120_000) points.push(sample ?? { time });
+    }
+    return points;
+  }
 }

@@ -6,7 +6,10 @@ import * as format from "./format.js";
 import { verdict } from "./health.js";
 import { setUpLogin } from "./login.js";
 import { clientsPage } from "./page-clients.js";
+import { eventsPage } from "./page-events.js";
+import { keyspacesPage } from "./page-keyspaces.js";
 import { nodePage, overviewPage } from "./page-overview.js";
+import { apiPage, countersPage, errorsPage, limitsPage } from "./page-reference.js";
 import { statementsPage } from "./page-statements.js";
 import { tablePage, tablesPage } from "./page-tables.js";
 import { tabletsPage } from "./page-tablets.js";
@@ -22,6 +25,8 @@ import { badge, muted } from "./widgets.js";
 const ROUTES = [
   { path: "#/", page: overviewPage },
   { path: "#/node", page: nodePage, parent: "#/" },
+  { path: "#/events", page: eventsPage },
+  { path: "#/keyspaces", page: keyspacesPage },
   { path: "#/tables", page: tablesPage },
   { path: "#/table", page: tablePage, parent: "#/tables" },
   { path: "#/tablets", page: tabletsPage },
@@ -29,6 +34,10 @@ const ROUTES = [
   { path: "#/clients", page: clientsPage },
   { path: "#/tasks", page: tasksPage },
   { path: "#/warnings", page: warningsPage },
+  { path: "#/counters", page: countersPage },
+  { path: "#/limits", page: limitsPage },
+  { path: "#/errors", page: errorsPage },
+  { path: "#/api", page: apiPage },
 ];
 
 const main = byId("main");
@@ -40,8 +49,8 @@ let view = null;
 function showPage(cluster) {
   const [path, query] = location.hash.split("?");
   const route = ROUTES.find((route) => route.path === path) ?? ROUTES[0];
-  for (const link of byId("pages").querySelectorAll("a")) {
-    link.ariaCurrent = link.hash === (route.parent ?? route.path) ? "page" : null;
+  for (const link of document.querySelectorAll("nav a")) {
+    link.ariaCurrent = link.getAttribute("href") === (route.parent ?? route.path) ? "page" : null;
   }
   view?.close();
   view = new View(main, new URLSearchParams(query), cluster);

@@ -15,6 +15,11 @@ export function gather(cluster, rows) {
   return cluster.nodes.flatMap((node) => (node.report ? rows(node.report).map((row) => ({ ...row, node })) : []));
 }
 
+/** @template R @param {Cluster<R>} cluster @param {string} [hostId] Default: all nodes. @returns {Cluster<R>} */
+export function onlyNode(cluster, hostId) {
+  return { ...cluster, nodes: cluster.nodes.filter((node) => !hostId || node.host_id === hostId) };
+}
+
 /** @template T @param {T[]} rows @param {(row: T) => unknown} key */
 export function groups(rows, key) {
   return [...Map.groupBy(rows, (row) => JSON.stringify(key(row))).values()];

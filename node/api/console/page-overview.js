@@ -1,17 +1,19 @@
 // The overview of the cluster, and of one node.
 
-import { chartsPanel } from "./charts.js";
+import { Graphs } from "./charts.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { nodeStatus, problems, verdict } from "./health.js";
-import { sum } from "./merge.js";
+import { ratio, sum } from "./merge.js";
+import { eventsPanel } from "./page-events.js";
 import { warningsPanel } from "./page-warnings.js";
+import { hotKeysPanel } from "./partitions.js";
 import { badge, figures, link, muted, nodeLink, prose } from "./widgets.js";
 
 /** @import {Grid} from "./grid.js" */
 /** @import {Problem} from "./health.js" */
-/** @import {Cluster, Member, Overview} from "./types.js" */
+/** @import {Cluster, Figure, Member, Overview} from "./types.js" */
 /** @import {View} from "./view.js" */
 /** @import {Tone} from "./widgets.js" */
 
@@ -34,14 +36,28 @@ function problemList(list) {
   return h("ul", { class: "problems" }, items);
 }
 
+/** With its memtables. @param {Member<Overview>} node */
+const dataBytes = ({ report }) =>
+  report?.disk_bytes == null ? null : report.disk_bytes + (report.memtable_bytes ?? 0);
+
+/** @param {Member<Overview>[]} nodes @param {string} used @param {string} limit @param {typeof format.bytes} text */
+function usage(nodes, used, limit, text) {
+  const [part, whole] = [used, limit].map((name) => sum(nodes, ({ report }) => report?.sample?.[name]));
+  return [text(part), whole !== null && h("small", { class: "muted" }, ` of ${text(whole)}`)];
+}
+
+/** @param {string} figure @returns {(node: Member<Overview>) => Figure} */
+const share = (figure) => (node) => ratio(node.report?.sample?.[figure] ?? null, 100);
+
 /** @param {Member<Overview>[]} nodes */
 function totals(nodes) {
   return {
     Shards: format.count(sum(nodes, ({ report }) => report?.shards)),
     "Tablet replicas": format.count(sum(nodes, ({ report }) => report?.tablets)),
-    "Data on disk": format.bytes(sum(nodes, ({ report }) => report?.disk_bytes)),
-    "Disk free": format.bytes(sum(nodes, ({ report }) => report?.disk_free_bytes)),
-    Memory: format.bytes(sum(nodes, ({ report }) => report?.resident_bytes)),
+    Data: format.bytes(sum(nodes, dataBytes)),
+    "CPU cores": usage(nodes, "cpu_cores", "cpu_limit", format.rate),
+    Memory: usage(nodes, "memory_bytes", "memory_limit", format.bytes),
+    Disk: usage(nodes, "disk_bytes", "disk_limit", format.bytes),
     Connections: format.count(sum(nodes, ({ report }) => report?.connections)),
     "Hint queues": format.count(sum(nodes, ({ report }) => report?.hint_queues)),
   };
@@ -80,9 +96,10 @@ function nodes(cluster, grid) {
         { title: "Data center / rack", value: (node) => `${node.data_center} / ${node.rack}` },
         numeric("Uptime", ({ report }) => report?.uptime_seconds, format.seconds),
         numeric("Tablets", ({ report }) => report?.tablets),
-        numeric("Data", ({ report }) => report?.disk_bytes, format.bytes),
-        numeric("Disk free", ({ report }) => report?.disk_free_bytes, format.bytes),
-        numeric("Memory", ({ report }) => report?.resident_bytes, format.bytes),
+        numeric("Data", dataBytes, format.bytes),
+        numeric("CPU", share("cpu_percent"), format.percent),
+        numeric("Memory", share("memory_percent"), format.percent),
+        numeric("Disk", share("disk_percent"), format.percent),
         numeric("Connections", ({ report }) => report?.connections),
         { title: "Version", value: ({ report }) => report && version(report) },
       ],
@@ -94,8 +111,19 @@ function nodes(cluster, grid) {
 export function overviewPage(view) {
   view.title("Overview");
   view.overviewPanel({ title: "Health", headless: true }, health);
-  chartsPanel(view);
+  const graphs = new Graphs(view);
+  graphs.requestsPanel();
   view.overviewPanel({ title: "Nodes" }, nodes);
+  graphs.resourcesPanel();
+  eventsPanel(view);
+}
+
+/** Findings of several nodes are listed once, in the words of the first. @param {Cluster<Overview>} cluster @param {string} hostId */
+function withFindingsOf(cluster, hostId) {
+  const nodes = cluster.nodes.map((node) =>
+    node.report && node.host_id !== hostId ? { ...node, report: { ...node.report, findings: [] } } : node,
+  );
+  return { ...cluster, nodes };
 }
 
 /** @param {View} view */
@@ -105,7 +133,7 @@ export function nodePage(view) {
   view.title(`Node ${view.cluster.nodes.find(isShown)?.address ?? id}`);
   view.overviewPanel({ title: "Health", headless: true }, (cluster) => {
     const node = cluster.nodes.find(isShown);
-    if (!node) return headline("neutral", "Not a member", "The cluster has no node with this host id.");
+    if (!node) return headline("neutral", "Not a member", "The node has left, or was never in this cluster.");
     const { tone, label } = nodeStatus(node);
     return [
       headline(tone, label, `${node.data_center} / ${node.rack} · host id ${id}`),
@@ -115,9 +143,13 @@ export function nodePage(view) {
           Uptime: format.seconds(node.report.uptime_seconds),
           ...totals([node]),
         }),
-      problemList(problems(cluster).filter((problem) => problem.nodes.some(isShown))),
+      problemList(problems(withFindingsOf(cluster, id)).filter((problem) => problem.nodes.some(isShown))),
     ];
   });
-  chartsPanel(view, id);
+  const graphs = new Graphs(view, id);
+  graphs.requestsPanel();
+  graphs.resourcesPanel();
+  eventsPanel(view, id);
+  hotKeysPanel(view, id);
   warningsPanel(view, id);
 }

@@ -7,21 +7,32 @@ import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { gather, groups, max, ratio, sum } from "./merge.js";
 import { hotKeysPanel, largeDataPanel } from "./partitions.js";
-import { empty, figures, link, missingNodes, muted, nodeLink, pageUrl, select, tableLink } from "./widgets.js";
+import {
+  empty,
+  figures,
+  link,
+  missingNodes,
+  muted,
+  nodeLink,
+  pageUrl,
+  searchBox,
+  select,
+  tableLink,
+} from "./widgets.js";
 
 /** @import {Column, Grid} from "./grid.js" */
 /** @import {Cluster, Reports, TableStats} from "./types.js" */
 /** @import {View} from "./view.js" */
 
 const LISTED_TABLES = 100;
-const TYPING_PAUSE_MS = 150;
 
 /** @param {TableStats[]} nodes One table's figures from each node. */
 function merged(nodes) {
   return {
     keyspace: nodes[0].keyspace,
     table: nodes[0].table,
-    size: sum(nodes, (node) => node.disk_bytes),
+    size: sum(nodes, (node) => (node.disk_bytes === null ? null : node.disk_bytes + (node.memtable_bytes ?? 0))),
+    unflushed: sum(nodes, (node) => node.memtable_bytes),
     partitions: sum(nodes, (node) => node.partitions),
     tablets: sum(nodes, (node) => node.tablets),
     consistency: nodes.some((node) => node.is_strongly_consistent) ? "Strong (Raft)" : "Eventual",
@@ -63,20 +74,22 @@ const WEIGHTS = {
   name: () => 0,
 };
 
-const NOTE = "Sizes are of flushed data, on every replica. Requests count on their coordinator, since it started.";
+const NOTE = "Sizes include memtables, and count every replica. Requests count on their coordinator, since it started.";
 
 /** @param {View} view */
 export function tablesPage(view) {
-  view.title("Tables");
+  const { keyspace } = view.scope;
+  view.title(keyspace ? `Tables of ${keyspace}` : "Tables");
   const mark = availabilityPanel(view);
-  const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name" });
+  const filter = searchBox("Filter by name", () => reload());
   const sort = select("Order", [
     ["size", "Largest"],
     ["requests", "Busiest"],
     ["name", "By name"],
   ]);
   // Nodes rank tables differently, so the sums of the first ones need more than that many from each.
-  const load = () => report("tables", { filter: filter.value.trim(), sort: sort.value, limit: 2 * LISTED_TABLES });
+  const load = () =>
+    report("tables", { keyspace, filter: filter.value.trim(), sort: sort.value, limit: 2 * LISTED_TABLES });
   const reload = view.livePanel(
     { title: "User tables", note: NOTE, controls: [filter, sort] },
     load,
@@ -105,11 +118,6 @@ export function tablesPage(view) {
       ];
     },
   );
-  let typing = 0;
-  filter.oninput = () => {
-    clearTimeout(typing);
-    typing = setTimeout(reload, TYPING_PAUSE_MS);
-  };
   sort.onchange = reload;
   hotKeysPanel(view);
   largeDataPanel(view);
@@ -124,6 +132,7 @@ function summary(cluster, grid) {
     total &&
       figures({
         Size: format.bytes(total.size),
+        "Of it in memtables": format.bytes(total.unflushed),
         Partitions: format.count(total.partitions),
         "Tablet replicas": format.count(total.tablets),
         Consistency: total.consistency,

@@ -3,7 +3,7 @@
 import { report } from "./api.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
-import { gather, groups } from "./merge.js";
+import { gather, groups, onlyNode } from "./merge.js";
 import { badge, missingNodes, nodeLink } from "./widgets.js";
 
 /** @import {View} from "./view.js" */
@@ -15,7 +15,7 @@ export function warningsPanel(view, hostId) {
     heading,
     () => report("warnings"),
     (all, grid) => {
-      const cluster = { ...all, nodes: all.nodes.filter((node) => !hostId || node.host_id === hostId) };
+      const cluster = onlyNode(all, hostId);
       const rows = groups(
         gather(cluster, ({ warnings }) => warnings),
         (row) => [row.node.host_id, row.level, row.message],

@@ -4,7 +4,7 @@ import { report } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
-import { gather, groups, max, sum } from "./merge.js";
+import { gather, groups, max, onlyNode, sum } from "./merge.js";
 import { bar, code, missingNodes, muted, nodeLink, tableLink } from "./widgets.js";
 
 /** @import {LargeData} from "./types.js" */
@@ -15,8 +15,8 @@ const HOTTEST_KEYS = 10;
 /** @param {View} view */
 const tableColumn = (view) => (view.scope.table ? [] : [{ title: "Table", value: format.tableName, cell: tableLink }]);
 
-/** @param {View} view */
-export function hotKeysPanel(view) {
+/** @param {View} view @param {string} [hostId] Only the requests that this node coordinates. Default: all nodes. */
+export function hotKeysPanel(view, hostId) {
   const heading = {
     title: "Hot keys",
     explains: "hot_key",
@@ -25,7 +25,8 @@ export function hotKeysPanel(view) {
   view.protectedPanel(
     heading,
     () => report("hot_keys", view.scope),
-    (cluster, grid) => {
+    (all, grid) => {
+      const cluster = onlyNode(all, hostId);
       const rows = groups(
         gather(cluster, ({ keys }) => keys),
         (row) => [row.keyspace, row.table, row.key, row.kind],

@@ -29,11 +29,12 @@
  * @typedef {TableName & {kind: string, text: string}} Finding
  * @typedef {{health: string, mode: string, version: string, commit?: string, uptime_seconds: Figure, shards: Figure,
  *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
+ *   memtable_bytes?: Figure, sample?: Sample | null,
  *   connections: Figure, tablets: Figure, hint_queues: Figure, data_problems?: DataProblem[]}} Overview
- * @typedef {"reads" | "writes" | "others" | "errors" | "read_p50" | "read_p99" | "write_p50" | "write_p99"} Metric
- * @typedef {{time: number} & Record<Metric, Figure>} Sample
+ * @typedef {{time: number} & Partial<Record<string, number>>} Sample The figures that are known, by name.
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency
  * @typedef {TableName & {disk_bytes: Figure, partitions: Figure, tablets: Figure, tombstones_read: Figure,
+ *   memtable_bytes?: Figure,
  *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency,
  *   repair_age_seconds?: Figure, repair_blocked_by?: string[], is_strongly_consistent?: boolean}} TableStats
  * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey
@@ -59,7 +60,6 @@
 /**
  * @typedef {object} Reports
  * @property {Overview} overview
- * @property {{interval_ms: number, samples: Sample[]}} history
  * @property {{total: number, tables: TableStats[]}} tables
  * @property {{keys: HotKey[]}} hot_keys
  * @property {{records: LargeData[]}} large_data
@@ -68,6 +68,24 @@
  * @property {{total: number, clients: Client[]}} clients
  * @property {{tasks: Task[], waiting: string[]}} tasks
  * @property {{warnings: Warning[]}} warnings
+ */
+
+/**
+ * @typedef {{time: number, kind: string, id: string, text: string, node: string | null, is_failure: boolean}} Event
+ * @typedef {{data_center: string | null, factor: number, nodes: number}} Factor
+ * @typedef {{name: string, strategy: string, factors: Factor[], pending_factors: Factor[] | null, uses_vnodes: boolean,
+ *   is_strongly_consistent: boolean, tables: number, tablets: number}} Keyspace
+ * @typedef {{name: string, description: string, scope: string, values: Figure[]}} Counter
+ * @typedef {{method: string, path: string, summary: string, protected: boolean,
+ *   parameters: {name: string, required: boolean, summary: string}[]}} Endpoint
+ */
+
+/**
+ * @typedef {object} LocalReports
+ * @property {{interval_ms: number, end: number, late_samples: number, samples: Sample[]}} history
+ * @property {{total: number, events: Event[]}} events
+ * @property {{total: number, keyspaces: Keyspace[]}} keyspaces
+ * @property {Counter[]} counters
  */
 
 export {};

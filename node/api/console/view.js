@@ -104,16 +104,32 @@ export class View {
   }
 
   /**
-   * A panel of data for superusers. With an authenticator it is not polled: each request hashes a password and is audited.
+   * A panel whose data does not change, and the function that draws it again.
    * @template D
    * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
    */
+  staticPanel(heading, load, render) {
+    /** @type {D | undefined} */
+    let loaded;
+    const redraw = this.#loadingPanel(heading, async () => (loaded ??= await load()), render);
+    redraw();
+    return redraw;
+  }
+
+  /**
+   * A panel of data for superusers. With an authenticator it is not polled: each request hashes a password and is audited.
+   * @template D
+   * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
+   * @returns {() => unknown} Reloads it at once.
+   */
   protectedPanel(heading, load, render) {
     if (!this.cluster.requires_login) {
-      this.livePanel(heading, load, render);
+      return this.livePanel(heading, load, render);
     } else if (isLoggedIn()) {
-      const reload = this.#loadingPanel({ ...heading, controls: [button("Refresh", () => reload())] }, load, render);
+      const controls = [...(heading.controls ?? []), button("Refresh", () => reload())];
+      const reload = this.#loadingPanel({ ...heading, controls }, load, render);
       reload();
+      return reload;
     } else {
       this.panel(heading, () =>
         empty(
@@ -121,6 +137,7 @@ export class View {
           button("Log in", () => openLogin()),
         ),
       )(null);
+      return () => {};
     }
   }
 

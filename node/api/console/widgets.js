@@ -11,7 +11,7 @@ import { tableName } from "./format.js";
 /** @param {string} page @param {Scope} scope @param {string} [finding] The kind whose cause the page puts first. */
 export const pageUrl = (page, { keyspace, table }, finding) => `#/${page}${queryString({ keyspace, table, finding })}`;
 
-/** @param {Host} node */
+/** @param {{host_id: string}} node */
 export const nodeUrl = (node) => `#/node${queryString({ id: node.host_id })}`;
 
 /** @param {string} href @param {string} text */
@@ -60,7 +60,20 @@ export function select(label, options) {
   );
 }
 
-/** @param {Record<string, string>} values By label. */
+const TYPING_PAUSE_MS = 150;
+
+/** @param {string} label @param {() => unknown} onpause Called when the user stops typing. */
+export function searchBox(label, onpause) {
+  const input = h("input", { type: "search", placeholder: label, "aria-label": label });
+  let typing = 0;
+  input.oninput = () => {
+    clearTimeout(typing);
+    typing = setTimeout(onpause, TYPING_PAUSE_MS);
+  };
+  return input;
+}
+
+/** @param {Record<string, Content>} values By label. */
 export function figures(values) {
   const items = Object.entries(values).map(([label, value]) => h("div", {}, h("dt", {}, label), h("dd", {}, value)));
   return h("dl", { class: "figures" }, items);
