@@ -75,10 +75,10 @@ def test_a_keyspace_shows_its_replication_and_its_unflushed_tables(cluster, sess
 def test_a_node_lists_only_its_own_hot_keys(cluster, session, console):
     session.execute("CREATE TABLE shop.fruit (name text PRIMARY KEY)")
     select, last = "SELECT * FROM shop.fruit WHERE name = ?", cluster.nodes[2]
-    with connect(last) as other, load(session, select, ["lemon"]), load(other, select, ["melon"]):
+    with connect(last) as other, load(session, select, ["quince"]), load(other, select, ["melon"]):
         console.open(cluster.nodes[0])
         console.follow("Tables")
-        for key in ("lemon", "melon"):
+        for key in ("quince", "melon"):
             expect(console.rows("Hot keys", key)).to_have_count(1)
         console.follow("Overview")
         console.follow(last.address)
