@@ -27,4 +27,5 @@ mod token;
 mod view;
 
 pub use counter::BatchContents;
+pub use explain::PlanSummary;
 pub use prepare::prepare;

@@ -23,7 +23,7 @@ pub use bind::{
     APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
     Groups, ListUpdates, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
 };
-pub use compile::{BatchContents, prepare};
+pub use compile::{BatchContents, PlanSummary, prepare};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
 pub use plan::{

@@ -13,6 +13,42 @@ use crate::plan::{
     ResultColumn, Target, TupleSet, ValueSet, WritePlan,
 };
 
+const FULL_SCAN: &str = "partitions: all (full scan)";
+const FILTER: &str = "filter:";
+
+/// What EXPLAIN would say of a plan. It holds names, but no values.
+#[derive(Debug)]
+pub struct PlanSummary {
+    /// The lines of EXPLAIN.
+    pub lines: Vec<String>,
+    /// Whether neither keys, tokens nor an index narrow the partitions.
+    pub is_full_scan: bool,
+    /// Whether every row that is read is tested.
+    pub is_filtered: bool,
+}
+
+impl PlanSummary {
+    /// Of a SELECT.
+    #[must_use]
+    pub fn of_read(plan: &ReadPlan) -> Self {
+        Self::new(read(plan))
+    }
+
+    /// Of an INSERT, UPDATE or DELETE.
+    #[must_use]
+    pub fn of_write(plan: &WritePlan) -> Self {
+        Self::new(write(plan))
+    }
+
+    fn new(lines: Vec<String>) -> Self {
+        Self {
+            is_full_scan: lines.iter().any(|line| line == FULL_SCAN),
+            is_filtered: lines.iter().any(|line| line.starts_with(FILTER)),
+            lines,
+        }
+    }
+}
+
 /// The column of an answer to EXPLAIN.
 pub(crate) fn columns() -> Arc<[ResultColumn]> {
     Arc::from([ResultColumn {
@@ -118,7 +154,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     } else if has_index {
         "partitions: those that the index names".to_owned()
     } else if restrictions.tokens.is_empty() {
-        "partitions: all (full scan)".to_owned()
+        FULL_SCAN.to_owned()
     } else {
         "partitions: token range (scan)".to_owned()
     });
@@ -137,7 +173,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     }
     if !filters.is_empty() {
         lines.push(format!(
-            "filter: {} (tested on every row read)",
+            "{FILTER} {} (tested on every row read)",
             filters.join(", ")
         ));
         lines.extend(
