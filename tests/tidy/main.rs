@@ -10,6 +10,7 @@
 mod builds;
 mod cycles;
 mod edges;
+mod log_messages;
 mod methods;
 mod modules;
 mod source;
@@ -72,6 +73,11 @@ fn no_cycle_has_more_than_two_files() {
 #[test]
 fn a_type_has_impl_blocks_in_few_files() {
     check(cycles::scattered_types);
+}
+
+#[test]
+fn warnings_put_no_data_into_bug_reports() {
+    check(log_messages::unreviewed_messages);
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod recover_tablets;
 pub mod remote;
 mod removal;
 mod repair;
+mod report;
 mod roles;
 mod settings;
 mod snapshots;
@@ -69,6 +70,7 @@ pub fn command() -> Command {
         .subcommands(node::commands())
         .subcommands(availability::commands())
         .subcommands([table_stats::command(), top_partitions::command()])
+        .subcommand(report::command())
         .subcommands(histograms::commands())
         .subcommands(compaction::commands())
         .subcommands(snapshots::commands())
@@ -163,6 +165,7 @@ async fn dispatch(
         "proxyhistograms" => histograms::of_coordinator(node).await,
         "importroles" => roles::run(node, given).await,
         "toppartitions" => top_partitions::run(node, given).await,
+        "report" => report::run(node, given).await,
         "recover" if given.get_flag("all") => recover_all::run(node, given, console).await,
         "recover" => recover::run(node, given, console).await,
         "recovertablets" => recover_tablets::run(node, given).await,

@@ -41,6 +41,10 @@ pub enum Report {
     LargeData,
     /// Its costliest statements.
     Statements,
+    /// Its error responses, by kind and statement.
+    Errors,
+    /// Its part of a bug report, without keys, values or secrets.
+    Diagnostics,
     /// Its latest slow requests.
     SlowQueries,
     /// Its client connections.
@@ -122,6 +126,10 @@ pub enum MonitorRequest {
     Cluster(Report),
     /// A [`StopVerdict`](crate::StopVerdict).
     OkToStop(StopRequest),
+    /// That of the node with this host id, for reports that are too large to be gathered at once.
+    OfNode(String, Report),
+    /// The topology and the schema for a bug report, without values.
+    Diagnostics,
     /// Where the tablets are, and which move.
     Tablets,
     /// The most read and written partitions.
@@ -206,7 +214,7 @@ pub struct TableReport {
     pub reads: LatencySummary,
     /// Writes that it coordinated.
     pub writes: LatencySummary,
-    /// Those of both that failed.
+    /// Those of both that failed, and other failed statements that name the table.
     pub errors: u64,
     /// Live rows in those reads.
     pub rows_read: u64,

@@ -248,7 +248,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         if let Some(keyspace) = self.session.used_by_retry.take() {
             self.session.keyspace = Some(keyspace);
         }
-        request.profile.error = self.count_response(Some(&response.bytes));
+        self.finish_profile(&mut request.profile, &response.bytes);
         let coordinator = self.service.executor.coordinator();
         if coordinator.is_durable(response.sync.until) {
             self.outbound.append(response.bytes);

@@ -73,18 +73,34 @@ pub(crate) fn is_error(frame: &[u8]) -> bool {
     frame.get(4) == Some(&Opcode::Error.code())
 }
 
-/// The code of an error that a [`Responder`] has encoded. It follows the nine bytes of the header, and the id of a trace.
+/// The body of an error that a [`Responder`] has encoded. It follows the nine bytes of the header, and the id of a trace.
+fn error_body(frame: &[u8]) -> &[u8] {
+    const TRACING: u8 = 2;
+    let start = if frame.get(1) == Some(&TRACING) {
+        9 + 16
+    } else {
+        9
+    };
+    frame.get(start..).unwrap_or_default()
+}
+
+/// The code of such an error.
 #[inline]
 pub(crate) fn error_code(frame: &[u8]) -> Option<ErrorCode> {
-    const TRACING: u8 = 2;
     is_error(frame).then(|| {
-        let start = if frame.get(1) == Some(&TRACING) {
-            9 + 16
-        } else {
-            9
-        };
-        let code = frame.get(start..).and_then(<[u8]>::first_chunk);
+        let code = error_body(frame).first_chunk();
         code.and_then(|code| ErrorCode::from_code(u32::from_be_bytes(*code)))
             .unwrap_or(ErrorCode::ServerError)
     })
+}
+
+/// The message of such an error.
+pub(crate) fn error_message(frame: &[u8]) -> &[u8] {
+    match error_body(frame) {
+        [_, _, _, _, high, low, rest @ ..] => {
+            let length = u16::from_be_bytes([*high, *low]);
+            rest.get(..length.into()).unwrap_or_default()
+        }
+        _ => &[],
+    }
 }

@@ -5,11 +5,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_plan::{
-    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, Prepared, PreparedKind, ReadPlan,
-    ResultColumn, Variable, WritePlan,
+    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, PlanSummary, Prepared, PreparedKind,
+    ReadPlan, ResultColumn, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
-use cql_schema::{Change, Table};
+use cql_schema::{Change, Schema, Table};
 use cql_syntax::without_passwords;
 use cql_types::{CqlType, TableId, Uuid};
 use node_auth::{AccessChange, AccessList, AccessStatement};
@@ -17,7 +17,7 @@ use node_cluster::ClusterState;
 
 use crate::failure;
 use crate::statement_id::Fingerprint;
-use crate::stats::{RequestClass, Subject};
+use crate::stats::{Description, RequestClass, Subject};
 
 /// A statement that was parsed and planned, with its metadata in the form in which it is sent.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct Statement {
     pub(crate) fingerprint: Option<Fingerprint>,
     /// For statistics, if it reads or writes a table.
     pub(crate) subject: Option<Subject>,
+    /// Of its text without literals.
+    digest: u64,
     /// The markers as described to clients.
     variables: ColumnsMetadata,
     /// The markers that are the partition key.
@@ -46,8 +48,8 @@ pub(crate) struct Statement {
     schema: Uuid,
     /// See [`Statement::redacted`].
     redacted: OnceLock<String>,
-    /// See [`Statement::normalized`].
-    normalized: OnceLock<Arc<str>>,
+    /// See [`Statement::describe`].
+    described: [OnceLock<Arc<Description>>; 2],
 }
 
 /// The kind of a statement, by the component that executes it.
@@ -223,28 +225,29 @@ impl Statement {
         let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
         let text: Arc<str> = Arc::from(text);
         let subject = match &kind {
-            PreparedKind::Read(plan) => Some((plan.table().id, RequestClass::Read)),
-            PreparedKind::Write(plan) => Some((plan.table().id, RequestClass::Write)),
+            PreparedKind::Read(plan) => Some((plan.table(), RequestClass::Read)),
+            PreparedKind::Write(plan) => Some((plan.table(), RequestClass::Write)),
             PreparedKind::Batch(batch) => batch
                 .statements
                 .first()
-                .map(|plan| (plan.table().id, RequestClass::Batch)),
+                .map(|plan| (plan.table(), RequestClass::Batch)),
             _ => None,
         };
         Self {
             subject: subject.map(|(table, class)| Subject::new(digest, table, class)),
-            normalized: OnceLock::new(),
             kind: StatementKind::new(&text, kind, access, columns),
             text,
             markers,
             bytes,
             has_changed,
             fingerprint: None,
+            digest,
             variables,
             partition_key: pk_indexes,
             tables,
             schema,
             redacted: OnceLock::new(),
+            described: Default::default(),
         }
     }
 
@@ -253,24 +256,29 @@ impl Statement {
         self.redacted.get_or_init(|| described(&self.text))
     }
 
-    /// The beginning of its text without literals.
-    pub(crate) fn normalized(&self) -> Arc<str> {
-        const BYTES_MAX: usize = 1 << 10;
-        Arc::clone(self.normalized.get_or_init(|| {
-            let mut text = beginning(&self.text);
-            if text.len() < self.text.len() {
-                // A part of a UUID would pass for a name.
-                text = text.trim_end_matches(|letter: char| {
-                    letter.is_ascii_alphanumeric() || letter == '-'
-                });
-            }
-            let mut shown = cql_syntax::normalized(text);
-            if shown.len() > BYTES_MAX || text.len() < self.text.len() {
-                shown.truncate(shown.floor_char_boundary(BYTES_MAX));
-                shown.push_str(" ...");
-            }
-            shown.into()
-        }))
+    /// What the statistics show of a statement that has a subject.
+    pub(crate) fn describe(&self, schema: &Schema, begins_batch: bool) -> Arc<Description> {
+        let [alone, in_batch] = &self.described;
+        let described = if begins_batch { in_batch } else { alone };
+        Arc::clone(described.get_or_init(|| Arc::new(self.describe_anew(schema, begins_batch))))
+    }
+
+    fn describe_anew(&self, schema: &Schema, begins_batch: bool) -> Description {
+        let first_write = match &self.kind {
+            StatementKind::Write(write) => write.plans().first(),
+            _ => None,
+        };
+        let (table, plan) = match (&self.kind, first_write) {
+            (StatementKind::Read(read), _) => (read.plan.table(), PlanSummary::of_read(&read.plan)),
+            (_, Some(write)) => (write.table(), PlanSummary::of_write(write)),
+            (_, None) => unreachable!("only reads and writes have a subject"),
+        };
+        Description::planned(
+            (&self.text, self.digest),
+            (schema, table),
+            plan,
+            begins_batch,
+        )
     }
 
     /// What a client learns when it prepares the statement.

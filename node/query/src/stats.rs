@@ -7,7 +7,10 @@
 //! A shard takes its own lock once for each write to a socket, and neighbouring responses with the same profile are counted
 //! together. Operators hold that lock for one table or one bounded list at a time.
 
+mod description;
+mod failures;
 mod hot_keys;
+mod passwords;
 mod profile;
 mod recorder;
 mod requests;
@@ -15,6 +18,8 @@ mod shard;
 mod slow_queries;
 mod statements;
 
+pub use description::Description;
+pub use failures::Failure;
 pub use hot_keys::{HotKey, KeySample, KeySampler, KeyWatch};
 pub use profile::{ErrorClass, RequestClass};
 pub(crate) use profile::{Profile, Subject};

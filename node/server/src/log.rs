@@ -3,6 +3,7 @@
 mod levels;
 mod queue;
 pub(crate) mod recent;
+pub(crate) mod redaction;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal as _};

@@ -8,6 +8,7 @@
 
 mod clients;
 mod cluster;
+mod diagnostics;
 mod event_sources;
 mod events;
 mod findings;
@@ -22,6 +23,8 @@ pub(crate) mod requests;
 mod sample;
 mod sampler;
 mod service;
+mod statement_findings;
+mod statement_history;
 mod statements;
 pub(crate) mod tables;
 mod tablets;

@@ -38,6 +38,17 @@ const TABLES: &[Parameter] = &[
     LIMIT,
 ];
 
+const STATEMENTS: &[Parameter] = &[
+    KEYSPACE,
+    TABLE,
+    Parameter::optional("filter", "a part of the text, in any case"),
+    Parameter::optional(
+        "since",
+        "only from this minute of the last hour on; in milliseconds since the epoch",
+    ),
+    LIMIT,
+];
+
 macro_rules! handler {
     ($request:expr) => {
         Handler::Async(|services, arguments| respond(services, arguments, Ok($request)))
@@ -115,7 +126,14 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/messina/cluster/statements",
         "each node's costliest statements",
         handler!(Cluster(Report::Statements)),
-    ),
+    )
+    .with(STATEMENTS),
+    Endpoint::get(
+        "/messina/cluster/errors",
+        "each node's error responses by kind and statement, with a client and a message",
+        handler!(Cluster(Report::Errors)),
+    )
+    .with(STATEMENTS),
     Endpoint::get(
         "/messina/cluster/slow_queries",
         "each node's latest slow or tombstone-heavy requests, with their traces",
@@ -168,6 +186,23 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/messina/schema/{keyspace}/{table}",
         "the CQL that creates a table",
         handler!(Local(Report::Schema)),
+    ),
+    Endpoint::get(
+        "/messina/diagnostics",
+        "the topology and the schema without values, for `nodetool report`",
+        handler!(MonitorRequest::Diagnostics),
+    ),
+    Endpoint::get(
+        "/messina/diagnostics/{host_id}",
+        "any node's version, options, health, warnings and metrics without keys, values or secrets",
+        Handler::Async(|services, arguments| {
+            let request = |id: &str| MonitorRequest::OfNode(id.to_owned(), Report::Diagnostics);
+            respond(
+                services,
+                arguments,
+                arguments.required("host_id").map(request),
+            )
+        }),
     ),
     Endpoint::get(
         "/messina/top_partitions",

@@ -36,13 +36,16 @@ const HARMLESS_CHANGES: [&str; 10] = [
     "/service_levels/switch_tenants",
 ];
 
-const PROTECTED_READS: [&str; 16] = [
+const PROTECTED_READS: [&str; 19] = [
     "/messina/cluster/hot_keys",
     "/messina/cluster/large_data",
     "/messina/cluster/statements",
+    "/messina/cluster/errors",
     "/messina/cluster/slow_queries",
     "/messina/cluster/clients",
     "/messina/cluster/warnings",
+    "/messina/diagnostics",
+    "/messina/diagnostics/{host_id}",
     "/messina/dry_run/alter_keyspace",
     "/messina/dry_run/remove_node",
     "/messina/events",

@@ -22,10 +22,10 @@ use crate::inbound::{Inbound, MemoryPermit};
 use crate::login::Credentials;
 use crate::outbound::{Outbound, RequestMeta};
 use crate::responder::Responder;
-use crate::response::{Response, error_code};
+use crate::response::{Response, error_code, error_message};
 use crate::service::Service;
 use crate::session::Session;
-use crate::stats::ErrorClass;
+use crate::stats::{ErrorClass, Profile};
 use crate::time_slice::TimeSlice;
 use crate::unsynced::UnsyncedResponses;
 
@@ -198,7 +198,7 @@ impl<S> Connection<'_, S> {
         match outcome {
             Outcome::Ready(sync) => {
                 let (_, response) = self.outbound.bytes.split_at(start);
-                meta.profile.error = self.count_response(Some(response));
+                self.finish_profile(&mut meta.profile, response);
                 let coordinator = self.service.executor.coordinator();
                 if coordinator.is_durable(sync.until) {
                     self.outbound.count(meta, None);
@@ -227,7 +227,22 @@ impl<S> Connection<'_, S> {
         }
     }
 
-    pub(super) fn count_response(&self, frame: Option<&[u8]>) -> Option<ErrorClass> {
+    /// Counts the response to a request, and keeps it for operators if it is an error.
+    #[inline]
+    pub(super) fn finish_profile(&self, profile: &mut Profile, response: &[u8]) {
+        profile.error = self.count_response(Some(response));
+        if profile.error.is_some() {
+            let role = self.session.caller.login().map(|login| &login.role);
+            let recorder = &self.service.executor.recorder;
+            recorder.failed(
+                profile,
+                error_message(response),
+                (self.session.client, role),
+            );
+        }
+    }
+
+    fn count_response(&self, frame: Option<&[u8]>) -> Option<ErrorClass> {
         let counters = &self.service.counters;
         counters.completed.add(1);
         let code = error_code(frame?)?;

@@ -160,25 +160,29 @@ impl BatchBinder {
         index: usize,
         one: BatchStatement<'_>,
     ) -> Result<Added, ErrorBody> {
-        let state = &self.writing.state;
+        let (state, recorder) = (&self.writing.state, &self.writing.recorder);
+        let reject =
+            |text: &str| recorder.begin_unplanned(text, self.keyspace.as_deref(), &state.schema);
         let planned;
         let statement = match one.source {
             StatementSource::Text(text) => {
                 planned = Statement::plan(state, self.keyspace.as_deref(), text)
-                    .inspect_err(|error| caller.audit_denial(text, error))?;
+                    .inspect_err(|error| caller.audit_denial(text, error))
+                    .inspect_err(|_| reject(text))?;
                 &planned
             }
             StatementSource::Prepared(id) => self.last_statement.current(cache, state, id)?,
         };
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {
+            reject(&statement.text);
             return Err(failure::invalid(
                 "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
             ));
         };
-        if index == 0 {
-            self.writing
-                .recorder
-                .begin(&statement.subject, true, || statement.normalized());
+        if index == 0
+            && let Some(subject) = statement.subject
+        {
+            recorder.begin(subject, true, || statement.describe(&state.schema, true));
         }
         if index >= self.admitted {
             caller.admit(statement, self.writing.reply.terms.level, state)?;

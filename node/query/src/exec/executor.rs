@@ -114,6 +114,21 @@ impl Executor {
         }
     }
 
+    /// Counts the request for this statement; `used` is the keyspace of the session.
+    #[inline]
+    fn begin(&self, statement: &Statement, used: Option<&str>, state: &ShardView) {
+        let (recorder, schema) = (&self.recorder, &state.schema);
+        match statement.subject {
+            Some(subject) => recorder.begin(subject, false, || statement.describe(schema, false)),
+            // USE has nothing left that can fail, and what EXPLAIN ANALYZE reads is not the application's load.
+            None if matches!(
+                statement.kind,
+                StatementKind::Use(_) | StatementKind::Explain(_)
+            ) => {}
+            None => recorder.begin_unplanned(&statement.text, used, schema),
+        }
+    }
+
     /// QUERY.
     pub(crate) fn query(
         &self,
@@ -124,25 +139,28 @@ impl Executor {
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state();
         let parameters = &query.parameters;
-        check_keyspace(&state, parameters.keyspace)?;
         let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
+        let rejected = |error: &ErrorBody| {
+            session.caller.audit_denial(query.text, error);
+            self.recorder
+                .begin_unplanned(query.text, keyspace, &state.schema);
+        };
+        check_keyspace(&state, parameters.keyspace).inspect_err(rejected)?;
         self.coordinator
             .note(|| "Parsing and planning the statement".to_owned());
-        let audit = |error: &ErrorBody| session.caller.audit_denial(query.text, error);
         let (planned, cached);
         // A text with its values in it seldom comes again.
         let statement = if parameters.values.is_empty() {
-            planned = Statement::plan(&state, keyspace, query.text).inspect_err(audit)?;
+            planned = Statement::plan(&state, keyspace, query.text).inspect_err(rejected)?;
             &planned
         } else {
             cached = self
                 .plans
                 .plan(&state, keyspace, query.text)
-                .inspect_err(audit)?;
+                .inspect_err(rejected)?;
             &*cached
         };
-        self.recorder
-            .begin(&statement.subject, false, || statement.normalized());
+        self.begin(statement, keyspace, &state);
         let execution = Execution::new(
             responder,
             &session.caller,
@@ -172,8 +190,7 @@ impl Executor {
         {
             return Err(ErrorBody::unprepared(execute.id));
         }
-        self.recorder
-            .begin(&statement.subject, false, || statement.normalized());
+        self.begin(statement, session.keyspace.as_deref(), &state);
         let execution = Execution::new(
             responder,
             &session.caller,
@@ -217,12 +234,21 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state();
+        let rejected = |_: &ErrorBody| {
+            let used = prepare.keyspace.or(session.keyspace.as_deref());
+            self.recorder
+                .begin_unplanned(prepare.text, used, &state.schema);
+        };
         let (id, statement) = self
             .clients
             .statements
             .prepare(&state, session.keyspace.as_deref(), prepare)
-            .inspect_err(|error| session.caller.audit_denial(prepare.text, error))?;
-        session.caller.admit_prepare(&statement)?;
+            .inspect_err(|error| session.caller.audit_denial(prepare.text, error))
+            .inspect_err(rejected)?;
+        session
+            .caller
+            .admit_prepare(&statement)
+            .inspect_err(rejected)?;
         session.known_columns.learn(&id, &statement);
         Ok(self.prepared(responder, id, statement, out))
     }

@@ -32,7 +32,7 @@ use crate::session::Session;
 use crate::statement::{Statement, check_keyspace};
 use crate::statement_cache::{LastStatement, StatementCache};
 use crate::statement_id::StatementId;
-use crate::stats::Subject;
+use crate::stats::{Description, Subject};
 
 /// With more bytes than this values take a time slice's time to bind; a text takes that with a quarter of it.
 const VALUES_PER_SLICE: usize = 256 << 10;
@@ -62,8 +62,8 @@ struct Parser {
 enum Parsed {
     /// To keep a statement.
     Prepare(StatementId, Arc<Statement>),
-    /// To carry it out; with its normalized text.
-    Run(Bound, Option<Subject>, Arc<str>),
+    /// To carry it out.
+    Run(Bound, Option<(Subject, Arc<Description>)>),
 }
 
 impl Parser {
@@ -115,8 +115,9 @@ impl Parser {
         )?;
         // Others of the connection may have gone on meanwhile.
         let bound = execution.bind(&statement.kind, &self.limits)?;
+        let describe = |subject| (subject, statement.describe(&self.state.schema, false));
         bound
-            .map(|bound| Parsed::Run(bound, statement.subject, statement.normalized()))
+            .map(|bound| Parsed::Run(bound, statement.subject.map(describe)))
             .ok_or_else(|| failure::invalid("the request is too large for a USE statement"))
     }
 }
@@ -146,6 +147,27 @@ impl Executor {
         })
     }
 
+    /// Names the statement of a request that was rejected, or that neither reads nor writes rows.
+    #[cold]
+    fn begin_unplanned(&self, parser: &Parser, frame: &Frame) {
+        let (used, schema) = (parser.keyspace.as_deref(), &parser.state.schema);
+        let begin = |text: &str, named: Option<&str>| {
+            self.recorder.begin_unplanned(text, named.or(used), schema);
+        };
+        match Request::decode(frame) {
+            Ok(Request::Query(query)) => begin(query.text, query.parameters.keyspace),
+            Ok(Request::Prepare(prepare)) => begin(prepare.text, prepare.keyspace),
+            Ok(Request::Execute(execute)) => {
+                if let Ok(id) = StatementId::try_from(execute.id)
+                    && let Ok(statement) = parser.statements.current(&parser.state, &id)
+                {
+                    begin(&statement.text, None);
+                }
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+
     async fn parse_and_run(
         &self,
         mut state: Rc<ShardView>,
@@ -163,6 +185,9 @@ impl Executor {
             parsing.await
         };
         let (mut parsed, mut parser, mut _permit) = parse(parser, permit).await?;
+        if !matches!(parsed, Ok(Parsed::Prepare(..) | Parsed::Run(_, Some(_)))) {
+            self.begin_unplanned(&parser, &frame);
+        }
         if let Err(error) = parsed {
             let caught_up = self
                 .schema_sync
@@ -177,8 +202,10 @@ impl Executor {
         let mut bytes = BytesMut::new();
         let outcome = match parsed.inspect_err(|error| self.clients.counters.count(error))? {
             Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
-            Parsed::Run(bound, subject, text) => {
-                self.recorder.begin(&subject, false, || text);
+            Parsed::Run(bound, described) => {
+                if let Some((subject, description)) = described {
+                    self.recorder.begin(subject, false, || description);
+                }
                 self.run_bound(responder, state, bound, &mut bytes)?
             }
         };

@@ -137,7 +137,7 @@ pub(super) fn reply_with(
     let (responder, level) = (reply.responder, reply.terms.level);
     let offload = || Rc::clone(offload);
     if let Ok(ReadOutcome::Local(result, _)) = &read {
-        recorder.read(result.row_count(), result.stats.tombstones);
+        recorder.read(result.row_count(), &result.stats);
     }
     match read {
         Ok(ReadOutcome::Local(result, position)) if reply.needs_offload(&result) => {

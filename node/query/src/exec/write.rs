@@ -198,11 +198,7 @@ impl WriteExecution {
     /// Rejects what is too large, or comes too often, and notes what the client is warned of.
     #[inline]
     fn admit(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
-        for mutation in mutations {
-            self.recorder
-                .keys()
-                .observe(mutation.table, &mutation.key, true, || mutation.token);
-        }
+        self.recorder.writes(mutations);
         let tables = mutations.iter().map(|mutation| mutation.table);
         self.coordinator
             .check_clock(tables)

@@ -1,7 +1,7 @@
 //! What is noted of a request while it runs.
 
 use cql_protocol::ErrorCode;
-use cql_types::TableId;
+use cql_schema::Table;
 
 /// The kind of a client request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +51,7 @@ impl RequestClass {
 }
 
 /// The kind of an error response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ErrorClass {
     /// Replicas did not respond in time.
     Timeout,
@@ -128,18 +128,16 @@ impl From<ErrorCode> for ErrorClass {
 /// What the executions of a statement are counted for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Subject {
-    /// Of its normalized text and its table; never 0. The lowest bit is left to mark a batch.
+    /// Of its normalized text and the version of its table, on which its plan depends; never 0. The lowest bit is left to mark a batch.
     pub(super) digest: u64,
-    pub(super) table: TableId,
     pub(super) class: RequestClass,
 }
 
 impl Subject {
-    pub(crate) fn new(text_digest: u64, table: TableId, class: RequestClass) -> Self {
-        let (high, low) = table.0.as_u64_pair();
+    pub(crate) fn new(text_digest: u64, table: &Table, class: RequestClass) -> Self {
+        let [(high, low), (more, last)] = [table.id.0, table.version].map(|id| id.as_u64_pair());
         Self {
-            digest: (text_digest ^ high ^ low) << 2 | 2,
-            table,
+            digest: (text_digest ^ high ^ low ^ (more ^ last).rotate_left(1)) << 2 | 2,
             class,
         }
     }
@@ -148,11 +146,12 @@ impl Subject {
 /// What a request was, and what it read.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Profile {
-    /// The digest of its statement; 0 if it neither reads nor writes a table.
+    /// The digest of its statement; 0 if it has none.
     pub(super) statement: u64,
-    /// The slot of that table in the shard's statistics.
+    /// The slot of its table in the shard's statistics.
     pub(super) table: u32,
     pub(super) rows: u32,
+    pub(super) rows_scanned: u32,
     pub(super) tombstones: u32,
     pub(crate) class: RequestClass,
     pub(crate) error: Option<ErrorClass>,
@@ -171,6 +170,7 @@ impl Profile {
             && self.is_logged == other.is_logged;
         if is_alike {
             self.rows = self.rows.saturating_add(other.rows);
+            self.rows_scanned = self.rows_scanned.saturating_add(other.rows_scanned);
         }
         is_alike
     }

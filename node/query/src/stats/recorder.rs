@@ -1,25 +1,35 @@
 //! Records the requests of one shard.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cql_mutation::ReadResult;
-use cql_types::{TableId, Uuid, length_u32};
+use cql_mutation::{Mutation, ReadResult, ReadStats};
+use cql_schema::Schema;
+use cql_types::{TableId, Token, Uuid, length_u32};
 use node_coordinator::{ReadError, ReadPage, Recording, Step, TracedRequest};
 use node_env::{LatencyHistogram, NodeClock, Sampling, Setting};
 
+use super::description::Description;
+use super::failures::Failure;
 use super::hot_keys::KeySampler;
+use super::passwords;
 use super::profile::{ErrorClass, Profile, RequestClass, Subject};
 use super::shard::{Recorded, ShardStats};
 use super::slow_queries::{self, SlowQuery};
-use super::statements::{self, StatementStats};
+use super::statements::{self, Tracked};
 use crate::limits::QueryLimits;
 
 /// Statements that are found without the lock.
 const RECENT: usize = 64;
+
+/// The slot of no table.
+const NO_TABLE: u32 = u32::MAX;
+
+/// The buffer for the partitions of a batch keeps space for so many.
+const PARTITIONS_RETAINED: usize = 256;
 
 /// A slow query keeps so many steps from each end of its trace.
 const STEPS_PER_END: usize = 32;
@@ -43,6 +53,8 @@ struct Known {
 pub(crate) struct Recorder {
     pub(crate) current: Cell<Profile>,
     recent: [Cell<Known>; RECENT],
+    /// The partitions of a batch, each with the index of its mutation.
+    partitions: RefCell<Vec<(Token, TableId, usize)>>,
     stats: Arc<ShardStats>,
     sampling: Setting<Sampling>,
     limits: Setting<QueryLimits>,
@@ -59,6 +71,7 @@ impl Recorder {
         Self {
             current: Cell::default(),
             recent: std::array::from_fn(|_| Cell::default()),
+            partitions: RefCell::default(),
             stats,
             sampling,
             limits,
@@ -71,29 +84,46 @@ impl Recorder {
         &self.stats.keys
     }
 
+    /// The request writes these mutations. Each partition counts once, however many statements of a batch name it.
+    #[inline]
+    pub(crate) fn writes(&self, mutations: &[Mutation]) {
+        match mutations {
+            [one] => self.keys().observe(one.table, &one.key, true, || one.token),
+            several => self.writes_several(several),
+        }
+    }
+
+    #[inline(never)]
+    fn writes_several(&self, mutations: &[Mutation]) {
+        let partitions = &mut *self.partitions.borrow_mut();
+        let all = mutations.iter().enumerate();
+        partitions.extend(all.map(|(index, one)| (one.token, one.table, index)));
+        partitions.sort_unstable();
+        partitions.dedup_by_key(|(token, table, _)| (*token, *table));
+        for one in partitions
+            .drain(..)
+            .filter_map(|(.., at)| mutations.get(at))
+        {
+            self.keys().observe(one.table, &one.key, true, || one.token);
+        }
+        partitions.shrink_to(PARTITIONS_RETAINED);
+    }
+
     /// The request executes this statement, or a batch that begins with it.
     #[inline]
     pub(crate) fn begin(
         &self,
-        subject: &Option<Subject>,
+        Subject { digest, class }: Subject,
         begins_batch: bool,
-        text: impl FnOnce() -> Arc<str>,
+        describe: impl FnOnce() -> Arc<Description>,
     ) {
-        let Some(Subject {
-            digest,
-            table,
-            class,
-        }) = *subject
-        else {
-            return;
-        };
         let digest = digest | u64::from(begins_batch);
         let Some(recent) = self.recent.get((digest >> 56) as usize % RECENT) else {
             unreachable!("the remainder is an index")
         };
         let generation = self.stats.generation.load(Ordering::Relaxed);
         if (recent.get().digest, recent.get().generation) != (digest, generation) {
-            let table_slot = self.register(digest, text, table, begins_batch);
+            let table_slot = self.register(digest, describe);
             recent.set(Known {
                 digest,
                 generation,
@@ -112,15 +142,23 @@ impl Recorder {
         });
     }
 
+    /// The request has a statement that could not be planned, or that neither reads nor writes rows. Its errors count for the
+    /// table that it names. `used` is the keyspace of the session.
+    #[cold]
+    pub(crate) fn begin_unplanned(&self, text: &str, used: Option<&str>, schema: &Schema) {
+        let description = Description::unplanned(text, used, schema);
+        let statement = description.digest;
+        let table = self.register(statement, || Arc::new(description));
+        self.current.update(|profile| Profile {
+            statement,
+            table,
+            ..profile
+        });
+    }
+
     /// Returns the slot of the table.
     #[inline(never)]
-    fn register(
-        &self,
-        digest: u64,
-        text: impl FnOnce() -> Arc<str>,
-        table: TableId,
-        begins_batch: bool,
-    ) -> u32 {
+    fn register(&self, digest: u64, describe: impl FnOnce() -> Arc<Description>) -> u32 {
         let Recorded {
             tables,
             table_slots,
@@ -133,16 +171,47 @@ impl Recorder {
         if statements::evict(statements) {
             self.stats.generation.fetch_add(1, Ordering::Relaxed);
         }
-        let slot = length_u32(
-            *table_slots
-                .entry(table)
-                .or_insert_with(|| tables.insert(Default::default())),
-        );
-        statements.insert(
-            digest,
-            StatementStats::new(text(), begins_batch, table, slot),
-        );
+        let description = describe();
+        let slot = description.table.map_or(NO_TABLE, |table| {
+            let slot = table_slots.entry(table);
+            length_u32(*slot.or_insert_with(|| tables.insert(Default::default())))
+        });
+        statements.insert(digest, Tracked::new(description, slot));
         slot
+    }
+
+    /// A request has got an error response with this message.
+    #[cold]
+    pub(crate) fn failed(
+        &self,
+        profile: &Profile,
+        message: &[u8],
+        (client, role): (IpAddr, Option<&Arc<str>>),
+    ) {
+        let Some(error) = profile.error else { return };
+        let Recorded {
+            statements,
+            failures,
+            ..
+        } = &mut *self.stats.recorded.lock();
+        let time = self.clock.request_time();
+        failures.add((profile.statement, error), time, || {
+            let statement = statements.get(&profile.statement);
+            let statement = statement.map(|known| Arc::clone(&known.stats.description));
+            // Nothing is known of a statement that was forgotten while it ran.
+            let may_have_password = statement
+                .as_ref()
+                .map_or(profile.statement != 0, |known| known.may_have_password);
+            Failure {
+                message: passwords::message(&String::from_utf8_lossy(message), may_have_password),
+                statement,
+                error,
+                count: 1,
+                time,
+                client,
+                role: role.cloned(),
+            }
+        });
     }
 
     /// Its values have shown what kind of request it is.
@@ -153,14 +222,16 @@ impl Recorder {
 
     /// It has read so many more.
     #[inline]
-    pub(crate) fn read(&self, rows: u64, tombstones: u64) {
+    pub(crate) fn read(&self, rows: u64, stats: &ReadStats) {
         // Only an aggregate can read billions, and then the exact number tells nothing.
         let add = |sum: u32, more: u64| {
             u32::try_from(more.saturating_add(sum.into())).unwrap_or(u32::MAX)
         };
         self.current.update(|profile| Profile {
             rows: add(profile.rows, rows),
-            tombstones: add(profile.tombstones, tombstones),
+            // Rows that are copied from a cache, or that hold only static cells, are not scanned.
+            rows_scanned: add(profile.rows_scanned, stats.rows_scanned.max(rows)),
+            tombstones: add(profile.tombstones, stats.tombstones),
             ..profile
         });
     }
@@ -171,9 +242,15 @@ impl Recorder {
         match page {
             Ok(page) => self.read(
                 page.parts.iter().map(ReadResult::row_count).sum(),
-                page.stats.tombstones,
+                &page.stats,
             ),
-            Err(ReadError::Tombstones(tombstones)) => self.read(0, *tombstones),
+            Err(ReadError::Tombstones(tombstones)) => {
+                let stats = ReadStats {
+                    tombstones: *tombstones,
+                    ..ReadStats::default()
+                };
+                self.read(0, &stats);
+            }
             Err(_) => {}
         }
     }
@@ -200,7 +277,7 @@ impl Recorder {
                 table.record(profile, micros, *requests);
             }
             if let Some(statement) = recorded.statements.get_mut(&profile.statement) {
-                statement.record(profile, micros, *requests);
+                statement.stats.record(profile, micros, *requests, now);
             }
             if (latency >= threshold || self.has_many_tombstones(profile)) && !profile.is_logged {
                 self.log(recorded, profile, (micros, client), None, None);
@@ -252,12 +329,15 @@ impl Recorder {
         trace_id: Option<Uuid>,
         steps: Option<Arc<[Step]>>,
     ) {
-        if let Some(statement) = recorded.statements.get(&profile.statement) {
+        let statement = recorded.statements.get(&profile.statement);
+        if let Some(statement) = statement.map(|known| &known.stats.description)
+            && let (Some(table), Some(_)) = (statement.table, &statement.plan)
+        {
             let query = SlowQuery {
                 time: self.clock.request_time(),
                 text: Arc::clone(&statement.text),
                 begins_batch: statement.begins_batch,
-                table: statement.table,
+                table,
                 client,
                 micros,
                 tombstones: profile.tombstones,

@@ -44,7 +44,7 @@ pub struct TableRequests {
     pub scans: LatencyHistogram,
     /// Writes of all kinds.
     pub writes: LatencyHistogram,
-    /// Error responses.
+    /// Error responses, also to statements that name the table and could not be parsed or planned.
     pub errors: u64,
     /// Live rows that were read.
     pub rows: u64,
@@ -56,6 +56,7 @@ pub struct TableRequests {
 
 impl TableRequests {
     pub(super) fn record(&mut self, profile: &Profile, micros: u64, requests: u64) {
+        self.errors += profile.error.map_or(0, |_| requests);
         let latency = match profile.class {
             RequestClass::Read => &mut self.reads,
             RequestClass::Scan => &mut self.scans,
@@ -67,7 +68,6 @@ impl TableRequests {
         };
         latency.record(micros, requests);
         self.count += requests;
-        self.errors += profile.error.map_or(0, |_| requests);
         self.rows += u64::from(profile.rows);
         self.tombstones += u64::from(profile.tombstones) * requests;
         self.max_tombstones = self.max_tombstones.max(profile.tombstones);

@@ -7,11 +7,12 @@ use cql_types::TableId;
 use parking_lot::Mutex;
 use slab::Slab;
 
+use super::failures::{Failure, Failures};
 use super::hot_keys::KeySampler;
 use super::profile::RequestClass;
 use super::requests::{ClassStats, TableRequests};
 use super::slow_queries::SlowQuery;
-use super::statements::StatementStats;
+use super::statements::{StatementStats, Tracked};
 
 /// The requests that one shard has coordinated since the node started.
 #[derive(Debug, Default)]
@@ -29,7 +30,8 @@ pub(super) struct Recorded {
     pub(super) tables: Slab<TableRequests>,
     pub(super) table_slots: BTreeMap<TableId, usize>,
     /// By digest.
-    pub(super) statements: BTreeMap<u64, StatementStats>,
+    pub(super) statements: BTreeMap<u64, Tracked>,
+    pub(super) failures: Failures,
     pub(super) slow_queries: VecDeque<SlowQuery>,
 }
 
@@ -64,10 +66,18 @@ impl ShardStats {
             .collect()
     }
 
-    /// The statements that it remembers, by a digest that is the same on all shards.
+    /// The executions of statements since the last call.
     #[must_use]
-    pub fn statements(&self) -> BTreeMap<u64, StatementStats> {
-        self.recorded.lock().statements.clone()
+    pub fn take_statements(&self) -> Vec<StatementStats> {
+        let statements = &mut self.recorded.lock().statements;
+        statements.values_mut().filter_map(Tracked::take).collect()
+    }
+
+    /// The error responses since the last call.
+    #[must_use]
+    pub fn take_failures(&self) -> Vec<Failure> {
+        let failures = std::mem::take(&mut self.recorded.lock().failures);
+        failures.0.into_values().collect()
     }
 
     /// Oldest first.
@@ -89,7 +99,7 @@ impl ShardStats {
             }
             recorded
                 .statements
-                .retain(|_, statement| statement.table != table);
+                .retain(|_, statement| statement.stats.description.table != Some(table));
             self.generation.fetch_add(1, Ordering::Relaxed);
         }
     }

@@ -26,6 +26,12 @@ pub(crate) struct Warning {
     pub(crate) logger: &'static str,
     /// With the fields of the event.
     pub(crate) message: String,
+    /// The same for a bug report.
+    #[serde(skip)]
+    pub(crate) redacted: String,
+    /// The module and the line that logged it.
+    #[serde(skip)]
+    pub(crate) source: String,
 }
 
 /// Newest first.
@@ -57,6 +63,12 @@ impl<S: Subscriber> Layer<S> for RecentWarnings {
             level: metadata.level().as_str(),
             logger: metadata.target().split("::").next().unwrap_or_default(),
             message: text.kept,
+            redacted: super::redaction::redact(event),
+            source: format!(
+                "{}:{}",
+                metadata.module_path().unwrap_or_default(),
+                metadata.line().unwrap_or_default()
+            ),
         };
         let mut warnings = WARNINGS.lock();
         warnings.truncate(WARNINGS_MAX - 1);

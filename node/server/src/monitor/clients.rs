@@ -23,6 +23,8 @@ pub(super) fn report(node: &NodeShared) -> Value {
             "role": client.role.as_deref(),
             "driver_name": option("DRIVER_NAME"),
             "driver_version": option("DRIVER_VERSION"),
+            "application_name": option("APPLICATION_NAME"),
+            "application_version": option("APPLICATION_VERSION"),
             "protocol_version": client.version.map(|version| version.number()),
             "tls": client.encrypted.is_some(),
         })

@@ -39,7 +39,7 @@ enum NoReport {
     Down,
     #[error("the node did not respond within {TIMEOUT:?}")]
     Timeout,
-    #[error("the node runs an older release, which has no reports")]
+    #[error("the node runs an older release, which lacks this report")]
     OlderRelease,
     #[error("the reports exceed {BYTES_MAX} bytes; narrow the request")]
     TooLarge,
@@ -90,6 +90,9 @@ pub(super) async fn gather(
             .await
             .map_err(|error| match error {
                 CallError::Remote(RemoteError::UnknownVerb) => NoReport::OlderRelease,
+                CallError::Remote(error) if error.to_string().contains("unsupported report") => {
+                    NoReport::OlderRelease
+                }
                 _ if deadline.has_passed() => NoReport::Timeout,
                 error => NoReport::Call(error),
             })?;

@@ -7,6 +7,8 @@ use serde::Serialize;
 
 use super::hot_keys::HotKeys;
 use super::moves::{MoveProgress, STALLED_SECONDS};
+use super::statement_findings::{self, WINDOW_MS};
+use super::statement_history::StatementHistory;
 use super::statements::slow_queries;
 use crate::boot::NodeShared;
 use crate::large_data::{LargeKind, records};
@@ -42,14 +44,37 @@ fn first_of_each(
     cases
         .map(|((keyspace, table), text)| Finding {
             kind,
-            text: format!("{subject} {keyspace}.{table} {text}"),
+            text: if table.is_empty() {
+                format!("{subject} no known table {text}")
+            } else {
+                format!("{subject} {keyspace}.{table} {text}")
+            },
             keyspace,
             table,
         })
         .collect()
 }
 
-pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -> Vec<Finding> {
+/// The statements that keep failing, and full scans.
+fn of_statements(node: &NodeShared, history: &StatementHistory) -> Vec<Finding> {
+    let (state, now) = (
+        node.published.load(),
+        node.env.clock.request_time().millis(),
+    );
+    let recent = history.since(node, now - WINDOW_MS);
+    let failing = statement_findings::failing(&state, &recent);
+    let scans = statement_findings::full_scans(&state, &recent);
+    let mut findings = first_of_each("failing_statement", "A statement on", failing);
+    findings.extend(first_of_each("full_scan", "A query on", scans));
+    findings
+}
+
+pub(super) fn all(
+    node: &NodeShared,
+    hot_keys: &HotKeys,
+    moves: &MoveProgress,
+    statements: &StatementHistory,
+) -> Vec<Finding> {
     let (state, stalled) = (node.published.load(), moves.stalled());
     let stalled = state
         .tablets
@@ -131,6 +156,7 @@ pub(super) fn all(node: &NodeShared, hot_keys: &HotKeys, moves: &MoveProgress) -
     let findings = [
         first_of_each("overdue_repair", "The repair of", overdue),
         first_of_each("stalled_move", "A tablet move of", stalled),
+        of_statements(node, statements),
         first_of_each("hot_key", "One partition of", hot),
         first_of_each("large_partition", "A partition of", large),
         first_of_each("tombstones", "A query on", reads),

@@ -17,12 +17,14 @@ use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
 use tokio::sync::{mpsc, watch};
 
+use super::diagnostics;
 use super::events::Events;
 use super::history::{History, INTERVAL_MS};
 use super::hot_keys::HotKeys;
 use super::moves::MoveProgress;
 use super::peer_history::{self, PeerHistory};
 use super::sampler::Sampler;
+use super::statement_history::StatementHistory;
 use super::{clients, cluster, findings, large_data, requests, statements, tables, tablets, tasks};
 use super::{event_sources, keyspaces};
 use crate::boot::{NodeShared, PROGRAM};
@@ -59,6 +61,7 @@ impl MonitorInit {
             history: RefCell::default(),
             events: RefCell::default(),
             hot_keys: HotKeys::default(),
+            statements: StatementHistory::default(),
         };
         let serving = self.queues.map(|mut queue| {
             poll_fn(move |context| queue.poll_recv(context))
@@ -94,6 +97,7 @@ struct Monitor {
     history: RefCell<History>,
     events: RefCell<Events>,
     hot_keys: HotKeys,
+    statements: StatementHistory,
 }
 
 impl Monitor {
@@ -115,6 +119,7 @@ impl Monitor {
                 self.history.borrow_mut().add(own, next, sample);
                 sampled.send_replace(next);
                 self.hot_keys.sample(node, elapsed);
+                self.statements.collect(node);
                 self.moves.observe(node);
                 warned = statements::warn_of_tombstones(node, warned);
             }
@@ -174,6 +179,17 @@ impl Monitor {
                 let ask = async |host| self.stop_check.ask(&self.peers, host).await;
                 cluster::encode(&self.stop_check.run(&request, ask).await?)
             }
+            MonitorRequest::Diagnostics => diagnostics::of_cluster(node, &*self.admin)?.to_string(),
+            MonitorRequest::OfNode(host_id, report) => {
+                let mut endpoints = self.admin.endpoints()?;
+                endpoints.retain(|endpoint| endpoint.host_id == host_id);
+                let (request, local) = ((report, &selection), self.report(report, &selection));
+                let nodes = cluster::gather(node, &self.peers, endpoints, request, local).await;
+                let unknown = || AdminError::Rejected {
+                    why: format!("no node has the host id {host_id:.64}"),
+                };
+                cluster::encode(nodes.first().ok_or_else(unknown)?)
+            }
             MonitorRequest::Tablets => {
                 let nodes = gather(Report::Moves).await?;
                 cluster::encode(&tablets::map(&node.published.load(), &selection, &nodes))
@@ -212,7 +228,18 @@ impl Monitor {
             }
             Report::HotKeys => json!({ "keys": self.hot_keys.hottest(&state, selection) }),
             Report::LargeData => large_data::report(node, selection),
-            Report::Statements => statements::costliest(node),
+            Report::Statements => {
+                let activity = self.statements.since(node, selection.since);
+                statements::costliest(node, &activity, selection)
+            }
+            Report::Errors => {
+                let activity = self.statements.since(node, selection.since);
+                statements::errors(node, &activity, selection)
+            }
+            Report::Diagnostics => {
+                let findings = findings::all(node, &self.hot_keys, &self.moves, &self.statements);
+                diagnostics::of_node(node, &*self.admin, json!(findings)).await
+            }
             Report::SlowQueries => statements::slow(node),
             Report::Clients => clients::report(node),
             Report::Tasks => tasks::report(&*self.admin).await,
@@ -245,7 +272,7 @@ impl Monitor {
             "shards": self.node.requests.len(),
             "problems": status.problems,
             "data_problems": self.health.data().data_problems(),
-            "findings": findings::all(&self.node, &self.hot_keys, &self.moves),
+            "findings": findings::all(&self.node, &self.hot_keys, &self.moves, &self.statements),
             "disk_bytes": self.admin.disk_bytes(),
             "disk_free_bytes": gauge("messina_disk_free_bytes"),
             "memtable_bytes": gauge("messina_memtable_bytes"),

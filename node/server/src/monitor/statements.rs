@@ -1,13 +1,17 @@
-//! The costliest statements of a node, and its latest slow requests.
+//! The costliest statements of a node, those that failed, and its latest slow requests.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use cql_schema::Table;
 use cql_types::WriteTime;
+use node_api::reports::{ROWS_MAX, Selection};
+use node_cluster::ClusterState;
 use node_env::LatencyHistogram;
-use node_query::stats::{ErrorClass, SlowQuery, StatementStats};
+use node_query::stats::{Description, ErrorClass, SlowQuery, StatementStats};
 use serde_json::{Value, json};
 
+use super::statement_history::Activity;
 use crate::boot::NodeShared;
 use crate::tasks::table_name;
 
@@ -21,39 +25,116 @@ fn text(first: &str, begins_batch: bool) -> String {
     }
 }
 
-pub(super) fn costliest(node: &NodeShared) -> Value {
-    let mut sums = BTreeMap::<u64, StatementStats>::new();
-    for (digest, stats) in node
-        .clients
-        .stats
-        .iter()
-        .flat_map(|shard| shard.statements())
-        .filter(|(_, stats)| stats.count > 0)
-    {
-        sums.entry(digest)
-            .and_modify(|sum| sum.merge(&stats))
-            .or_insert(stats);
-    }
-    let mut all = Vec::from_iter(sums.into_values());
-    all.sort_by_key(|stats| Reverse(stats.total_micros));
+/// The table of a statement, unless it has none or that was dropped.
+pub(super) fn table_of<'s>(state: &'s ClusterState, statement: &Description) -> Option<&'s Table> {
+    state
+        .schema
+        .table_by_id(statement.table?)
+        .map(|table| &**table)
+}
+
+/// Whether a row is of the selected table, and has the selection's filter in that table's name or in one of its texts.
+fn is_selected(selection: &Selection, table: Option<&Table>, texts: &[&str]) -> bool {
+    let (keyspace, name) = table.map_or(("", ""), |table| (&*table.keyspace, &*table.name));
+    let is = |wanted: &Option<String>, name| wanted.as_deref().is_none_or(|wanted| wanted == name);
+    let filter = selection.filter.to_lowercase();
+    let has_filter = |text: &str| text.to_lowercase().contains(&filter);
+    is(&selection.keyspace, keyspace)
+        && is(&selection.table, name)
+        && (has_filter(&format!("{keyspace}.{name}")) || texts.iter().copied().any(has_filter))
+}
+
+pub(super) fn costliest(node: &NodeShared, activity: &Activity, selection: &Selection) -> Value {
     let state = node.published.load();
-    let statements = all.iter().filter_map(|stats| {
-        let table = state.schema.table_by_id(stats.table)?;
-        Some(json!({
-            "text": text(&stats.text, stats.begins_batch),
-            "keyspace": &*table.keyspace,
-            "table": &*table.name,
+    let mut all = Vec::from_iter(activity.statements.values().filter_map(|stats| {
+        let statement = &stats.description;
+        let table = table_of(&state, statement);
+        let was_dropped = statement.table.is_some() && table.is_none();
+        let text = text(&statement.text, statement.begins_batch);
+        (!was_dropped && is_selected(selection, table, &[&text])).then_some((stats, table, text))
+    }));
+    all.sort_by_key(|(stats, ..)| Reverse(stats.total_micros));
+    let (system, user): (Vec<_>, Vec<_>) = all
+        .into_iter()
+        .partition(|(stats, ..)| stats.description.is_system);
+    let row = |(stats, table, text): &(&StatementStats, Option<&Table>, String)| {
+        let plan = stats.description.plan.as_ref();
+        // A bucket of the histogram may end above the highest latency.
+        let [p50, p95, p99] = [0.5, 0.95, 0.99].map(|fraction| {
+            Some(
+                stats
+                    .latency
+                    .quantile(fraction)?
+                    .min(stats.max_micros as f64),
+            )
+        });
+        json!({
+            "text": text,
+            "keyspace": table.map_or("", |table| &table.keyspace),
+            "table": table.map_or("", |table| &table.name),
             "kind": stats.class.as_str(),
             "count": stats.count,
             "errors": stats.errors,
             "total_micros": stats.total_micros,
+            "p50_micros": p50,
+            "p95_micros": p95,
+            "p99_micros": p99,
             "max_micros": stats.max_micros,
             "rows": stats.rows,
+            "rows_scanned": stats.rows_scanned,
             "tombstones": stats.tombstones,
             "max_tombstones": stats.max_tombstones,
-        }))
+            "plan": plan.map(|plan| &plan.lines),
+            "is_full_scan": plan.is_some_and(|plan| plan.is_full_scan),
+        })
+    };
+    let limit = selection.limit.min(ROWS_MAX);
+    json!({
+        "total": user.len(),
+        "statements": Value::from_iter(user.iter().take(limit).map(row)),
+        "system_statements": Value::from_iter(system.iter().take(limit.div_ceil(4)).map(row)),
+    })
+}
+
+/// The error responses by kind, and by statement and kind.
+pub(super) fn errors(node: &NodeShared, activity: &Activity, selection: &Selection) -> Value {
+    let state = node.published.load();
+    let (mut kinds, mut all) = (BTreeMap::<_, u64>::new(), Vec::new());
+    for failure in activity.failures.values() {
+        let statement = failure.statement.as_deref();
+        let table = statement.and_then(|statement| table_of(&state, statement));
+        let text = statement.map(|statement| text(&statement.text, statement.begins_batch));
+        let (kind, client) = (
+            failure.error.as_str(),
+            failure.client.to_canonical().to_string(),
+        );
+        let texts = [
+            text.as_deref().unwrap_or_default(),
+            &failure.message,
+            kind,
+            &client,
+        ];
+        if is_selected(selection, table, &texts) {
+            *kinds.entry(kind).or_default() += failure.count;
+            all.push((failure, table, text, client));
+        }
+    }
+    all.sort_by_key(|(failure, ..)| Reverse((failure.count > 1, failure.time)));
+    let listed = all.iter().take(selection.limit.min(ROWS_MAX));
+    let rows = listed.map(|(failure, table, text, client)| {
+        json!({
+            "time": failure.time.millis(),
+            "error": failure.error.as_str(),
+            "count": failure.count,
+            "text": text,
+            "keyspace": table.map_or("", |table| &table.keyspace),
+            "table": table.map_or("", |table| &table.name),
+            "client": client,
+            "role": failure.role.as_deref(),
+            "message": failure.message,
+        })
     });
-    json!({ "statements": Value::from_iter(statements.take(LISTED_MAX)) })
+    json!({ "kinds": kinds, "total": all.len(), "failures": Value::from_iter(rows) })
 }
 
 /// Newest first.

@@ -235,7 +235,7 @@ impl TableStats {
                 Histogram "messina_table_read_seconds" = &requests.reads,
                 /// Latency of the writes that this node coordinated; a batch counts for its first table.
                 Histogram "messina_table_write_seconds" = &requests.writes,
-                /// Error responses to those requests.
+                /// Error responses to those requests, and to other statements that name the table.
                 Counter "messina_table_errors_total" = requests.errors,
                 /// Tombstones scanned by those reads.
                 Counter "messina_table_tombstones_read_total" = requests.tombstones,

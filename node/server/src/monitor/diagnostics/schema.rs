@@ -1,0 +1,101 @@
+//! The schema as CQL, without the values in it: comments, the filters of views, the arguments of masks, and free-form options.
+
+use cql_schema::{Internals, KeyspaceKind, Schema, describe_keyspace};
+
+use crate::log::redaction::REDACTED;
+
+/// Options whose values are words of the database, and are checked when they are set.
+const WORDS: [&str; 14] = [
+    "USING",
+    "additional_write_policy",
+    "analyzer_class",
+    "class",
+    "compaction_window_unit",
+    "consistency",
+    "keys",
+    "memtable",
+    "mode",
+    "read_repair",
+    "rows_per_partition",
+    "similarity_function",
+    "speculative_retry",
+    "timestamp_resolution",
+];
+
+/// The statements that make the user keyspaces.
+pub(super) fn describe(schema: &Schema) -> String {
+    let keyspaces = schema.keyspaces();
+    let keyspaces = keyspaces.filter(|keyspace| keyspace.kind == KeyspaceKind::User);
+    keyspaces
+        .map(|keyspace| redact(&describe_keyspace(keyspace, Internals::Hide)) + "\n\n")
+        .collect()
+}
+
+/// Splits what DESCRIBE prints into words, strings, quoted names and single other characters.
+fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+    let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    std::iter::from_fn(move || {
+        let length = match text.chars().next()? {
+            quote @ ('\'' | '"') => {
+                let mut is_open = false;
+                // A doubled quote closes the text and opens it again.
+                text.find(|letter| {
+                    is_open ^= letter == quote;
+                    !is_open && letter != quote
+                })
+            }
+            first if is_letter(first) => text.find(|letter| !is_letter(letter)),
+            other => Some(other.len_utf8()),
+        };
+        let token;
+        (token, text) = text.split_at(length.unwrap_or(text.len()));
+        Some(token)
+    })
+}
+
+fn redact(cql: &str) -> String {
+    let (mut shown, mut tokens) = (String::new(), tokens(cql).peekable());
+    // The last word or key, which names the option that a string is the value of.
+    let (mut option, mut is_in_map) = ("", false);
+    while let Some(token) = tokens.next() {
+        if token.starts_with('\'') {
+            let content = token.trim_matches('\'');
+            let is_key = tokens.peek() == Some(&":");
+            let is_figure = content.parse::<f64>().is_ok() || content.parse::<bool>().is_ok();
+            if content.is_empty() || WORDS.contains(&option) || is_in_map && (is_key || is_figure) {
+                shown.push_str(token);
+            } else {
+                shown.extend(["'", REDACTED, "'"]);
+            }
+            option = if is_key { content } else { "" };
+            continue;
+        }
+        shown.push_str(token);
+        // A name that is spelled like these keywords is in quotes.
+        match token {
+            "WHERE" => {
+                let filter = std::iter::from_fn(|| tokens.next_if(|token| *token != "PRIMARY"));
+                shown.extend([
+                    " ",
+                    &cql_syntax::normalized(&String::from_iter(filter)),
+                    "\n    ",
+                ]);
+            }
+            "MASKED" => {
+                shown.extend(tokens.by_ref().take_while(|token| *token != "("));
+                let (mut depth, mut length) = (1, 0);
+                while depth > 0
+                    && let Some(token) = tokens.next()
+                {
+                    depth += i32::from(token == "(") - i32::from(token == ")");
+                    length += 1;
+                }
+                shown.extend(["(", if length > 1 { REDACTED } else { "" }, ")"]);
+            }
+            "{" | "}" => is_in_map = token == "{",
+            " " | "=" | ":" => {}
+            word => option = word,
+        }
+    }
+    shown
+}
