@@ -15,6 +15,16 @@ const FINDINGS = {
     action: "Show the key",
     remedy: "More nodes do not help one partition. Cache it in the application, or spread it over several keys.",
   },
+  failing_statement: {
+    page: "statements",
+    action: "Show the statement",
+    remedy: "Its error message gives the cause, and its client tells which application sends it.",
+  },
+  full_scan: {
+    page: "statements",
+    action: "Show the query",
+    remedy: "It gets slower as the table grows. Restrict the partition key, or add an index or a view.",
+  },
   large_partition: {
     page: "table",
     action: "Show the partition",

@@ -13,6 +13,9 @@ import { empty, missingNodes, nodeLink } from "./widgets.js";
 /** @param {Client} client */
 const driver = (client) => [client.driver_name, client.driver_version].filter(Boolean).join(" ") || null;
 
+/** @param {Client} client */
+const application = (client) => [client.application_name, client.application_version].filter(Boolean).join(" ") || null;
+
 /** @param {Cluster<Reports["clients"]>} cluster @param {Grid} grid */
 function clients(cluster, grid) {
   const connections = gather(cluster, ({ clients }) => clients);
@@ -21,6 +24,7 @@ function clients(cluster, grid) {
     row.address,
     row.node.host_id,
     row.role,
+    application(row),
     driver(row),
     row.protocol_version,
     row.tls,
@@ -36,6 +40,7 @@ function clients(cluster, grid) {
       descendingBy: "Connections",
       columns: [
         { title: "Client", value: (row) => row.address },
+        { title: "Application", value: application },
         { title: "Node", value: (row) => row.node.address, cell: (row) => nodeLink(row.node) },
         { title: "Role", value: (row) => row.role },
         { title: "Driver", style: "wide", value: driver },
@@ -52,7 +57,7 @@ function clients(cluster, grid) {
 export function clientsPage(view) {
   view.title("Clients");
   view.protectedPanel(
-    { title: "Connections", note: "Grouped by client, node, role and driver." },
+    { title: "Connections", note: "Grouped by client, application, node, role and driver." },
     () => report("clients"),
     clients,
   );

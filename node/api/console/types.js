@@ -41,12 +41,16 @@
  * @typedef {TableName & {kind: string, partition_key: string, clustering_key: string | null, column: string | null,
  *   bytes: Figure, rows: Figure, elements: Figure}} LargeData
  * @typedef {Scope & {text: string, kind: string, count: Figure, errors: Figure, total_micros: Figure,
- *   max_micros: Figure, rows: Figure, tombstones: Figure, max_tombstones: Figure}} Statement
+ *   max_micros: Figure, rows: Figure, tombstones: Figure, max_tombstones: Figure, p50_micros?: Figure,
+ *   p99_micros?: Figure, rows_scanned?: Figure, plan?: string[] | null, is_full_scan?: boolean}} Statement
+ * @typedef {Scope & {time: number, error: string, count: Figure, text: string | null, client: string,
+ *   role: string | null, message: string}} Failure
  * @typedef {{elapsed_micros: Figure, source: string, activity: string}} TraceEvent
  * @typedef {Scope & {time: number, text: string, client: string, micros: Figure, tombstones: Figure,
  *   error: string | null, trace_id: string | null, events: TraceEvent[]}} SlowQuery
  * @typedef {{address: string, port: number, shard: Figure, role: string | null, driver_name: string | null,
- *   driver_version: string | null, protocol_version: Figure, tls: boolean}} Client
+ *   driver_version: string | null, protocol_version: Figure, tls: boolean, application_name?: string | null,
+ *   application_version?: string | null}} Client
  * @typedef {Scope & {id: string, module: string, kind: string, state: string, error: string | null, started: Figure,
  *   ended: Figure, description: string, progress: {units: string, completed: Figure, total: Figure} | null}} Task
  * @typedef {{time: number, level: string, logger: string, message: string}} Warning
@@ -63,7 +67,8 @@
  * @property {{total: number, tables: TableStats[]}} tables
  * @property {{keys: HotKey[]}} hot_keys
  * @property {{records: LargeData[]}} large_data
- * @property {{statements: Statement[]}} statements
+ * @property {{statements: Statement[], system_statements?: Statement[], total?: number}} statements
+ * @property {{kinds: Record<string, number>, total: number, failures: Failure[]}} errors
  * @property {{threshold_micros: Figure, queries: SlowQuery[]}} slow_queries
  * @property {{total: number, clients: Client[]}} clients
  * @property {{tasks: Task[], waiting: string[]}} tasks

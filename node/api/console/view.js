@@ -57,6 +57,11 @@ export class View {
     this.#root.prepend(h("h1", {}, text));
   }
 
+  /** Adds controls that concern all panels of the page. @param {Content[]} controls */
+  toolbar(...controls) {
+    this.#root.append(h("div", { class: "controls" }, ...controls));
+  }
+
   /**
    * Adds a panel, and returns the function that gives it data.
    * @template D
@@ -107,6 +112,7 @@ export class View {
    * A panel whose data does not change, and the function that draws it again.
    * @template D
    * @param {Heading} heading @param {() => Promise<D>} load @param {Render<D>} render
+   * @returns {() => unknown} Reloads it at once.
    */
   staticPanel(heading, load, render) {
     /** @type {D | undefined} */
