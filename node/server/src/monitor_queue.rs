@@ -40,7 +40,11 @@ impl MonitorQueue {
         let [local, cluster] = self.0.get().ok_or(AdminError::Starting)?;
         let queue = match request {
             MonitorRequest::Local(_) | MonitorRequest::TopPartitions(_) => local,
-            MonitorRequest::Cluster(_) | MonitorRequest::OkToStop(_) | MonitorRequest::Tablets | MonitorRequest::Diagnostics | MonitorRequest::OfNode(..) => cluster,
+            MonitorRequest::Cluster(_)
+            | MonitorRequest::OkToStop(_)
+            | MonitorRequest::Tablets
+            | MonitorRequest::Diagnostics
+            | MonitorRequest::OfNode(..) => cluster,
         };
         let (response, responded) = oneshot::channel();
         queue

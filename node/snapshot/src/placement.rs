@@ -44,7 +44,11 @@ pub(crate) async fn unless_moved<T>(
             || target.placement(state, chunks) != placement;
         version = state.topology.version;
         if let Some(imported) = done {
-            return if has_moved { Err(moved()) } else { Ok(imported) };
+            return if has_moved {
+                Err(moved())
+            } else {
+                Ok(imported)
+            };
         }
         // The imports run to their end in any case, so that a repeated step does not add to their memory.
         tokio::select! {
