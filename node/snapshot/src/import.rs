@@ -23,7 +23,6 @@ use crate::columns::ColumnMap;
 use crate::error::StepError;
 use crate::format::Id;
 use crate::marker::RestoreMarker;
-use crate::placement::moved;
 use crate::store::Snapshots;
 
 /// The sender may have applied a change a moment earlier.
@@ -39,6 +38,10 @@ pub(crate) struct Target {
     pub(crate) table: TableId,
     pub(crate) truncation: i64,
     pub(crate) restore: Id,
+}
+
+pub(crate) fn moved() -> StepError {
+    StepError::Transient("the tablets or the table have changed".to_owned())
 }
 
 /// The newest write time of each mutation, and that of the stored rows.

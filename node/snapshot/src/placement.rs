@@ -10,15 +10,11 @@ use node_cluster::ClusterState;
 
 use crate::chunk::Chunk;
 use crate::error::StepError;
-use crate::import::Target;
+use crate::import::{Target, moved};
 use crate::service::BackupService;
 
 /// A replica cannot leave and return within fewer topology versions: one removes it, and two begin and end its return.
 const RETURN_VERSIONS_MIN: i64 = 3;
-
-pub(crate) fn moved() -> StepError {
-    StepError::Transient("the tablets or the table have changed".to_owned())
-}
 
 /// Runs the imports that were routed by `routed`, and fails if a tablet of their chunks may have moved since.
 ///

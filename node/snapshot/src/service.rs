@@ -216,9 +216,6 @@ impl BackupService {
                     truncation,
                     restore,
                 };
-                // The command of release 0.4 gives no other sign of life.
-                let (state, now) = (self.states.load(), env.clock.monotonic());
-                self.restores.note(&state, [target.table], now);
                 let imported = self.import(target, placement, columns, chunks, timeout);
                 match imported.await? {
                     Some(why) if limits.full.is_none() => return Err(StepError::Permanent(why)),
@@ -255,6 +252,9 @@ impl BackupService {
         timeout: StallTimeout,
     ) -> Result<Option<String>, StepError> {
         let snapshots = &self.snapshots;
+        // The command of release 0.4 gives no other sign of life.
+        let now = snapshots.env.clock.monotonic();
+        self.restores.note(&self.states.load(), [target.table], now);
         let bytes: u64 = chunks
             .iter()
             .map(|chunk| u64::from(chunk.info.raw_bytes))
