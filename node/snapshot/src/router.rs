@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cql_types::{HostId, TableId};
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use node_cluster::{ClusterState, TabletReplica};
+use node_cluster::{ClusterState, TabletMap, TabletReplica};
 use node_env::Deadline;
 use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
 use serde_json::value::RawValue;
@@ -133,25 +133,42 @@ impl Router<'_> {
         Ok(respond(join_all(calls).await))
     }
 
+    /// A node that was full may have space again, and be given new replicas. So it loses strongly consistent ones only if it
+    /// lacks the space for these very rows, or each import would delete what the balancer has just built.
     async fn import(
         &self,
         target: Target,
         step: &Step,
         chunks: &[Chunk],
     ) -> Result<FullReplicas, StepError> {
+        let mut still_full = BTreeSet::new();
+        let found = self.import_once(target, step, chunks, &still_full).await?;
+        let known = self.limits.full.as_deref().unwrap_or_default();
+        let hosts = found.iter().flatten().map(|(host, _)| host);
+        let hosts = hosts.filter(|host| known.contains(host));
+        still_full.extend(hosts.map(|host| HostId(host.uuid())));
+        let is_strong = (self.service.states.load().tablets.get(target.table))
+            .is_some_and(TabletMap::is_strongly_consistent);
+        if still_full.is_empty() || !is_strong {
+            return Ok(found);
+        }
+        self.import_once(target, step, chunks, &still_full).await
+    }
+
+    /// Strongly consistent tablets first give up their replicas on the `full` nodes, and on absent ones that are down.
+    async fn import_once(
+        &self,
+        target: Target,
+        step: &Step,
+        chunks: &[Chunk],
+        full: &BTreeSet<HostId>,
+    ) -> Result<FullReplicas, StepError> {
         if !target.is_open(&self.service.states.load()) {
             self.service.barrier().await?;
         }
         let without =
             BTreeSet::from_iter(self.limits.without.iter().map(|host| HostId(host.uuid())));
-        let mut dead = &without & &self.service.down.load();
-        dead.extend(
-            self.limits
-                .full
-                .iter()
-                .flatten()
-                .map(|host| HostId(host.uuid())),
-        );
+        let dead = &(&without & &self.service.down.load()) | full;
         // Each round takes one node from a tablet.
         for _ in &dead {
             let state = self.service.states.load();

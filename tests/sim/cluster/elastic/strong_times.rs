@@ -7,7 +7,7 @@ use node_env::injection::Action;
 use node_env::{Clock as _, InjectedBug, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
-    Chunk, ColumnMap, Exported, Id, LimitedRequest, Limits, Manifest, Message, Names,
+    Chunk, ColumnMap, Exported, FullReplicas, Id, LimitedRequest, Limits, Manifest, Message, Names,
     RestoreMarker, Step, StepError, Take, route,
 };
 use tokio::time::sleep;
@@ -25,16 +25,25 @@ pub(super) const SKEW: i64 = 8_000_000;
 
 /// The encoded response to a step of a backup or restore.
 async fn backup_step(member: &Member, step: Step, chunks: &[Chunk]) -> bytes::Bytes {
-    let (shared, hosts) = (&member.node.shared, Vec::new());
-    let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
     // As the command does, it goes on without the nodes that are down.
     let limits = Limits {
         full: None,
         stall_seconds: None,
-        without: (shared.down.load().iter())
+        without: (member.node.shared.down.load().iter())
             .map(|host| host.0.into())
             .collect(),
     };
+    limited_step(member, step, chunks, limits).await
+}
+
+async fn limited_step(
+    member: &Member,
+    step: Step,
+    chunks: &[Chunk],
+    limits: Limits,
+) -> bytes::Bytes {
+    let (shared, hosts) = (&member.node.shared, Vec::new());
+    let peers = Peers::new(shared.endpoint.clone(), ShardId(0));
     let request = Message::encode(
         &LimitedRequest {
             hosts,
@@ -271,6 +280,54 @@ fn a_replica_that_moves_away_and_back_during_an_import_has_the_rows() {
             import().await.unwrap();
         }
         for replica in replicas {
+            assert_eq!(replica.run(Quorum, "SELECT p FROM k.t").await, all_keys());
+        }
+    });
+}
+
+#[rstest::rstest]
+fn a_node_that_was_full_loses_its_replica_only_if_it_still_is(
+    #[values(false, true)] is_full: bool,
+) {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
+        cluster.stop_balancer().await;
+        let (router, node) = (cluster.node(1), cluster.node(2));
+        let imports = begin_restore(&cluster, 0).await;
+        if is_full {
+            let files = &node.machine.sim.files;
+            files.set_quota(Some(files.used()));
+        }
+        let full = vec![Id::from(node.host().0)];
+        let limits = Limits {
+            full: Some(full.clone()),
+            stall_seconds: None,
+            without: full,
+        };
+        let member = || {
+            let state = router.state();
+            let table = state.schema.table("k", "t").unwrap().id;
+            let tablet = &state.tablets.get(table).unwrap().tablets()[0];
+            tablet.raft_group.as_ref().unwrap().member(node.host())
+        };
+        let (before, mut retries) = (member(), 0);
+        for (import, chunks) in imports {
+            loop {
+                let response = limited_step(router, import.clone(), &chunks, limits.clone()).await;
+                let message = Message::<Result<FullReplicas, StepError>>::decode(response).unwrap();
+                match message.value {
+                    // The command repeats a step that a rebuild has disturbed.
+                    Err(StepError::Transient(_)) if retries < 5 => retries += 1,
+                    result => {
+                        assert_eq!(result.unwrap(), None);
+                        break;
+                    }
+                }
+                sleep(SECOND).await;
+            }
+        }
+        assert_eq!(member() != before, is_full);
+        for replica in cluster.replicas(0).0 {
             assert_eq!(replica.run(Quorum, "SELECT p FROM k.t").await, all_keys());
         }
     });
