@@ -56,7 +56,8 @@ pub struct Snapshots {
     manifests: Mutex<BTreeMap<String, Arc<Manifest>>>,
     kept: Published<BTreeSet<Space>>,
     open: Mutex<BTreeMap<String, OpenCheckpoint>>,
-    /// Held while a manifest is written: two writers of one tag would share its temporary file.
+    /// Held while a manifest is written or removed: two writers of one tag would share its temporary file, and a save could bring
+    /// back a snapshot that was just cleared, whose rows are gone.
     saving: Mutex<()>,
 }
 
@@ -219,6 +220,11 @@ impl Snapshots {
     /// Makes a manifest durable. Blocks.
     pub(crate) fn save(&self, manifest: &Manifest) -> Result<(), FileError> {
         let _alone = self.saving.lock();
+        self.write_manifest(manifest)
+    }
+
+    /// The caller holds `saving`.
+    fn write_manifest(&self, manifest: &Manifest) -> Result<(), FileError> {
         let (files, new) = (&self.env.files, self.path(&manifest.tag, "new"));
         let bytes = encode_document(manifest);
         self.storage.disk().make_room_for_record(bytes.len() as u64);
@@ -230,13 +236,14 @@ impl Snapshots {
 
     /// Saves the journal and the newest manifest of an automatic snapshot, unless that was cleared. Blocks.
     pub(crate) fn save_automatic(&self, tag: &str) -> Result<(), FileError> {
+        let _alone = self.saving.lock();
         let Some(newest) = self.get(tag) else {
             return Ok(());
         };
         if newest.is_of_drop_or_truncate() {
             self.journal.save_if_stale()?;
         }
-        self.save(&newest)
+        self.write_manifest(&newest)
     }
 
     /// Retries on a full disk would use up the floor of the reserve, which statements need.
@@ -250,9 +257,11 @@ impl Snapshots {
 
     /// Needs no free space. Blocks.
     pub(crate) fn remove(&self, tag: &str) -> Result<(), FileError> {
+        let alone = self.saving.lock();
         unless_missing(self.env.files.remove(&self.path(tag, "manifest")))?;
         unless_missing(self.env.files.sync_dir(&self.directory, SYNC_SNAPSHOT))?;
         self.change(|all| drop(all.remove(tag)));
+        drop(alone);
         self.open.lock().remove(tag);
         self.remove_data(tag);
         Ok(())
@@ -331,7 +340,8 @@ impl Snapshots {
                 if new.catalog.tables.is_empty() {
                     this.remove(&old.tag)?;
                 } else if new.catalog.tables.len() < old.catalog.tables.len() {
-                    this.save(&new)?;
+                    let _saving = this.saving.lock();
+                    this.write_manifest(&new)?;
                     this.register(&Arc::new(new));
                 } else {
                     continue;
