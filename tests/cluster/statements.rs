@@ -35,7 +35,7 @@ async fn failed_statements_are_listed_and_count_for_their_table() {
     }
     let large = format!("SELECT large FROM t{}", " ".repeat(100_000));
     for statement in [
-        "SELECT * FORM k.t",
+        "SELECT role FORM k.t",
         "SELECT * FROM k.missing",
         "CREATE TABLE t (p int PRIMARY KEY)",
         &large,
@@ -64,7 +64,7 @@ async fn failed_statements_are_listed_and_count_for_their_table() {
     let errors = report(node, "errors", |errors| errors["kinds"]["unavailable"] == 1).await;
     for (text, table, count, message) in [
         ("SELECT nope FROM k.t WHERE p = ?", "t", 3, "nope"),
-        ("SELECT * FORM k.t", "t", 1, "FORM"),
+        ("SELECT role FORM k.t", "t", 1, "FORM"),
         (
             "SELECT * FROM k.missing",
             "",
@@ -107,6 +107,10 @@ async fn failed_statements_are_listed_and_count_for_their_table() {
     })
     .await;
     assert_eq!(statements["statements"][0]["errors"], 3);
+    for (query, rows) in [("", 0), ("&separate_system=true", 1)] {
+        let path = format!("statements?filter=missing{query}");
+        assert_eq!(report(node, &path, Value::is_object).await["total"], rows);
+    }
     let findings = &report(node, "overview", Value::is_object).await["findings"];
     let text =
         "A statement on k.t keeps failing: 3 of 3 recent requests got an error of the kind invalid";
@@ -131,6 +135,9 @@ async fn failures_show_no_password_and_are_bounded() {
         "CREATE USER e WITH PASSWORD 'it's hunter2'",
         "CREATE ROL f WITH PASSWORD = $$hunter2",
         "USE k; ALTER USER g WITH PASWORD 'hunter2'",
+        "LOGIN i hunter2",
+        "GRANT ALL ON k.t TO j IDENTIFIED BY hunter2",
+        "SELECT * FROM k.t; ALTER USER l WITH hunter2",
         "SELECT h FROM k.t /* hunter2 */",
         "INSERT INTO k.people (id, password) VALUES (1, 'hunter2')",
         "INSERT INTO k.people JSON '{\"id\": 1, \"password\": \"hunter2\"}'",
@@ -140,12 +147,12 @@ async fn failures_show_no_password_and_are_bounded() {
         client.query(statement).await.unwrap_err();
     }
     let errors = report(node, "errors", Value::is_object).await;
-    let kinds = errors["kinds"].as_object().unwrap().values();
-    assert_eq!(
-        kinds.map(|count| count.as_u64().unwrap()).sum::<u64>(),
-        statements.len() as u64
-    );
-    let listed = report(node, "statements", Value::is_object).await;
+    let all = |errors: &Value| {
+        let kinds = errors["kinds"].as_object().unwrap().values();
+        kinds.map(|count| count.as_u64().unwrap()).sum::<u64>()
+    };
+    assert_eq!(all(&errors), statements.len() as u64);
+    let listed = report(node, "statements?separate_system=true", Value::is_object).await;
     assert!(
         !format!("{errors}{listed}").contains("hunter2"),
         "{errors:#}{listed:#}"
@@ -161,6 +168,7 @@ async fn failures_show_no_password_and_are_bounded() {
     }
     let errors = report(node, "errors?limit=5", Value::is_object).await;
     assert_eq!(errors["failures"].as_array().unwrap().len(), 5);
+    assert_eq!(all(&errors), statements.len() as u64 + 1_200);
     assert_eq!(
         find(&errors["failures"], "text", "SELECT again FROM k.t")["count"],
         600
@@ -196,7 +204,7 @@ async fn a_full_scan_shows_its_plan_and_the_rows_that_other_nodes_scanned() {
         let text = &text;
         move |report: &Value| find(&report["statements"], "text", text)["count"] == times
     };
-    let all = report(node, "statements?since=1", has_run(1)).await;
+    let all = report(node, "statements?since=1&separate_system=true", has_run(1)).await;
     let row = find(&all["statements"], "text", &text);
     assert_eq!(
         json!([row["rows"], row["rows_scanned"], row["is_full_scan"]]),
@@ -213,6 +221,12 @@ async fn a_full_scan_shows_its_plan_and_the_rows_that_other_nodes_scanned() {
     );
     assert!(
         find(&all["system_statements"], "table", "local").is_object(),
+        "{all}"
+    );
+    // Without the parameter there is one list, as in release 0.4.
+    let all = report(node, "statements", Value::is_object).await;
+    assert!(
+        find(&all["statements"], "table", "local").is_object(),
         "{all}"
     );
     report(node, &format!("statements?since={}", i64::MAX), |later| {

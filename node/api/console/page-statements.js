@@ -105,7 +105,7 @@ function costliestPanel(view, filter) {
   const note = "Literals are replaced by `?`. Percentiles are those of the slowest coordinator.";
   const reload = view.protectedPanel(
     { title: "Costliest statements", note },
-    () => report("statements", filter.query),
+    () => report("statements", { ...filter.query, separate_system: "true" }),
     (cluster, grid) => costliest(cluster, grid, filter, view.finding),
   );
   filter.observe(reload);

@@ -91,6 +91,9 @@ pub struct Selection {
     pub limit: usize,
     /// Only samples after this time, in milliseconds since the epoch.
     pub since: i64,
+    /// Statements on system tables get a list of their own, and those without a table are listed too.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub separates_system: bool,
 }
 
 impl Selection {

@@ -38,16 +38,15 @@ const TABLES: &[Parameter] = &[
     LIMIT,
 ];
 
-const STATEMENTS: &[Parameter] = &[
-    KEYSPACE,
-    TABLE,
-    Parameter::optional("filter", "a part of the text, in any case"),
-    Parameter::optional(
-        "since",
-        "only from this minute of the last hour on; in milliseconds since the epoch",
-    ),
-    LIMIT,
-];
+const TEXT: Parameter = Parameter::optional("filter", "a part of the text, in any case");
+const SINCE_MINUTE: Parameter = Parameter::optional(
+    "since",
+    "only from this minute of the last hour on; in milliseconds since the epoch",
+);
+const SEPARATE_SYSTEM: Parameter = Parameter::optional(
+    "separate_system",
+    "`true` to move those on system tables to `system_statements`, and to list failed ones without a table too",
+);
 
 macro_rules! handler {
     ($request:expr) => {
@@ -64,7 +63,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .unprotected(),
     Endpoint::get(
         "/messina/cluster/history",
-        "each node's throughput, latency and errors in the last hour",
+        "each node's throughput, latency and errors in the last hour; of a node that is down, its earlier samples",
         handler!(Cluster(Report::History)),
     )
     .unprotected()
@@ -127,13 +126,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "each node's costliest statements",
         handler!(Cluster(Report::Statements)),
     )
-    .with(STATEMENTS),
+    .with(&[KEYSPACE, TABLE, TEXT, SINCE_MINUTE, LIMIT, SEPARATE_SYSTEM]),
     Endpoint::get(
         "/messina/cluster/errors",
         "each node's error responses by kind and statement, with a client and a message",
         handler!(Cluster(Report::Errors)),
     )
-    .with(STATEMENTS),
+    .with(&[KEYSPACE, TABLE, TEXT, SINCE_MINUTE, LIMIT]),
     Endpoint::get(
         "/messina/cluster/slow_queries",
         "each node's latest slow or tombstone-heavy requests, with their traces",
@@ -283,6 +282,7 @@ fn selection(arguments: &Arguments) -> Result<Selection, ApiError> {
         offset: arguments.parsed("offset", 0)?,
         limit: bounded(arguments, "limit", 100, 1..=ROWS_MAX)?,
         since: arguments.parsed("since", 0)?,
+        separates_system: arguments.parsed("separate_system", false)?,
     })
 }
 

@@ -31,9 +31,13 @@ pub struct Failure {
     pub message: String,
 }
 
-/// By the digest of the statement, and the kind.
 #[derive(Debug, Default)]
-pub(super) struct Failures(pub(super) BTreeMap<(u64, ErrorClass), Failure>);
+pub(super) struct Failures {
+    /// By the digest of the statement, and the kind.
+    pub(super) kept: BTreeMap<(u64, ErrorClass), Failure>,
+    /// All errors, also those that were pushed out.
+    pub(super) counts: BTreeMap<ErrorClass, u64>,
+}
 
 impl Failures {
     /// Counts an error. Only the first of its statement and kind is described, so that a flood costs little.
@@ -43,16 +47,20 @@ impl Failures {
         time: WriteTime,
         first: impl FnOnce() -> Failure,
     ) {
-        if let Some(known) = self.0.get_mut(&key) {
+        *self.counts.entry(key.1).or_default() += 1;
+        if let Some(known) = self.kept.get_mut(&key) {
             (known.count, known.time) = (known.count + 1, time);
             return;
         }
-        if self.0.len() >= FAILURES_MAX {
-            let rarest = self.0.iter().min_by_key(|(_, one)| (one.count, one.time));
+        if self.kept.len() >= FAILURES_MAX {
+            let rarest = self
+                .kept
+                .iter()
+                .min_by_key(|(_, one)| (one.count, one.time));
             if let Some(rarest) = rarest.map(|(key, _)| *key) {
-                self.0.remove(&rarest);
+                self.kept.remove(&rarest);
             }
         }
-        self.0.insert(key, first());
+        self.kept.insert(key, first());
     }
 }

@@ -9,7 +9,7 @@ use slab::Slab;
 
 use super::failures::{Failure, Failures};
 use super::hot_keys::KeySampler;
-use super::profile::RequestClass;
+use super::profile::{ErrorClass, RequestClass};
 use super::requests::{ClassStats, TableRequests};
 use super::slow_queries::SlowQuery;
 use super::statements::{StatementStats, Tracked};
@@ -73,11 +73,11 @@ impl ShardStats {
         statements.values_mut().filter_map(Tracked::take).collect()
     }
 
-    /// The error responses since the last call.
+    /// The error responses since the last call: the most frequent ones, and the number of all by kind.
     #[must_use]
-    pub fn take_failures(&self) -> Vec<Failure> {
+    pub fn take_failures(&self) -> (Vec<Failure>, BTreeMap<ErrorClass, u64>) {
         let failures = std::mem::take(&mut self.recorded.lock().failures);
-        failures.0.into_values().collect()
+        (failures.kept.into_values().collect(), failures.counts)
     }
 
     /// Oldest first.

@@ -30,6 +30,8 @@ fn key_of(statement: &Description) -> StatementKey {
 pub(super) struct Activity {
     pub(super) statements: BTreeMap<StatementKey, StatementStats>,
     pub(super) failures: BTreeMap<(Option<StatementKey>, ErrorClass), Failure>,
+    /// All errors, also those of the failures that were not kept.
+    pub(super) error_counts: BTreeMap<ErrorClass, u64>,
 }
 
 impl Activity {
@@ -37,7 +39,11 @@ impl Activity {
         &mut self,
         statements: impl IntoIterator<Item = &'a StatementStats>,
         failures: impl IntoIterator<Item = &'a Failure>,
+        error_counts: &BTreeMap<ErrorClass, u64>,
     ) {
+        for (kind, count) in error_counts {
+            *self.error_counts.entry(*kind).or_default() += count;
+        }
         for stats in statements {
             let entry = self.statements.entry(key_of(&stats.description));
             entry
@@ -59,7 +65,11 @@ impl Activity {
     }
 
     fn add_all(&mut self, other: &Self) {
-        self.add(other.statements.values(), other.failures.values());
+        self.add(
+            other.statements.values(),
+            other.failures.values(),
+            &other.error_counts,
+        );
     }
 
     /// Keeps the costliest statements, and the latest failures; those that were repeated come first.
@@ -101,7 +111,8 @@ impl StatementHistory {
         for shard in node.clients.stats.iter() {
             let mut statements = shard.take_statements();
             statements.retain(|stats| stats.description.plan.is_some() || stats.errors > 0);
-            new.add(&statements, &shard.take_failures());
+            let (failures, error_counts) = shard.take_failures();
+            new.add(&statements, &failures, &error_counts);
         }
         let start = node.env.clock.request_time().millis() / MINUTE_MS * MINUTE_MS;
         let State { total, minutes } = &mut *self.0.borrow_mut();

@@ -49,14 +49,15 @@ pub(super) fn costliest(node: &NodeShared, activity: &Activity, selection: &Sele
     let mut all = Vec::from_iter(activity.statements.values().filter_map(|stats| {
         let statement = &stats.description;
         let table = table_of(&state, statement);
-        let was_dropped = statement.table.is_some() && table.is_none();
+        // Programs that were written for release 0.4 expect a table in every row.
+        let is_listed = table.is_some() || selection.separates_system && statement.table.is_none();
         let text = text(&statement.text, statement.begins_batch);
-        (!was_dropped && is_selected(selection, table, &[&text])).then_some((stats, table, text))
+        (is_listed && is_selected(selection, table, &[&text])).then_some((stats, table, text))
     }));
     all.sort_by_key(|(stats, ..)| Reverse(stats.total_micros));
     let (system, user): (Vec<_>, Vec<_>) = all
         .into_iter()
-        .partition(|(stats, ..)| stats.description.is_system);
+        .partition(|(stats, ..)| selection.separates_system && stats.description.is_system);
     let row = |(stats, table, text): &(&StatementStats, Option<&Table>, String)| {
         let plan = stats.description.plan.as_ref();
         // A bucket of the histogram may end above the highest latency.
@@ -89,9 +90,13 @@ pub(super) fn costliest(node: &NodeShared, activity: &Activity, selection: &Sele
         })
     };
     let limit = selection.limit.min(ROWS_MAX);
+    let statements = Value::from_iter(user.iter().take(limit).map(row));
+    if !selection.separates_system {
+        return json!({ "total": user.len(), "statements": statements });
+    }
     json!({
         "total": user.len(),
-        "statements": Value::from_iter(user.iter().take(limit).map(row)),
+        "statements": statements,
         "system_statements": Value::from_iter(system.iter().take(limit.div_ceil(4)).map(row)),
     })
 }
@@ -118,6 +123,13 @@ pub(super) fn errors(node: &NodeShared, activity: &Activity, selection: &Selecti
             *kinds.entry(kind).or_default() += failure.count;
             all.push((failure, table, text, client));
         }
+    }
+    // A flood of different statements pushes failures out of the list, but not out of these counts.
+    if selection.keyspace.is_none() && selection.filter.is_empty() {
+        let counts = activity.error_counts.iter();
+        kinds = counts
+            .map(|(kind, count)| (kind.as_str(), *count))
+            .collect();
     }
     all.sort_by_key(|(failure, ..)| Reverse((failure.count > 1, failure.time)));
     let listed = all.iter().take(selection.limit.min(ROWS_MAX));
