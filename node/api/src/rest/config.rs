@@ -35,7 +35,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     )]),
 ];
 
-/// Their values name roles, and a name is half of a login.
+/// Their values may name roles, and a name is half of a login.
 const FOR_SUPERUSERS: [&str; 2] = ["auth_superuser_name", "audit_logging_options"];
 
 /// Whether the response at this path hides something from those who are no superusers.
@@ -44,12 +44,24 @@ pub(super) fn hides_values(path: &str) -> bool {
     rest.is_some_and(|id| id.is_empty() || FOR_SUPERUSERS.contains(&id.trim_start_matches('/')))
 }
 
+fn names_roles(row: &OptionRow) -> bool {
+    match row.name.as_str() {
+        "auth_superuser_name" => row.source != "default",
+        "audit_logging_options" => {
+            let options: serde_json::Value = serde_json::from_str(&row.value).unwrap_or_default();
+            let mut lists = ["/included_users/0", "/excluded_users/0"].into_iter();
+            lists.any(|first| options.pointer(first).is_some())
+        }
+        _ => false,
+    }
+}
+
 /// The options, as the sender of a request may see them.
 fn rows(services: &Services, arguments: &Arguments) -> Vec<OptionRow> {
     let mut rows = services.admin().options();
     if services.guard.is_some() && !arguments.is_authorized {
         for row in &mut rows {
-            if FOR_SUPERUSERS.contains(&row.name.as_str()) && row.source != "default" {
+            if names_roles(row) {
                 "***".clone_into(&mut row.value);
             }
         }

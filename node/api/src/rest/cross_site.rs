@@ -5,6 +5,7 @@
 
 use axum::http::header::HOST;
 use axum::http::request::Parts;
+use axum::http::{HeaderMap, Uri};
 
 use super::endpoint::Endpoint;
 use crate::error::ApiError;
@@ -24,18 +25,29 @@ pub(super) fn check(
             "the page of another site cannot use this endpoint; enter its address in the browser, or use the console",
         ));
     }
-    let Some(known) = host_names.filter(|_| endpoint.is_private) else {
-        return Ok(());
-    };
-    for header in request.headers.get_all(HOST) {
-        let header = String::from_utf8_lossy(header.as_bytes());
-        if let Some(name) = foreign_name(&header, known) {
-            return Err(ApiError::forbidden(format!(
-                "this endpoint is not served under the host name `{name:.253}`; use an IP address or localhost, or add the name to the option api_host_names"
-            )));
-        }
+    let known = host_names.filter(|_| endpoint.is_private);
+    match foreign_host(&request.uri, &request.headers, known) {
+        Some(name) => Err(ApiError::forbidden(format!(
+            "this endpoint is not served under the host name `{name:.253}`; use an IP address or localhost, or add the name to the option api_host_names"
+        ))),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// The name that a request is addressed to, unless the node knows it or accepts any. A request that names none is no browser's.
+pub(super) fn foreign_host(
+    uri: &Uri,
+    headers: &HeaderMap,
+    known: Option<&[String]>,
+) -> Option<String> {
+    let known = known?;
+    let foreign = |host: &str| foreign_name(host, known).map(str::to_owned);
+    // A target in absolute form overrides the header (RFC 9112, section 3.2.2).
+    if let Some(host) = uri.host() {
+        return foreign(host);
+    }
+    let mut hosts = headers.get_all(HOST).iter();
+    hosts.find_map(|host| foreign(&String::from_utf8_lossy(host.as_bytes())))
 }
 
 /// The name in a `Host` header, unless it is an address, `localhost` or a known one.

@@ -13,6 +13,7 @@ use node_env::Metric;
 use node_env::metrics::{Histogram, Reading, Value};
 
 use super::arguments::Arguments;
+use super::cross_site::foreign_host;
 use super::endpoint::{Endpoint, Handler, HandlerResult, json};
 use super::services::Services;
 use crate::admin::{self, AdminError, Identity, Keyspace, KeyspaceOwner, Liveness, Membership};
@@ -29,7 +30,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/messina/status",
         "mode, problems and all metrics, as JSON",
-        Handler::Async(|services, _| services.admin().status().map(json).boxed()),
+        Handler::Async(status_json),
     )
     .unprotected(),
 ];
@@ -48,6 +49,22 @@ const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;margin:2em auto;max
 h1{font-size:1.5em}h2{font-size:1.15em;margin-top:1.6em}table{border-collapse:collapse}\
 td,th{padding:.15em 1em .15em 0;text-align:left;vertical-align:top}th{font-weight:600;color:#555}\
 td.n,th.n{text-align:right;font-variant-numeric:tabular-nums}.bad{color:#b00020;font-weight:600}";
+
+/// Scripts read it under any host name, but only a known one is told which roles are connected.
+fn status_json(services: &Services, arguments: &Arguments) -> BoxFuture<'static, HandlerResult> {
+    // Without an authenticator, no client has a role.
+    let known = services.guard.as_ref().and(services.host_names.as_deref());
+    let hides_roles = foreign_host(&arguments.uri, &arguments.headers, known).is_some();
+    let respond = move |mut status: NodeStatus| {
+        for level in &mut status.levels {
+            if hides_roles && !level.connections.is_empty() {
+                level.connections = [("***".to_owned(), level.connections.values().sum())].into();
+            }
+        }
+        json(status)
+    };
+    services.admin().status().map(respond).boxed()
+}
 
 fn status_page(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
     let identity = services.admin().identity();
