@@ -28,7 +28,7 @@ fn files(archive: &Path) -> BTreeMap<String, String> {
 }
 
 /// Every text that a user has chosen has `marker` in it, and every number is 987654321.
-const PLANTED: [&str; 8] = [
+const PLANTED: [&str; 9] = [
     "CREATE TYPE k.point (x int, \"WHERE\" text)",
     "CREATE TABLE k.q (p text, c int, n int MASKED WITH mask_replace(987654321), \
      s text MASKED WITH mask_replace('marker'') marker'), u frozen<point> MASKED WITH mask_replace({x: 987654321, \"WHERE\": 'marker'}), \
@@ -39,6 +39,8 @@ const PLANTED: [&str; 8] = [
     "CREATE MATERIALIZED VIEW k.v AS SELECT * FROM k.b \
      WHERE p = $$marker' PRIMARY marker$$ AND c > 987654321 PRIMARY KEY (c, p) WITH comment = 'marker'",
     "CREATE INDEX ON k.q (e) USING 'sai' WITH OPTIONS = {'similarity_function': 'cosine'}",
+    "CREATE CUSTOM INDEX ON k.b (v) USING 'org.apache.cassandra.index.sasi.SASIIndex' \
+     WITH OPTIONS = {'pin': '987654321', 'keys': 'marker', 'mode': 'CONTAINS'}",
     "INSERT INTO k.q (p, c, s) VALUES ('marker', 987654321, 'marker')",
     "BEGIN BATCH DELETE FROM k.q WHERE p = 'marker' AND c = 1; DELETE FROM k.q WHERE p = 'marker' AND c = 2; APPLY BATCH",
     "SELECT s AS marker FROM k.q WHERE p = 'marker'",
@@ -124,6 +126,8 @@ async fn the_archive_has_every_node_and_no_keys_values_or_secrets() {
             "schema.cql",
             "USING 'sai' WITH OPTIONS = {'similarity_function': 'cosine'}",
         ),
+        ("schema.cql", "'mode': 'CONTAINS'"),
+        ("health.json", "tablets of k.t"),
         ("version.json", env!("CARGO_PKG_VERSION")),
         ("health.json", &format!("{dead} is down")),
         ("warnings.json", &format!("{dead} is down")),

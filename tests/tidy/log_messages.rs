@@ -6,12 +6,13 @@ use crate::tree::Tree;
 const REDACTION: &str = "node/server/src/log/redaction.rs";
 
 /// Files whose messages vary only in names and figures.
-const NAMES_ONLY: [&str; 7] = [
+const NAMES_ONLY: [&str; 8] = [
     "node/group0/src/handle.rs",
     "node/server/src/boot/clock_readings.rs",
     "node/server/src/boot/discovery.rs",
     "node/server/src/boot/recovery.rs",
     "node/server/src/boot/stored_names.rs",
+    "node/server/src/health.rs",
     "node/server/src/monitor/statements.rs",
     "node/storage/src/large_data/record.rs",
 ];

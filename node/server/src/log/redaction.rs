@@ -17,14 +17,13 @@ const BYTES_MAX: usize = 1 << 10;
 const FOREIGN_MESSAGES: [&str; 2] = ["node/raft/src/logger.rs", "node/server/src/process.rs"];
 
 /// Files with a message that ends in a colon and a cause.
-const MESSAGES_WITH_CAUSES: [&str; 9] = [
+const MESSAGES_WITH_CAUSES: [&str; 8] = [
     "node/env/src/fail_stop.rs",
     "node/group0/src/task.rs",
     "node/group0/src/topology_coordinator.rs",
     "node/query/src/inbound.rs",
     "node/server/src/boot/leave.rs",
     "node/server/src/config_reload.rs",
-    "node/server/src/health.rs",
     "node/server/src/log.rs",
     "node/server/src/run.rs",
 ];

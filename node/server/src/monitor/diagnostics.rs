@@ -17,6 +17,30 @@ use crate::log::redaction::without_cause;
 
 const TASKS_PER_MODULE_MAX: usize = 50;
 
+/// The beginnings of the problems that are made of names and figures. Any other may end in an error, which may quote a key.
+const WHOLE_PROBLEMS: [&str; 12] = [
+    "A factor exceeds the nodes",
+    "A write to the Raft log is stalled",
+    "Data is ",
+    "Medusa ",
+    "Node ",
+    "The Raft log has no ",
+    "The clock ",
+    "The disk of ",
+    "The node is not ready until ",
+    "The restore of ",
+    "The wall clock ",
+    "these nodes were recovered apart ",
+];
+
+fn problem(text: &str) -> String {
+    if WHOLE_PROBLEMS.iter().any(|start| text.starts_with(start)) {
+        text.to_owned()
+    } else {
+        without_cause(text)
+    }
+}
+
 /// The topology and the schema, as this node knows them.
 pub(super) fn of_cluster(node: &NodeShared, admin: &dyn AdminApi) -> Result<Value, AdminError> {
     let state = node.published.load();
@@ -75,7 +99,7 @@ pub(super) async fn of_node(node: &NodeShared, admin: &dyn AdminApi, findings: V
         "health": status.health().as_str(),
         "mode": status.mode,
         "ready": status.ready,
-        "problems": Value::from_iter(status.problems.iter().map(|text| without_cause(text))),
+        "problems": Value::from_iter(status.problems.iter().map(|text| problem(text))),
         "findings": findings,
         "uptime_seconds": admin.uptime().as_secs(),
         "leader": admin.leader().0.to_string(),

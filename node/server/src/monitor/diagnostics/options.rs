@@ -17,7 +17,8 @@ const KINDS: [&str; 7] = [
 ];
 
 /// Options of other kinds that hold only names. The encryption options are printed from paths and flags, without passwords.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 19] = [
+    "api_host_names",
     "audit",
     "audit_categories",
     "audit_keyspaces",

@@ -22,6 +22,9 @@ const WORDS: [&str; 14] = [
     "timestamp_resolution",
 ];
 
+/// A SASI index stores any option that it is given, and checks only these.
+const SASI_WORDS: [&str; 2] = ["analyzer_class", "mode"];
+
 /// The statements that make the user keyspaces.
 pub(super) fn describe(schema: &Schema) -> String {
     let keyspaces = schema.keyspaces();
@@ -57,12 +60,16 @@ fn redact(cql: &str) -> String {
     let (mut shown, mut tokens) = (String::new(), tokens(cql).peekable());
     // The last word or key, which names the option that a string is the value of.
     let (mut option, mut is_in_map) = ("", false);
+    let mut is_in_sasi = false;
     while let Some(token) = tokens.next() {
         if token.starts_with('\'') {
             let content = token.trim_matches('\'');
             let is_key = tokens.peek() == Some(&":");
-            let is_figure = content.parse::<f64>().is_ok() || content.parse::<bool>().is_ok();
-            if content.is_empty() || WORDS.contains(&option) || is_in_map && (is_key || is_figure) {
+            let is_figure =
+                !is_in_sasi && content.parse::<f64>().is_ok() || content.parse::<bool>().is_ok();
+            let words: &[&str] = if is_in_sasi { &SASI_WORDS } else { &WORDS };
+            is_in_sasi |= option == "USING" && content.to_ascii_lowercase().contains("sasi");
+            if content.is_empty() || words.contains(&option) || is_in_map && (is_key || is_figure) {
                 shown.push_str(token);
             } else {
                 shown.extend(["'", REDACTED, "'"]);
@@ -93,6 +100,7 @@ fn redact(cql: &str) -> String {
                 shown.extend(["(", if length > 1 { REDACTED } else { "" }, ")"]);
             }
             "{" | "}" => is_in_map = token == "{",
+            ";" => (option, is_in_sasi) = ("", false),
             " " | "=" | ":" => {}
             word => option = word,
         }
