@@ -1,7 +1,9 @@
 """The shell with cqlsh's flags and files, and under its name. The expected output is that of cqlsh 6.2."""
 
+import functools
 import os
 import re
+import socket
 import subprocess
 import time
 
@@ -59,6 +61,7 @@ def test_flags_work_or_are_named(cqlsh, node, address):
         for link in (True, False):
             warning = cqlsh(address, flag, "-e", ONE_ROW, link=link).stderr
             assert re.fullmatch(f"warning: {flag.split('=')[0]} .*has no effect: .*\n", warning)
+    assert cqlsh(address, "-e", "", stdin=f"{ONE_ROW};").stdout == LOCAL
     assert "only CQL 3." in cqlsh(address, "--cqlversion", "4", status=1).stderr
     assert "Using ssl: False" in cqlsh(address, "--debug").stderr
     assert re.match(r"cqlsh 6\.\d+\.\d+ ", cqlsh("--version").stdout)
@@ -133,17 +136,17 @@ def test_cqlshrc(cqlsh, save, node, keyspace, link):
         header = true
     """
     path = save("cqlshrc", text.replace("\n", "\r\n"), encoding="utf-16")
+    run = functools.partial(cqlsh, *([] if link else ["--cqlshrc", path]), link=link)
     script = "CREATE TABLE t (k int PRIMARY KEY, a double, b timestamp); INSERT INTO t (k, a, b) VALUES (1, 1.2345, 0)"
-    done = cqlsh("-e", f"{script}; SELECT * FROM t", link=link)
+    done = run("-e", f"{script}; SELECT * FROM t")
     assert " 1 | 1.23 | 01.01.1970 01:00 CET\n" in done.stdout
     unused = "[connection] request_timout has no effect; did you mean [connection] request_timeout?"
     assert done.stderr == f"warning: {path}:5: {unused}\n"
-    assert cqlsh("-e", "COPY t (k, a) TO STDOUT", link=link).stdout.split() == ["k|a", "1|1.2345"]
-    assert cqlsh("-e", "COPY t (k, a) TO STDOUT WITH HEADER = false", link=link).stdout.split() == ["1|1.2345"]
-    assert '"a":1.2345,"b":"1970-01-01 00' in cqlsh("--format", "json", "-e", "SELECT * FROM t", link=link).stdout
-    assert "nope does not exist" in cqlsh("--cqlshrc", "nope", "-e", "SELECT * FROM t", link=link).stderr
-
-    assert f"The settings of {path} apply" in cqlsh("-k", "nope", link=False, status=1).stderr
+    assert run("-e", "COPY t (k, a) TO STDOUT").stdout.split() == ["k|a", "1|1.2345"]
+    assert run("-e", "COPY t (k, a) TO STDOUT WITH HEADER = false AND CONFIGFILE = ''").stdout.split() == ["1|1.2345"]
+    assert '"a":1.2345,"b":"1970-01-01 00' in run("--format", "json", "-e", "SELECT * FROM t").stdout
+    missing = cqlsh("--cqlshrc", "nope", node.address, node.port, "-e", ONE_ROW, link=link, status=0 if link else 1)
+    assert ("nope does not exist" if link else "cannot read nope") in missing.stderr
 
     other = save("other", "[connection]\nport = 1\n")
     cqlsh("--cqlshrc", other, node.address, link=link, CQLSH_PORT=str(node.port))
@@ -174,22 +177,61 @@ def test_credentials_and_tls(start, cqlsh, save, tmp_path):
         base += f"[certfiles]\n{host} = ~/node.pem\n"
         save("cqlshrc", base + "[authentication]\nusername = cassandra\npassword = cassandra\n", 0o644)
         assert "other users can read it" in cqlsh("-e", "CREATE ROLE bob WITH PASSWORD = '%;#\"' AND LOGIN = true").stderr
-        save("cqlshrc", base)
+        named = ("--cqlshrc", save("cqlshrc", base))
         cqlsh("-u", "cassandra", "-e", ONE_ROW, stdin="cassandra\n")
         for section in ("plain_text_auth", "PlainTextAuthProvider"):
             save("credentials", f'[{section}]\nusername = bob\npassword = %;#"\n')
-            assert "Using role: bob" in cqlsh("--debug", "-e", ONE_ROW, link=False).stderr
+            assert "Using role: bob" in cqlsh("--debug", "-e", ONE_ROW).stderr
         assert "Using role: cassandra" in cqlsh(*login, "--debug", "-e", ONE_ROW).stderr
-        assert "no password for cassandra" in cqlsh("-u", "cassandra", link=False, status=1).stderr
+        assert "no password for cassandra" in cqlsh(*named, "-u", "cassandra", link=False, status=1).stderr
+        # Nor does a variable for cqlsh turn off the checks of `messina cql`.
+        own = (host, cluster.port, *login, "--ssl-cert", "client.pem", "--ssl-key", "client.key")
+        assert "not trusted" in cqlsh(*own, link=False, status=1, SSL_VALIDATE="false").stderr
+        assert "turns on TLS; to use that file" in cqlsh(host, cluster.port, link=False, status=1).stderr
         save("credentials", '[plain_text_auth]\nusername = bob\npassword = %;#"\n', 0o640)
         assert "credentials is not used" in cqlsh(status=1).stderr
 
 
-def test_an_old_cqlshrc_does_not_send_a_script_to_cassandra(cqlsh, save, cassandra):
-    host, port = cassandra.rsplit(":", 1)
-    path = save("cqlshrc", f"[connection]\nhostname = {host.replace('127.0.0.1', 'localhost')}\nport = {port}\n")
-    assert "nothing was run" in cqlsh("-e", ONE_ROW, link=False, status=1).stderr
-    cqlsh("--cqlshrc", path, "-e", ONE_ROW, link=False)
+@pytest.fixture
+def closed():
+    """An address that refuses connections."""
+    with socket.socket() as bound:
+        bound.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{bound.getsockname()[1]}"
+
+
+def test_what_cqlsh_has_left_changes_no_script_for_messina_cql(cqlsh, save, address, keyspace, closed):
+    script = f"""CREATE TABLE IF NOT EXISTS {keyspace}.t (k int PRIMARY KEY, a double, b timestamp);
+        INSERT INTO {keyspace}.t (k, a, b) VALUES (1, 1.2345, 0);
+        SELECT * FROM {keyspace}.t; COPY {keyspace}.t TO STDOUT; DESCRIBE TABLES"""
+    before = cqlsh(address, "-e", script, link=False).stdout
+    rest = "[authentication]\nkeyspace = system\n[ui]\ndouble_precision = 1\nwhat = 1\n[copy]\nheader = true\n"
+    variables = {"CQLSH_DEFAULT_TIMESTAMP_FORMAT": "%Y", "CQLSH_COVERAGE": "1", "TZ": "Asia/Tokyo"}
+    save("credentials", "[plain_text_auth]\nusername = bob\n")
+    for text in ("no section", f"[connection]\nhostname = {address}\nssl = true\n{rest}"):
+        path = save("cqlshrc", text)
+        done = cqlsh(address, "-e", script, link=False, **variables)
+        assert done.stdout == before and "warning" not in done.stderr
+    advice = f"{path} names the node {address}; to use that file, give --cqlshrc {path}"
+    assert advice in cqlsh(closed, link=False, status=1).stderr
+    assert "cqlshrc" not in cqlsh(closed, "--cqlshrc", "/dev/null", link=False, status=1).stderr
+    cqlsh(address, "-u", "", "-p", "unused", "-e", ONE_ROW, link=False)
+    ring = cqlsh(address, "-k", keyspace, "-e", "DESCRIBE CLUSTER", link=False).stdout
+    assert re.search(r"^Range ownership: \{.*\}$", ring, re.MULTILINE)
+
+
+def test_messina_cql_takes_a_saved_login_if_the_node_asks_for_one(start, cqlsh, save, closed):
+    with start(authenticator="PasswordAuthenticator") as cluster:
+        run = functools.partial(cqlsh, cluster.nodes[0].address, cluster.port, "-e", ONE_ROW, link=False)
+        assert "requires a login" in run(status=1).stderr
+        login = "username = cassandra\npassword = cassandra\n"
+        save("cqlshrc", f"[connection]\nhostname = {closed}\nssl = true\n[authentication]\nkeyspace = nope\n{login}")
+        assert run().stderr == ""
+        assert "requires a login" in run("--cqlshrc", "/dev/null", status=1).stderr
+        assert "cannot log in" in run("-u", "cassandra", "-p", "wrong", status=1).stderr
+        save("credentials", "[plain_text_auth]\nusername = bob\npassword = wrong\n")
+        assert "The role bob is that of cqlsh's credentials" in run(status=1).stderr
+        run("--credentials", save("other", f"[plain_text_auth]\n{login}"))
 
 
 @pytest.mark.parametrize("authenticator", ["AllowAllAuthenticator", "PasswordAuthenticator"])

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, value_parser};
-use cql_client::{Address, Environment};
+use cql_client::{Address, Environment, Error, Options};
 
 use crate::commands;
-use crate::config::{self, Config};
+use crate::config::{self, Config, leftovers};
 use crate::connection::Connection;
 use crate::copy_options::CopyOptions;
 use crate::dialect::{CQLSH_VERSION, Dialect};
@@ -76,7 +76,7 @@ pub fn command() -> clap::Command {
             switch("color", "Use color even if the output is not a terminal").short('C'),
             switch("no-color", "Use no color").overrides_with("color"),
             switch("disable-history", "Neither read nor write the history file"),
-            file("cqlshrc", "The settings of cqlsh [default: ~/.cassandra/cqlshrc]"),
+            file("cqlshrc", "A file with settings of cqlsh [default under the name cqlsh: ~/.cassandra/cqlshrc]"),
             file("credentials", "The file with the role and its password [default: credentials beside cqlshrc]"),
             switch("tty", "Prompt even if the input is not a terminal").short('t'),
             switch("debug", "Show the settings in use"),
@@ -154,8 +154,10 @@ fn run(
         config.options.login = Some((role, password));
     }
     let (mut prompts, is_terminal) = (false, io::stdin().is_terminal());
+    let execute = matches.get_one::<String>("execute");
     let script = match (
-        matches.get_one::<String>("execute"),
+        // cqlsh takes an empty `-e` for none, and reads its input.
+        execute.filter(|text| dialect == Dialect::Messina || !text.is_empty()),
         matches.get_one::<PathBuf>("file"),
     ) {
         (Some(text), _) => Some(Script::inline(text)),
@@ -168,7 +170,7 @@ fn run(
         }
         _ => Some(Script::stdin()?),
     };
-    let connection = connect(environment, dialect, &config, &output, script.is_some())?;
+    let connection = connect(environment, dialect, matches, &config, &output)?;
     let mut shell = Shell::new(connection, output);
     shell.continues_on_error |= matches.get_flag("continue-on-error") || prompts;
     shell.prompts = prompts;
@@ -201,37 +203,65 @@ fn run(
     }
 }
 
+/// Tries again with the login of cqlsh's default files, if the node asks for one and none was given.
+fn open_with_saved_login(
+    environment: &'static dyn Environment,
+    flags: &ArgMatches,
+    options: &Options,
+    output: &Output,
+) -> Result<Connection, Failure> {
+    let mut message = match Connection::open(environment, options.clone())? {
+        Ok(connection) => return Ok(connection),
+        Err(error @ Error::Login { .. }) if options.login.is_none() => {
+            let mut warnings = Vec::new();
+            let login = leftovers::login(flags, &mut warnings);
+            warnings.iter().for_each(|warning| output.warn(warning));
+            match login? {
+                Some((role, password)) => {
+                    let password = password
+                        .map_or_else(|| config::ask_password(&role, Dialect::Messina), Ok)?;
+                    let source = format!(
+                        "The role {role} is that of cqlsh's credentials or cqlshrc; --username gives another"
+                    );
+                    if flags.get_flag("debug") {
+                        terminal::note(&terminal::escape_lines(&source));
+                    }
+                    let options = Options {
+                        login: Some((role, password)),
+                        ..options.clone()
+                    };
+                    match Connection::open(environment, options)? {
+                        Ok(connection) => return Ok(connection),
+                        Err(error) => format!("{error}\n{source}"),
+                    }
+                }
+                None => error.to_string(),
+            }
+        }
+        Err(error) => error.to_string(),
+    };
+    message.extend(leftovers::advice(flags, options).map(|advice| format!("\n{advice}")));
+    Err(Failure::Setup(message))
+}
+
 fn connect(
     environment: &'static dyn Environment,
     dialect: Dialect,
+    flags: &ArgMatches,
     config: &Config,
     output: &Output,
-    is_script: bool,
 ) -> Result<Connection, Failure> {
     let unusable = |failure: Failure| match (dialect, failure.message()) {
         (Dialect::Cqlsh, Some(message)) => Failure::Setup(format!(
             "Connection error: Unable to connect to any servers: {message}"
         )),
-        (Dialect::Messina, Some(message)) if !config.cqlshrc.name.is_empty() => {
-            Failure::Setup(format!(
-                "{message}\nThe settings of {} apply; --cqlshrc /dev/null leaves them out.",
-                config.cqlshrc.name
-            ))
-        }
         _ => failure,
     };
-    let mut connection = Connection::open(environment, config.options.clone()).map_err(unusable)?;
-    // A script for the local node must not reach the Cassandra cluster that an old cqlshrc names.
-    if dialect == Dialect::Messina
-        && is_script
-        && config.is_host_implied
-        && !connection.is_messina()?
-    {
-        return Err(Failure::Setup(format!(
-            "{0} names the host {1}, which does not run Messina, so nothing was run; name the host that you mean, or give --cqlshrc {0}",
-            config.cqlshrc.name, config.options.host
-        )));
-    }
+    let mut connection = match dialect {
+        Dialect::Messina => open_with_saved_login(environment, flags, &config.options, output)?,
+        Dialect::Cqlsh => Connection::open(environment, config.options.clone())?
+            .map_err(|error| unusable(error.into()))?,
+    };
     if let Some(wanted) = config.cql_version {
         let (.., offered) = connection.about()?;
         match config::cql_version(&offered) {

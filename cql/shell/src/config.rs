@@ -2,6 +2,7 @@
 
 mod connection;
 mod file;
+pub(crate) mod leftovers;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,8 +26,6 @@ pub(crate) struct Config {
     pub(crate) options: Options,
     /// The role, and its password if it is known.
     pub(crate) login: Option<(String, Option<String>)>,
-    /// Whether the host is that of a `cqlshrc` which no flag has named.
-    pub(crate) is_host_implied: bool,
     pub(crate) keyspace: Option<String>,
     pub(crate) color: Option<bool>,
     /// Whether to prompt, if a setting says so.
@@ -68,7 +67,8 @@ impl Config {
         flags: &ArgMatches,
         warnings: &mut Vec<String>,
     ) -> Result<Self, Failure> {
-        let (cqlshrc, directory) = File::cqlshrc(flags.get_one::<PathBuf>("cqlshrc"), warnings)?;
+        let (cqlshrc, directory) =
+            File::cqlshrc(dialect, flags.get_one::<PathBuf>("cqlshrc"), warnings)?;
         let mut sources = Sources {
             dialect,
             flags,
@@ -88,10 +88,6 @@ impl Config {
             .into_iter()
             .find(|flag| flags.get_flag(flag));
         let config = Self {
-            is_host_implied: options.host != Options::default().host
-                && ["HOST", "host", "cqlshrc"]
-                    .iter()
-                    .all(|flag| !flags.contains_id(flag)),
             options,
             login,
             keyspace: keyspace.or(file.text("authentication", "keyspace")?),
@@ -146,6 +142,7 @@ impl Config {
 }
 
 fn style(sources: &mut Sources<'_>) -> Result<Style, Failure> {
+    let default_format = sources.variable("CQLSH_DEFAULT_TIMESTAMP_FORMAT");
     let (file, is_cqlsh) = (&mut sources.cqlshrc, sources.dialect == Dialect::Cqlsh);
     let digits = |text: &str| {
         text.parse()
@@ -155,7 +152,7 @@ fn style(sources: &mut Sources<'_>) -> Result<Style, Failure> {
     };
     let default = is_cqlsh.then_some(CQLSH_PRECISION);
     let mut time_format = file.parsed("ui", "time_format", values::time_format)?;
-    if let (None, Some(format)) = (&time_format, variable("CQLSH_DEFAULT_TIMESTAMP_FORMAT")) {
+    if let (None, Some(format)) = (&time_format, default_format) {
         let wrong =
             |takes| Failure::Setup(format!("CQLSH_DEFAULT_TIMESTAMP_FORMAT is wrong: {takes}"));
         time_format = Some(values::time_format(&format).map_err(wrong)?);
@@ -190,6 +187,7 @@ fn without_effect(sources: &mut Sources<'_>) -> Result<(), Failure> {
         sources.text("encoding"),
         sources.text("browser"),
     );
+    let has_coverage = flags.get_flag("coverage") || sources.variable("CQLSH_COVERAGE").is_some();
     let file = &mut sources.cqlshrc;
     // The shell never compresses.
     file.switch("connection", "no_compression")?;
@@ -235,7 +233,7 @@ fn without_effect(sources: &mut Sources<'_>) -> Result<(), Failure> {
             "times are shown as 13:30:54.234000000, as in cqlsh",
         ),
         (
-            flags.get_flag("coverage") || variable("CQLSH_COVERAGE").is_some(),
+            has_coverage,
             "--coverage or CQLSH_COVERAGE",
             "it measures cqlsh's Python code",
         ),

@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-use cql_client::{Environment, Options, connect_with, describe_failure, quote_identifier};
+use cql_client::{Environment, Error, Options, connect_with, describe_failure, quote_identifier};
 use scylla::client::PoolSize;
 use scylla::client::session::Session;
 use scylla::errors::ExecutionError;
@@ -64,7 +64,7 @@ pub(crate) struct Connection {
 async fn open_session(
     environment: &'static dyn Environment,
     options: &Options,
-) -> Result<Arc<Session>, Failure> {
+) -> Result<Arc<Session>, Error> {
     // As in cqlsh, so that system.local and other tables of one node are those of the node that was named.
     let options = Options {
         single_coordinator: true,
@@ -79,10 +79,11 @@ async fn open_session(
 }
 
 impl Connection {
+    /// The inner error is that of connecting.
     pub(crate) fn open(
         environment: &'static dyn Environment,
         options: Options,
-    ) -> Result<Self, Failure> {
+    ) -> Result<Result<Self, Error>, Failure> {
         let runtime = Builder::new_multi_thread().enable_all().build();
         let runtime =
             runtime.map_err(|error| Failure::Setup(format!("cannot start threads: {error}")))?;
@@ -91,13 +92,13 @@ impl Connection {
             runtime: Some(runtime),
             interrupts: None,
         };
-        let session = waiter.wait(open_session(environment, &options))??;
-        Ok(Self {
+        let session = waiter.wait(open_session(environment, &options))?;
+        Ok(session.map(|session| Self {
             environment,
             session,
             options,
             waiter,
-        })
+        }))
     }
 
     pub(crate) fn keyspace(&self) -> Option<String> {
@@ -149,12 +150,6 @@ impl Connection {
             }
             response => Ok(response),
         }
-    }
-
-    /// Only Messina has this table, and every role may read it.
-    pub(crate) fn is_messina(&mut self) -> Result<bool, Failure> {
-        let query = Statement::new("SELECT area FROM system.unsupported_features LIMIT 1");
-        Ok(self.query(&query, &PagingState::start())?.is_ok())
     }
 
     /// The cluster's name, and the versions of the server and of CQL.

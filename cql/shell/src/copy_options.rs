@@ -87,7 +87,7 @@ impl CopyOptions {
         let named = named
             .map(|at| config_file(options.remove(at).1))
             .transpose()?;
-        let file = named.as_ref().unwrap_or(&self.cqlshrc);
+        let file = named.iter().flatten().next().unwrap_or(&self.cqlshrc);
         let own = if is_import { "copy-from" } else { "copy-to" };
         let mut saved = BTreeMap::from_iter(
             self.time_format
@@ -150,14 +150,17 @@ impl CopyOptions {
     }
 }
 
-/// Reads the file of `CONFIGFILE = 'file'`.
-fn config_file(option: &str) -> Result<Ini, Failure> {
+/// Reads the file of `CONFIGFILE = 'file'`. As in cqlsh, an empty name stands for none.
+fn config_file(option: &str) -> Result<Option<Ini>, Failure> {
     let path = code(option).nth(2).and_then(|value| value.unquoted('\''));
     let path =
         path.ok_or_else(|| Failure::statement("CONFIGFILE takes a file name in single quotes"))?;
+    if path.is_empty() {
+        return Ok(None);
+    }
     let read = Ini::read(&expand_home(path.as_ref()));
     let read = read.map_err(|error| Failure::statement(format!("cannot read {path}: {error}")))?;
-    read.map_err(Failure::statement)
+    read.map(Some).map_err(Failure::statement)
 }
 
 #[cfg(test)]

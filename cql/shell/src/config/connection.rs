@@ -29,6 +29,22 @@ pub(super) fn seconds(text: &str) -> Result<Duration, &'static str> {
         .ok_or("give a number of seconds from 0.001 to 1000000")
 }
 
+/// The default options, with the host and the port of a `cqlshrc`.
+pub(super) fn saved_address(file: &mut File) -> Result<Options, Failure> {
+    let mut options = Options::default();
+    let port = |text: &str| {
+        text.parse::<NonZeroU16>()
+            .map_err(|_| "give a number from 1 to 65535")
+    };
+    options.port = file
+        .parsed("connection", "port", port)?
+        .map_or(options.port, NonZeroU16::get);
+    if let Some(address) = file.parsed("connection", "hostname", str::parse::<Address>)? {
+        options.set_address(&address);
+    }
+    Ok(options)
+}
+
 /// Everything that settings come from.
 pub(super) struct Sources<'a> {
     pub(super) dialect: Dialect,
@@ -48,6 +64,12 @@ impl Sources<'_> {
             .cloned()
     }
 
+    /// A variable of cqlsh. One that was exported for cqlsh counts only where its settings are wanted.
+    pub(super) fn variable(&self, name: &str) -> Option<String> {
+        variable(name)
+            .filter(|_| self.dialect == Dialect::Cqlsh || self.flags.contains_id("cqlshrc"))
+    }
+
     fn is_typed(&self, flag: &str) -> bool {
         self.flags.value_source(flag) == Some(ValueSource::CommandLine)
     }
@@ -55,17 +77,7 @@ impl Sources<'_> {
     /// All but the login.
     pub(super) fn options(&mut self) -> Result<Options, Failure> {
         let (flags, file) = (self.flags, &mut self.cqlshrc);
-        let mut options = Options::default();
-        let port = |text: &str| {
-            text.parse::<NonZeroU16>()
-                .map_err(|_| "give a number from 1 to 65535")
-        };
-        options.port = file
-            .parsed("connection", "port", port)?
-            .map_or(options.port, NonZeroU16::get);
-        if let Some(address) = file.parsed("connection", "hostname", str::parse::<Address>)? {
-            options.set_address(&address);
-        }
+        let mut options = saved_address(file)?;
         for (host, port) in [("host", "port"), ("HOST", "PORT")] {
             options.port = flags.get_one(port).copied().unwrap_or(options.port);
             if let Some(address) = flags.get_one(host) {
@@ -94,14 +106,15 @@ impl Sources<'_> {
             .iter()
             .any(|flag| self.is_typed(flag));
         let has_own_authority = self.is_typed("ssl-ca");
+        let (validate, version) = (self.variable("SSL_VALIDATE"), self.variable("SSL_VERSION"));
         let file = &mut self.cqlshrc;
         let is_saved = file.switch("connection", "ssl")?.unwrap_or(false);
         let saved = file
             .path("certfiles", &host.to_lowercase())?
             .or(file.path("ssl", "certfile")?);
         let (certificate, key) = (file.path("ssl", "usercert")?, file.path("ssl", "userkey")?);
-        let validate = variable("SSL_VALIDATE").or(file.text("ssl", "validate")?);
-        let version = variable("SSL_VERSION").or(file.text("ssl", "version")?);
+        let validate = validate.or(file.text("ssl", "validate")?);
+        let version = version.or(file.text("ssl", "version")?);
         if !is_asked && !is_saved {
             return Ok(None);
         }
@@ -206,7 +219,7 @@ impl Sources<'_> {
             .filter(|text| !is_cqlsh || !text.is_empty());
         let Some(role) = role else {
             if self.is_typed("password") && self.text("password").is_some() {
-                if !is_cqlsh {
+                if !is_cqlsh && !self.flags.contains_id("username") {
                     return Err(Failure::Setup("--password needs --username".to_owned()));
                 }
                 self.warnings

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use cql_text::Lookalike;
 
 use crate::commands::expand_home;
+use crate::dialect::Dialect;
 use crate::failure::Failure;
 use crate::ini::Ini;
 
@@ -47,18 +48,41 @@ impl File {
 
     /// The `cqlshrc`, and the directory in which `credentials` lies by default.
     pub(super) fn cqlshrc(
+        dialect: Dialect,
         given: Option<&PathBuf>,
         warnings: &mut Vec<String>,
     ) -> Result<(Self, Option<PathBuf>), Failure> {
-        if let Some(path) = given.map(|path| expand_home(path)) {
-            if let Some(file) = Self::open(&path, warnings)? {
-                return Ok((file, path.parent().map(Path::to_owned)));
+        let Some(path) = given.map(|path| expand_home(path)) else {
+            return match dialect {
+                // A file that was left by cqlsh must not change what a script for `messina cql` does.
+                Dialect::Messina => Ok((Self::default(), None)),
+                Dialect::Cqlsh => Self::default_cqlshrc(warnings),
+            };
+        };
+        let file = match dialect {
+            // Without the file, the statements would go to another host than was meant.
+            Dialect::Messina => {
+                let read = Ini::read(&path).unwrap_or_else(|error| {
+                    Err(format!("cannot read {}: {error}", path.display()))
+                });
+                Some(Self::new(read.map_err(Failure::Setup)?))
             }
-            warnings.push(format!(
-                "{} does not exist, so ~/.cassandra/cqlshrc is used, if there is one",
-                path.display()
-            ));
+            Dialect::Cqlsh => Self::open(&path, warnings)?,
+        };
+        if let Some(file) = file {
+            return Ok((file, path.parent().map(Path::to_owned)));
         }
+        warnings.push(format!(
+            "{} does not exist, so ~/.cassandra/cqlshrc is used, if there is one",
+            path.display()
+        ));
+        Self::default_cqlshrc(warnings)
+    }
+
+    /// The same for the file that cqlsh reads if none is named.
+    pub(super) fn default_cqlshrc(
+        warnings: &mut Vec<String>,
+    ) -> Result<(Self, Option<PathBuf>), Failure> {
         let Some(home) = std::env::home_dir() else {
             return Ok((Self::default(), None));
         };

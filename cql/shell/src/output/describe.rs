@@ -80,19 +80,25 @@ impl Description {
                     _ => self.names.push((keyspace, vec![name])),
                 }
             } else {
-                self.facts(&row, out)?;
+                self.facts(&row, is_terminal, out)?;
             }
         }
         Ok(())
     }
 
-    fn facts(&self, row: &[(&str, &ColumnType<'_>, &[u8])], out: &mut dyn Write) -> io::Result<()> {
+    fn facts(
+        &self,
+        row: &[(&str, &ColumnType<'_>, &[u8])],
+        is_terminal: bool,
+        out: &mut dyn Write,
+    ) -> io::Result<()> {
         let gap = if self.is_cqlsh { "\n" } else { "" };
         write!(out, "{gap}")?;
         for (name, ty, bytes) in row {
             let (initial, rest) = name.split_at_checked(1).unwrap_or_default();
             let label = format!("{}{}:", initial.to_uppercase(), rest.replace('_', " "));
-            let Some(ring) = ring(ty, bytes) else {
+            // Scripts for `messina cql` read each fact from one line.
+            let Some(ring) = ring(ty, bytes).filter(|_| is_terminal || self.is_cqlsh) else {
                 writeln!(
                     out,
                     "{}",
