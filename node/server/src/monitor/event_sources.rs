@@ -145,6 +145,7 @@ fn of_command(description: String) -> Option<(Kind, String)> {
     let statement = normalized(&description).to_ascii_uppercase();
     let mut words = statement.split(' ');
     let kind = match (words.next()?, words.next()?) {
+        _ if description == "create the configured superuser" => Kind::Access,
         ("GRANT" | "REVOKE" | "ATTACH" | "DETACH", _)
         | ("CREATE" | "ALTER" | "DROP", "ROLE" | "USER" | "SERVICE" | "SERVICE_LEVEL") => {
             Kind::Access
@@ -302,6 +303,7 @@ mod tests {
             ("truncate k.t", Some(Kind::Truncate)),
             ("create role ann with password = '***'", Some(Kind::Access)),
             ("GRANT SELECT ON k.t TO ann", Some(Kind::Access)),
+            ("create the configured superuser", Some(Kind::Access)),
             ("recover as group 5", Some(Kind::Recovery)),
             ("restore: ALTER TABLE", None),
             ("advance 3 tablet transitions", None),
