@@ -38,10 +38,37 @@ def test_dead_node(mortal_cluster, console):
     expect(console.rows("Nodes", dead.address)).to_contain_text("Down")
     problem.get_by_role("link").click()
     expect(console.page.get_by_role("heading", level=1)).to_have_text(f"Node {dead.address}")
+    expect(console.panel("Recent warnings")).to_contain_text(f"No data from {dead.address}")
+    expect(console.panel("Recent warnings")).not_to_contain_text("No warnings")
 
     console.follow("Warnings")
     expect(console.panel("Recent warnings")).to_contain_text(f"No data from {dead.address}")
     expect(console.rows("Recent warnings", f"{dead.address} is down").first).to_be_visible()
+
+
+def test_a_lost_rack_does_not_bury_other_problems(cluster, console):
+    overview = rest(cluster.nodes[0], "GET", "/messina/cluster/overview")
+    down = overview["nodes"][0] | {"up": False, "report": None, "error": "the node is down"}
+    overview["nodes"] += [down | {"host_id": str(number), "address": f"rack.{number}"} for number in range(60)]
+    console.page.route("**/cluster/overview", lambda route: route.fulfill(json=overview))
+    console.open(cluster.nodes[0])
+    links = console.panel("Health").get_by_role("listitem").filter(has_text="Node down").get_by_role("link")
+    expect(links).to_have_count(3)
+    console.panel("Health").get_by_text("and 57 more").click()
+    expect(links).to_have_count(60)
+
+
+def test_unfinished_restore(cluster, session, console):
+    marker = "[restoring c0ffee, 0 ranges done]"
+    session.execute(f"CREATE TABLE shop.archive (id int PRIMARY KEY) WITH comment = '{marker}'")
+    try:
+        console.open(cluster.nodes[0])
+        console.panel("Health").get_by_role("link", name="Show the tasks").click()
+        expect(console.rows("tasks", "shop.archive")).to_contain_text("Restore")
+        console.follow("shop.archive")
+        expect(console.panel("Availability")).to_contain_text("reads may miss rows")
+    finally:
+        session.execute("DROP TABLE shop.archive")
 
 
 def test_unavailable_table(mortal_cluster, console):
@@ -139,7 +166,8 @@ def test_query_that_reads_50000_tombstones(cluster, session, console):
     console.open(cluster.nodes[0])
     assert list(session.execute("SELECT id FROM shop.queue WHERE name = 'mail'")) == []
     console.problem("Tombstones", "shop.queue").get_by_role("link").click()
-    expect(console.rows("Costliest statements").first).to_have_text(re.compile(r"SELECT id FROM shop.queue.*50,000"))
+    cells = ["SELECT id FROM shop.queue", "50,000"]
+    expect(console.rows("Costliest statements").first.get_by_role("cell")).to_contain_text(cells)
     expect(console.rows("Slow queries", "SELECT id FROM shop.queue").first).to_contain_text("50,000")
 
 

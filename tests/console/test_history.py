@@ -65,7 +65,7 @@ def test_a_keyspace_shows_its_replication_and_its_unflushed_tables(cluster, sess
     console.follow("Events")
     expect(console.rows("Cluster events", "zoo.pets")).to_contain_text("<img src=x>")
     console.follow("Keyspaces")
-    expect(console.rows("User keyspaces", "zoo")).to_contain_text("datacenter1: 3 The loss of 1 node")
+    expect(console.rows("User keyspaces", "zoo")).to_contain_text("datacenter1: 3 1Network")
     expect(console.rows("User keyspaces", "shop")).to_contain_text("one copy")
     console.follow("zoo")
     expect(console.rows("User tables").get_by_role("cell")).to_contain_text(["zoo.pets", re.compile(r"\d KiB"), "21"])

@@ -5,7 +5,7 @@ from unittest import mock
 import pytest
 from cassandra import InvalidRequest
 from cassandra.protocol import StartupMessage
-from nodes import connect
+from nodes import connect, rest
 from playwright.sync_api import expect
 
 
@@ -19,6 +19,20 @@ def test_statement_that_keeps_failing(cluster, session, console):
     expect(console.page.get_by_role("region").first).to_contain_text("Failed statements")
     cells = ["Undefined column name", "Invalid", "3", "127."]
     expect(console.rows("Failed statements", '"<b>nope"').get_by_role("cell")).to_contain_text(cells)
+
+
+def test_statement_that_fails_once_on_each_node(cluster, session, console):
+    session.execute("CREATE TABLE shop.coupons (id int PRIMARY KEY)")
+    for node in cluster.nodes:
+        rest(node, "POST", "/raft/read_barrier")
+        with connect(node) as other, pytest.raises(InvalidRequest):
+            other.execute("SELECT nope FROM shop.coupons")
+    console.open(cluster.nodes[0])
+    problem = console.problem("Failing statement", "shop.coupons")
+    expect(problem).to_contain_text("3 recent requests to 3 nodes")
+    problem.get_by_role("link").click()
+    console.follow("[errors#unknown-column]")
+    expect(console.page.get_by_role("heading", name="unknown-column")).to_be_in_viewport()
 
 
 def test_full_scan_and_search(cluster, session, console):

@@ -4,7 +4,7 @@ import { availability } from "./api.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { LACKS } from "./health.js";
-import { badge, empty, prose, tableLink } from "./widgets.js";
+import { badge, empty, notice, prose, tableLink } from "./widgets.js";
 
 /** @import {Scope, TabletsLacking} from "./types.js" */
 /** @import {View} from "./view.js" */
@@ -16,6 +16,16 @@ function lacks({ lacks, data_center }) {
 
 /** @param {TabletsLacking} row */
 const mark = (row) => badge(LACKS[row.lacks]?.tone ?? "warn", LACKS[row.lacks]?.label ?? lacks(row));
+
+/** A table whose restore is unfinished has all its replicas, and still misses rows. @param {View} view */
+function restores({ cluster, scope }) {
+  const all = cluster.nodes.find((node) => node.host_id === cluster.local)?.report?.data_problems ?? [];
+  const isShown = (/** @type {string} */ name) =>
+    scope.table ? name === format.tableName(scope) : !scope.keyspace || name.startsWith(`${scope.keyspace}.`);
+  return all
+    .filter(({ kind, text }) => kind.startsWith("restore") && text.split(/[ ,:]/).some(isShown))
+    .map(({ kind, text }) => notice(kind === "restore_stopped" ? "bad" : "warn", `${text}.`));
+}
 
 /**
  * Adds the panel, and returns the function that marks a table with the worst that it lacks.
@@ -29,11 +39,12 @@ export function availabilityPanel(view) {
     () => availability({ ...view.scope, limit: 1000 }),
     ({ lacking, total }, grid) => {
       worst = new Map(lacking.toReversed().map((row) => [format.tableName(row), row]));
-      if (total === 0) return empty("Every tablet has all its replicas.");
+      if (total === 0) return [...restores(view), empty("Every tablet has all its replicas.")];
       // The list of all tables has one line for each, and a table's own page has all of its lines.
       const all = view.scope.table ? lacking : lacking.filter((row) => worst.get(format.tableName(row)) === row);
       const shown = all.slice(0, 10);
       return [
+        ...restores(view),
         grid.render(shown, {
           ifEmpty: "",
           key: (row) => format.tableName(row) + lacks(row),

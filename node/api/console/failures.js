@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { gather, groups, sum } from "./merge.js";
-import { code, empty, figures, missingNodes, muted, nodeLink, tableLink } from "./widgets.js";
+import { empty, errorMessage, figures, missingNodes, muted, nodeLink, statementText, tableLink } from "./widgets.js";
 
 /** @import {Grid} from "./grid.js" */
 /** @import {StatementFilter} from "./statement-filter.js" */
@@ -49,8 +49,8 @@ function failures(cluster, grid, isNarrowed) {
           style: "wide",
           value: (row) => row.text,
           cell: (row) => [
-            row.text ? code(row.text) : muted("No known statement"),
-            h("p", { class: "bad-text" }, row.message),
+            row.text ? statementText(row.text) : muted("No known statement"),
+            errorMessage(row.message),
             h("div", {}, tableLink(row)),
           ],
         },

@@ -1,7 +1,7 @@
 // Turns the nodes' reports into a verdict and a list of problems, each with a remedy and the page that names its cause.
 
-import { words } from "./format.js";
-import { gather, groups } from "./merge.js";
+import { tableName, words } from "./format.js";
+import { gather, groups, sum } from "./merge.js";
 import { nodeUrl, pageUrl } from "./widgets.js";
 
 /** @import {Cluster, Host, Member, Overview} from "./types.js" */
@@ -90,7 +90,7 @@ const CAUSES = [
   },
   {
     pattern: /no quorum/,
-    label: "No quorum",
+    label: "No Raft quorum",
     remedy: "Bring the voters back. Reads and writes continue where enough replicas are up.",
   },
   {
@@ -185,17 +185,42 @@ function dataProblems(cluster) {
   });
 }
 
+/** A statement keeps failing with so many errors. A node that has seen as many reports that itself. */
+const ERRORS_MIN = 3;
+const SCATTERED_MAX = 5;
+
+/** The statements that keep failing, though seldom on each node. @param {Cluster<Overview>} cluster */
+function scatteredFailures(cluster) {
+  const all = gather(cluster, (report) => report.scattered_failures ?? []);
+  return groups(all, ({ keyspace, table, statement, error }) => [keyspace, table, statement, error])
+    .map((same) => ({ ...same[0], nodes: same.length, count: sum(same, ({ count }) => count) ?? 0 }))
+    .filter(({ count }) => count >= ERRORS_MIN)
+    .sort((a, b) => b.count - a.count)
+    .slice(0, SCATTERED_MAX)
+    .map((row) => ({
+      ...row,
+      kind: "failing_statement",
+      text:
+        `A statement on ${tableName(row) || "no known table"} keeps failing: ${row.count} recent requests ` +
+        `to ${row.nodes} nodes got an error of the kind ${row.error}`,
+    }));
+}
+
 /** @param {Cluster<Overview>} cluster @returns {Problem[]} */
 function findings(cluster) {
-  const all = gather(cluster, (report) => report.findings);
+  const reported = gather(cluster, (report) => report.findings);
+  const all = [
+    ...reported.map((row) => ({ ...row, text: `${row.node.address}: ${row.text}` })),
+    ...scatteredFailures(cluster),
+  ];
   return groups(all, ({ kind, keyspace, table }) => [kind, keyspace, table]).map((same) => {
-    const { kind, text, node } = same[0];
+    const { kind, text } = same[0];
     // A newer node may know more kinds.
     const { page, action, remedy } = FINDINGS[kind] ?? { page: "table", action: "Show the table", remedy: "" };
     return {
       tone: "warn",
       label: words(kind),
-      text: `${node.address}: ${text}`,
+      text,
       remedy,
       action,
       href: pageUrl(page, same[0], kind),
@@ -218,7 +243,8 @@ export function problems(cluster) {
 }
 
 /** @param {Cluster<Overview>} cluster @returns {{tone: Tone, label: string, text: string}} */
-export function verdict({ nodes }) {
+export function verdict(cluster) {
+  const { nodes } = cluster;
   const kinds = nodes.flatMap(({ report }) => report?.data_problems ?? []).map(({ kind }) => kind);
   if (["every_replica", "quorum", "local_quorum"].some((kind) => kinds.includes(kind))) {
     return { tone: "bad", label: "Data unavailable", text: "Some data is unavailable" };
@@ -229,7 +255,7 @@ export function verdict({ nodes }) {
   if (nodes.some(({ report }) => report?.health !== "ok")) {
     return { tone: "warn", label: "Degraded", text: "The cluster is degraded" };
   }
-  if (nodes.some(({ report }) => report?.findings.length)) {
+  if (findings(cluster).length > 0) {
     return { tone: "warn", label: "Needs attention", text: "All nodes are healthy, but the cluster needs attention" };
   }
   return { tone: "good", label: "Healthy", text: "The cluster is healthy" };

@@ -40,7 +40,7 @@ function clients(cluster, grid) {
       descendingBy: "Connections",
       columns: [
         { title: "Client", value: (row) => row.address },
-        { title: "Application", value: application },
+        { title: "Application", style: "wide", value: application },
         { title: "Node", value: (row) => row.node.address, cell: (row) => nodeLink(row.node) },
         { title: "Role", value: (row) => row.role },
         { title: "Driver", style: "wide", value: driver },

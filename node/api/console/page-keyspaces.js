@@ -43,8 +43,8 @@ function spare(keyspace) {
 function tolerance(keyspace) {
   const nodes = spare(keyspace);
   if (nodes < 0) return badge("bad", "Too few nodes for QUORUM");
-  if (nodes > 0) return `The loss of ${format.plural(nodes, "node")}`;
-  return [badge("warn", "No loss"), copies(keyspace) === 1 && muted(" Each row has one copy")];
+  if (nodes > 0) return format.count(nodes);
+  return [badge("warn", "None"), copies(keyspace) === 1 && muted(" Each row has one copy")];
 }
 
 /** @param {View} view */
@@ -67,7 +67,7 @@ export function keyspacesPage(view) {
             cell: ({ name }) => link(pageUrl("tables", { keyspace: name }), name),
           },
           { title: "Replication factor", value: copies, cell: replication },
-          { title: "QUORUM survives", value: spare, cell: tolerance },
+          { title: "Nodes that QUORUM can lose", value: spare, cell: tolerance },
           { title: "Strategy", value: ({ strategy }) => strategy },
           { title: "Consistency", value: (row) => (row.is_strongly_consistent ? "Strong (Raft)" : "Eventual") },
           numeric("Tables", ({ tables }) => tables),

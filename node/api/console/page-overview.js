@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { nodeStatus, problems, verdict } from "./health.js";
-import { ratio, sum } from "./merge.js";
+import { groups, ratio, sum } from "./merge.js";
 import { eventsPanel } from "./page-events.js";
 import { warningsPanel } from "./page-warnings.js";
 import { hotKeysPanel } from "./partitions.js";
@@ -22,17 +22,31 @@ function headline(tone, text, detail) {
   return h("div", { class: `verdict ${tone}`, role: "status" }, h("h2", {}, text), muted(detail));
 }
 
+/** Further problems with the same label are folded, so that a lost rack does not bury the others. */
+const SAME_PROBLEMS_MAX = 3;
+
+/** @param {Problem} problem */
+function problemItem({ tone, label, text, remedy, href, action }) {
+  return h(
+    "li",
+    { "data-key": label + href },
+    badge(tone, label),
+    h("div", {}, h("strong", {}, prose(text)), h("p", { class: "muted" }, prose(remedy))),
+    href !== location.hash && link(href, action),
+  );
+}
+
 /** @param {Problem[]} list */
 function problemList(list) {
-  const items = list.map(({ tone, label, text, remedy, href, action }) =>
-    h(
-      "li",
-      { "data-key": label + href },
-      badge(tone, label),
-      h("div", {}, h("strong", {}, prose(text)), h("p", { class: "muted" }, prose(remedy))),
-      href !== location.hash && link(href, action),
-    ),
-  );
+  const items = groups(list, ({ label }) => label).flatMap((same) => {
+    const [shown, rest] = [same.slice(0, SAME_PROBLEMS_MAX), same.slice(SAME_PROBLEMS_MAX)];
+    // The line that folds them would take the place of one.
+    if (rest.length <= 1) return same.map(problemItem);
+    const { tone, label } = rest[0];
+    const summary = h("summary", {}, badge(tone, label), ` and ${rest.length} more`);
+    const folded = h("details", {}, summary, h("ul", { class: "problems" }, rest.map(problemItem)));
+    return [...shown.map(problemItem), h("li", { class: "folded", "data-key": label }, folded)];
+  });
   return h("ul", { class: "problems" }, items);
 }
 
@@ -121,7 +135,9 @@ export function overviewPage(view) {
 /** Findings of several nodes are listed once, in the words of the first. @param {Cluster<Overview>} cluster @param {string} hostId */
 function withFindingsOf(cluster, hostId) {
   const nodes = cluster.nodes.map((node) =>
-    node.report && node.host_id !== hostId ? { ...node, report: { ...node.report, findings: [] } } : node,
+    node.report && node.host_id !== hostId
+      ? { ...node, report: { ...node.report, findings: [], scattered_failures: [] } }
+      : node,
   );
   return { ...cluster, nodes };
 }

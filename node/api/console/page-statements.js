@@ -7,7 +7,19 @@ import * as format from "./format.js";
 import { numeric } from "./grid.js";
 import { gather, groups, max, ratio, sum } from "./merge.js";
 import { StatementFilter } from "./statement-filter.js";
-import { badge, bar, code, empty, missingNodes, muted, nodeLink, notice, tableLink } from "./widgets.js";
+import {
+  badge,
+  bar,
+  code,
+  empty,
+  errorMessage,
+  missingNodes,
+  muted,
+  nodeLink,
+  notice,
+  statementText,
+  tableLink,
+} from "./widgets.js";
 
 /** @import {Grid} from "./grid.js" */
 /** @import {Cluster, Reports, Scope, SlowQuery, Statement} from "./types.js" */
@@ -17,7 +29,7 @@ import { badge, bar, code, empty, missingNodes, muted, nodeLink, notice, tableLi
 const ORDERS = { tombstones: "Max tombstones", full_scan: "Mean scanned", failing_statement: "Errors" };
 
 /** @param {Scope & {text: string}} row */
-const statement = (row) => [code(row.text), h("div", {}, tableLink(row))];
+const statement = (row) => [statementText(row.text), h("div", {}, tableLink(row))];
 
 /** @param {Statement} row */
 function plan({ plan, is_full_scan }) {
@@ -159,7 +171,7 @@ function slowQueriesPanel(view, filter) {
               value: (row) => row.text,
               cell: (row) => [
                 ...statement(row),
-                row.error && h("p", { class: "bad-text" }, row.error),
+                row.error && errorMessage(row.error),
                 row.events.length > 0 && trace(row),
               ],
             },

@@ -38,7 +38,7 @@ function description({ kind, description, error }) {
   return [
     h("strong", {}, format.words(kind)),
     h("p", { class: "muted" }, description),
-    error && h("p", { class: "bad-text" }, error),
+    error && h("p", { class: "bad-text" }, prose(error)),
   ];
 }
 

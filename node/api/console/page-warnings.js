@@ -16,6 +16,8 @@ export function warningsPanel(view, hostId) {
     () => report("warnings"),
     (all, grid) => {
       const cluster = onlyNode(all, hostId);
+      // Nothing is known of a node that is down, least of all that it has no warnings.
+      if (!cluster.nodes.some((node) => node.report)) return missingNodes(cluster);
       const rows = groups(
         gather(cluster, ({ warnings }) => warnings),
         (row) => [row.node.host_id, row.level, row.message],

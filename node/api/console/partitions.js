@@ -27,6 +27,7 @@ export function hotKeysPanel(view, hostId) {
     () => report("hot_keys", view.scope),
     (all, grid) => {
       const cluster = onlyNode(all, hostId);
+      if (!cluster.nodes.some((node) => node.report)) return missingNodes(cluster);
       const rows = groups(
         gather(cluster, ({ keys }) => keys),
         (row) => [row.keyspace, row.table, row.key, row.kind],

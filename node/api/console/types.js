@@ -27,9 +27,10 @@
 
 /**
  * @typedef {TableName & {kind: string, text: string}} Finding
+ * @typedef {TableName & {statement: number, error: string, count: number}} ScatteredFailure
  * @typedef {{health: string, mode: string, version: string, commit?: string, uptime_seconds: Figure, shards: Figure,
  *   problems: string[], findings: Finding[], disk_bytes: Figure, disk_free_bytes: Figure, resident_bytes: Figure,
- *   memtable_bytes?: Figure, sample?: Sample | null,
+ *   memtable_bytes?: Figure, sample?: Sample | null, scattered_failures?: ScatteredFailure[],
  *   connections: Figure, tablets: Figure, hint_queues: Figure, data_problems?: DataProblem[]}} Overview
  * @typedef {{time: number} & Partial<Record<string, number>>} Sample The figures that are known, by name.
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency

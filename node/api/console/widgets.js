@@ -3,6 +3,7 @@
 import { queryString } from "./api.js";
 import { h } from "./dom.js";
 import { tableName } from "./format.js";
+import { groups } from "./merge.js";
 
 /** @import {Content} from "./dom.js" */
 /** @import {Cluster, Figure, Host, Scope} from "./types.js" */
@@ -37,6 +38,16 @@ export const muted = (content) => h("span", { class: "muted" }, content);
 
 /** @param {string} text */
 export const code = (text) => h("code", {}, text);
+
+/** A statement, which scrolls if it is long. @param {string} text */
+export const statementText = (text) => h("code", { class: "statement" }, text);
+
+/** The message of an error response, with its code as a link to the explanation. @param {string} message */
+export function errorMessage(message) {
+  const [, text = message, section] = message.match(/^([^]*)\[errors#([a-z-]+)\]$/) ?? [];
+  const explanation = section && link(`#/errors${queryString({ section })}`, `[errors#${section}]`);
+  return h("p", { class: "bad-text" }, text, explanation);
+}
 
 /** @param {string} text A sentence with commands in backticks. */
 export const prose = (text) => text.split("`").map((part, index) => (index % 2 ? code(part) : part));
@@ -79,8 +90,15 @@ export function figures(values) {
   return h("dl", { class: "figures" }, items);
 }
 
+const NAMED_NODES_MAX = 5;
+
 /** Names the nodes that a merged figure lacks. @param {Cluster<unknown>} cluster */
 export function missingNodes(cluster) {
-  const missing = cluster.nodes.filter((node) => !node.report).map((node) => `${node.address} (${node.error})`);
+  const silent = cluster.nodes.filter((node) => !node.report);
+  const missing = groups(silent, (node) => node.error).map((same) => {
+    const named = same.slice(0, NAMED_NODES_MAX).map((node) => node.address);
+    const rest = same.length > named.length ? ` and ${same.length - named.length} more` : "";
+    return `${named.join(", ")}${rest} (${same[0].error})`;
+  });
   return missing.length > 0 && notice("warn", `No data from ${missing.join(", ")}.`);
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::hot_keys::HotKeys;
 use super::moves::{MoveProgress, STALLED_SECONDS};
-use super::statement_findings::{self, WINDOW_MS};
+use super::statement_findings::{self, ScatteredFailure, WINDOW_MS};
 use super::statement_history::StatementHistory;
 use super::statements::slow_queries;
 use crate::boot::NodeShared;
@@ -67,6 +67,15 @@ fn of_statements(node: &NodeShared, history: &StatementHistory) -> Vec<Finding> 
     let mut findings = first_of_each("failing_statement", "A statement on", failing);
     findings.extend(first_of_each("full_scan", "A query on", scans));
     findings
+}
+
+/// The failures that may be a finding together with those of other nodes.
+pub(super) fn scattered_failures(
+    node: &NodeShared,
+    history: &StatementHistory,
+) -> Vec<ScatteredFailure> {
+    let since = node.env.clock.request_time().millis() - WINDOW_MS;
+    statement_findings::scattered(&node.published.load(), &history.since(node, since))
 }
 
 pub(super) fn all(

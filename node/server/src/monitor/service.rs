@@ -273,6 +273,7 @@ impl Monitor {
             "problems": status.problems,
             "data_problems": self.health.data().data_problems(),
             "findings": findings::all(&self.node, &self.hot_keys, &self.moves, &self.statements),
+            "scattered_failures": findings::scattered_failures(&self.node, &self.statements),
             "disk_bytes": self.admin.disk_bytes(),
             "disk_free_bytes": gauge("messina_disk_free_bytes"),
             "memtable_bytes": gauge("messina_memtable_bytes"),

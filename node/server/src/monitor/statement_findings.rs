@@ -1,9 +1,11 @@
 //! The statements that the overview points at: those that keep failing, and full scans.
 
 use std::cmp::Reverse;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use node_cluster::ClusterState;
-use node_query::stats::{Description, ErrorClass, StatementStats};
+use node_query::stats::{Description, ErrorClass, Failure, StatementStats};
+use serde::Serialize;
 
 use super::statement_history::Activity;
 use super::statements::table_of;
@@ -14,6 +16,9 @@ pub(super) const WINDOW_MS: i64 = 120_000;
 /// A statement keeps failing with so many errors of one kind, if they are one in so many of its executions.
 const ERRORS_MIN: u64 = 3;
 const EXECUTIONS_PER_ERROR_MAX: u64 = 10;
+
+/// The most statements that a node reports with fewer errors.
+const SCATTERED_MAX: usize = 16;
 
 /// A full scan with a filter is named if it has scanned so many rows, or has run so often: it grows with its table.
 const FILTERED_ROWS_MIN: u64 = 100;
@@ -32,9 +37,9 @@ fn names(state: &ClusterState, statement: &Description) -> (String, String) {
     names.unwrap_or_default()
 }
 
-/// Most errors first.
-pub(super) fn failing(state: &ClusterState, recent: &Activity) -> impl Iterator<Item = Case> {
-    let mut all = Vec::from_iter(recent.failures.iter().filter_map(|((key, _), failure)| {
+/// The failures that an application sees, each with the executions of its statement.
+fn failures(recent: &Activity) -> impl Iterator<Item = (&Description, &Failure, u64)> {
+    recent.failures.iter().filter_map(|((key, _), failure)| {
         let (statement, stats) = (
             failure.statement.as_deref()?,
             recent.statements.get(key.as_ref()?),
@@ -42,9 +47,47 @@ pub(super) fn failing(state: &ClusterState, recent: &Activity) -> impl Iterator<
         let executions = stats.map_or(0, |stats| stats.count).max(failure.count);
         // Drivers prepare statements again by themselves, and probe for system tables that may not exist.
         let is_expected = failure.error == ErrorClass::Unprepared || statement.is_system;
-        let keeps_failing = failure.count >= ERRORS_MIN
-            && executions <= failure.count.saturating_mul(EXECUTIONS_PER_ERROR_MAX);
-        (keeps_failing && !is_expected).then_some((statement, failure, executions))
+        (!is_expected).then_some((statement, failure, executions))
+    })
+}
+
+/// A statement that has always failed on this node, but too seldom for a finding. Drivers spread requests over the
+/// nodes, so the console adds these up.
+#[derive(Serialize)]
+pub(super) struct ScatteredFailure {
+    /// It tells the statements of a table apart, and is too short to give their text away.
+    statement: u64,
+    keyspace: String,
+    table: String,
+    error: &'static str,
+    count: u64,
+}
+
+/// Latest first.
+pub(super) fn scattered(state: &ClusterState, recent: &Activity) -> Vec<ScatteredFailure> {
+    let mut all = Vec::from_iter(failures(recent).filter(|(_, failure, executions)| {
+        failure.count < ERRORS_MIN && failure.count == *executions
+    }));
+    all.sort_by_key(|(_, failure, _)| Reverse(failure.time));
+    all.truncate(SCATTERED_MAX);
+    Vec::from_iter(all.into_iter().map(|(statement, failure, _)| {
+        let (mut hasher, (keyspace, table)) = (DefaultHasher::new(), names(state, statement));
+        statement.text.hash(&mut hasher);
+        ScatteredFailure {
+            statement: hasher.finish() >> 48,
+            keyspace,
+            table,
+            error: failure.error.as_str(),
+            count: failure.count,
+        }
+    }))
+}
+
+/// Most errors first.
+pub(super) fn failing(state: &ClusterState, recent: &Activity) -> impl Iterator<Item = Case> {
+    let mut all = Vec::from_iter(failures(recent).filter(|(_, failure, executions)| {
+        failure.count >= ERRORS_MIN
+            && *executions <= failure.count.saturating_mul(EXECUTIONS_PER_ERROR_MAX)
     }));
     all.sort_by_key(|(_, failure, _)| Reverse(failure.count));
     all.into_iter().map(|(statement, failure, executions)| {
