@@ -88,6 +88,21 @@ impl PinningVerifier {
     }
 }
 
+/// OpenSSL adds no `subjectAltName` by default, and curl then takes the common name. With no name at all, the key of one
+/// server, or of a CA with name constraints, would pass for every host.
+fn has_only_common_name(certificate: &[u8], host: &str) -> bool {
+    let name = || {
+        let parsed = Certificate::parse(certificate).ok()?;
+        let subject = parsed.subject_name().ok()?;
+        let name = String::from(subject.common_name().ok()??);
+        parsed
+            .extension::<SubjectAltName>()
+            .is_none()
+            .then_some(name)
+    };
+    name().is_some_and(|name| name.eq_ignore_ascii_case(host))
+}
+
 impl ServerCertVerifier for PinningVerifier {
     fn verify_server_cert(
         &self,
@@ -104,9 +119,7 @@ impl ServerCertVerifier for PinningVerifier {
         }
         let own = EndEntity::new(certificate)?;
         own.verify_without_issuer(KeyUsage::server_auth(), now)?;
-        // OpenSSL adds no names by default; such a certificate is known by its key alone.
-        let parsed = Certificate::parse(certificate);
-        if !parsed.is_ok_and(|parsed| parsed.extension::<SubjectAltName>().is_none()) {
+        if !has_only_common_name(certificate, &name.to_str()) {
             own.verify_name(name)?;
         }
         Ok(ServerCertVerified::assertion())

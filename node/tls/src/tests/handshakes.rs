@@ -265,16 +265,26 @@ fn an_https_server_may_have_a_certificate_of_the_bundle_as_its_own() {
             async |socket, _| drop(peer.1.accept(socket).await),
         )
     };
-    for (certificate, bundle) in [
-        ("plain", "ca"),
-        ("self", "ca self"),
-        ("self-ca-false", "self-ca-false"),
-        ("v1", "v1"),
+    for (certificate, bundle, host) in [
+        ("plain", "ca", "127.0.0.1"),
+        ("self", "ca self", "127.0.0.1"),
+        // These have only a common name.
+        ("self-ca-false", "self-ca-false", "self-ca-false"),
+        ("v1", "v1", "v1"),
     ] {
-        assert_eq!(dial(certificate, "p256", bundle, "127.0.0.1"), Ok(()));
+        assert_eq!(dial(certificate, "p256", bundle, host), Ok(()));
     }
     for (certificate, key, bundle, host, cause) in [
         ("self", "p256", "self", "127.0.0.2", "not valid for"),
+        ("v1", "p256", "v1", "127.0.0.1", "not valid for name"),
+        (
+            "v1-root",
+            "rsa",
+            "v1-root",
+            "s3.example.com",
+            "not valid for name",
+        ),
+        ("self", "p256", "self", "self", "not valid for name"),
         ("self", "other", "self", "127.0.0.1", "BadSignature"),
         ("self", "p256", "ca", "127.0.0.1", "certificate"),
         (
