@@ -72,6 +72,13 @@ def test_files_are_compressed_split_and_encoded(shell, rows, tmp_path):
     assert sorted(tmp_path.iterdir()) == before
 
 
+def test_a_numbered_file_may_repeat_the_header(shell, rows, tmp_path):
+    for name, text in [("a.csv", "Id,Text\n1,a\n"), ("a.csv.1", "Id,Text\n2,b\n"), ("a.csv.2", "3,c\n")]:
+        (tmp_path / name).write_text(text)
+    shell("-e", "COPY a FROM 'a.csv*' WITH HEADER = true")
+    assert rows("a") == {1: "a", 2: "b", 3: "c"}
+
+
 def test_numbers_are_rounded_only_on_request(shell, session, keyspace):
     session.execute(f"CREATE TABLE {keyspace}.n (k double PRIMARY KEY, f list<float>)")
     session.execute(f"INSERT INTO {keyspace}.n (k, f) VALUES (12.34567, [1.2345678])")

@@ -6,8 +6,9 @@ use crate::error::Error;
 
 /// `FORMAT` may name what such a file holds instead.
 const OTHER_FORMATS: &str = "xlsx xlsm xlsb xls ods numbers parquet avro orc arrow feather xml html yaml yml pdf \
-    sqlite sql cql bson msgpack";
-const OTHER_PACKERS: &str = "zip tar tgz 7z rar bz2 xz lzma lz4 lzo br snappy";
+    sqlite sqlite3 duckdb sql cql bson msgpack cbor pq parq ipc h5 hdf5 npy npz pkl pickle dbf mdb accdb htm docx toml";
+const OTHER_PACKERS: &str =
+    "zip tar tgz 7z rar bz2 xz lzma lz4 lzo br snappy tbz tbz2 txz tzst bzip2 lz sz";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compression {

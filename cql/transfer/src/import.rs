@@ -8,6 +8,7 @@ mod files;
 mod header;
 mod input;
 mod layout;
+mod pattern;
 mod reader;
 mod readings;
 pub(crate) mod records;

@@ -5,6 +5,9 @@
 use std::collections::VecDeque;
 use std::io::{self, BufRead, BufWriter, Read, Seek, Write};
 
+use encoding_rs::{UTF_16BE, UTF_16LE};
+
+use crate::charset::Charset;
 use crate::extension::Compression;
 use crate::import::records::{RECORD_BYTES_MAX, is_reason};
 use crate::options::{delimiter, mark};
@@ -186,7 +189,8 @@ pub(crate) struct Rows {
     backslashed: Option<Quotes>,
     /// Whether no row has passed yet.
     is_at_start: bool,
-    is_compressed: bool,
+    /// Whether the rows are compressed or UTF-16, so that any bytes may be a part of a value.
+    is_binary: bool,
     is_within_line: bool,
     /// Whether the quotes that are open were seen to close.
     will_close: bool,
@@ -238,7 +242,9 @@ impl Rows {
             }),
             quotes: (!has_format("jsonl")).then_some(quotes),
             is_at_start: true,
-            is_compressed: false,
+            is_binary: option("ENCODING")
+                .and_then(Charset::named)
+                .is_some_and(|charset| [UTF_16LE, UTF_16BE].contains(&charset.encoding)),
             is_within_line: false,
             will_close: false,
             has_ended: false,
@@ -256,15 +262,17 @@ impl Rows {
         let piece = lines.read(PIECE_BYTES)?;
         self.has_ended = piece.is_empty();
         let is_line_start = !std::mem::replace(&mut self.is_within_line, !lines.is_whole(&piece));
-        self.is_compressed |= self.lines == 0 && Compression::of(&piece).is_some();
+        self.is_binary |= self.lines == 0
+            && (Compression::of(&piece).is_some()
+                || matches!(*piece, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]));
         self.lines += usize::from(is_line_start && !self.has_ended);
         if is_line_start
-            && !self.is_compressed
+            && !self.is_binary
             && piece.trim_ascii_end() == b"\\."
             && !self.is_text(lines)?
         {
             (self.has_ended, self.has_marker) = (true, true);
-        } else if !self.is_compressed {
+        } else if !self.is_binary {
             self.follow(&piece, is_line_start);
         }
         Ok((!self.has_ended).then_some(piece))
@@ -382,5 +390,17 @@ mod tests {
             );
             assert_eq!(lines.read(100).unwrap(), respelled(rest).as_bytes());
         }
+    }
+
+    #[rstest]
+    #[case("", "\u{feff}")]
+    #[case("WITH ENCODING = 'utf-16le'", "")]
+    fn the_bytes_of_utf_16_are_no_marker(#[case] with: &str, #[case] mark: &str) {
+        let text = format!("{mark}1,\u{a0a}\u{2e5c}\u{a0a}\n2,b\n");
+        let bytes = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+        let (mut lines, mut rows) = (Lines::new(bytes.as_slice(), true), Vec::new());
+        let mut read = InlineRows::read(&format!("COPY t FROM STDIN {with}"), &mut lines).unwrap();
+        read.rows.read_to_end(&mut rows).unwrap();
+        assert_eq!(rows, bytes);
     }
 }

@@ -118,6 +118,9 @@ pub(super) fn detect(
         learn_nulls(&sample, &mut detected, options);
         learn_spellings(&sample, &mut detected, options);
     }
+    if options.style.thousands == Some('.') && !options.style.is_cqlsh {
+        learn_elements(&sample, &mut detected);
+    }
     if options.trim.is_none() {
         note_blanks(&sample, &mut detected);
     }
@@ -406,6 +409,31 @@ fn learn_nulls(sample: &Records, detected: &mut Detected, options: &Options) {
             detected.layout.nulls.push(marker.to_owned());
             detected.notes.push(format!("read {marker} as null"));
         }
+    }
+}
+
+/// With a point as `THOUSANDSSEP`, `[1.234]` is a thousand from cqlsh, and a fraction from `COPY TO` of release 0.4.
+/// Only cqlsh ends its lines with CRLF, and writes a decimal comma in a collection.
+fn learn_elements(sample: &Records, detected: &mut Detected) {
+    let rows = cells(sample, detected);
+    let has_between_digits = |mark: u8| {
+        let columns = detected.layout.columns.iter().enumerate();
+        columns
+            .filter(|(_, column)| !column.ty.is_scalar())
+            .flat_map(|(at, _)| texts(&rows, at))
+            .flat_map(|text| text.split('\'').step_by(2))
+            .flat_map(|unquoted| unquoted.as_bytes().windows(3))
+            .any(|three| matches!(three, [b'0'..=b'9', own, b'0'..=b'9'] if *own == mark))
+    };
+    let first = sample.records.first();
+    if first.is_some_and(|first| sample.raw(first).ends_with(b"\r\n")) || has_between_digits(b',') {
+        return;
+    }
+    let note = "read a point in an element such as [1.234] as a decimal point; if cqlsh wrote the file, FORMAT = 'cqlsh' makes it separate thousands";
+    let note = has_between_digits(b'.').then(|| note.to_owned());
+    detected.notes.extend(note);
+    for style in &mut detected.layout.styles {
+        style.has_cql_elements = true;
     }
 }
 

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use cql_client::Environment;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 
+use super::input::Input;
+use super::pattern::matching;
 use super::reader::{Chunk, Limits, Reader};
 use super::stdin::Stdin;
 use super::target::Target;
@@ -139,7 +141,11 @@ impl Files {
                     let is_numbered = path
                         .extension()
                         .is_some_and(|end| end.to_string_lossy().parse::<u64>().is_ok());
-                    let is_later = is_numbered && all.contains(path.with_extension("").as_path());
+                    // `wget` and `logrotate` number files too, and each of those repeats the header.
+                    let first = path.with_extension("");
+                    let is_later = is_numbered
+                        && all.contains(first.as_path())
+                        && first_line(path) != first_line(&first);
                     let name = path.display().to_string();
                     let prefix = if paths.len() > 1 {
                         format!("{name}: ")
@@ -162,18 +168,13 @@ fn boxed(source: impl Read + 'static) -> Box<dyn Read> {
     Box::new(source)
 }
 
-/// The file itself, or those that match its name as a pattern of a shell.
-fn matching(pattern: &Path) -> Result<Vec<PathBuf>, String> {
-    if pattern.exists() {
-        return Ok(vec![pattern.to_owned()]);
-    }
-    let options = glob::MatchOptions {
-        require_literal_leading_dot: true,
-        ..glob::MatchOptions::new()
+/// Empty unless it is a file that can be read.
+fn first_line(path: &Path) -> Vec<u8> {
+    let read = || {
+        let mut input = Input::new(boxed(File::open(path).ok()?), None).ok()?;
+        input.fill(1).ok()?;
+        let mut lines = input.window().0.split(|byte| b"\r\n".contains(byte));
+        lines.next().map(<[u8]>::to_vec)
     };
-    let paths =
-        glob::glob_with(&pattern.to_string_lossy(), options).map_err(|error| error.to_string())?;
-    paths
-        .map(|path| path.map_err(|error| error.to_string()))
-        .collect()
+    path.is_file().then(read).flatten().unwrap_or_default()
 }

@@ -51,7 +51,12 @@ fn peek(mut source: Box<dyn Read>) -> io::Result<(Vec<u8>, Box<dyn Read>)> {
 }
 
 fn damaged(error: &io::Error) -> String {
-    format!("the compressed data is damaged or cut off: {error}")
+    let why = error.to_string();
+    // The library bounds the window of `zstd --long`, and has no other sign for that than its words.
+    if why.contains("too much memory") {
+        return "it needs a window above 128 MiB; pipe it from `zstd -dc --long=31` to COPY FROM STDIN".to_owned();
+    }
+    format!("the compressed data is damaged or cut off: {why}")
 }
 
 impl Input {

@@ -253,6 +253,35 @@ fn every_line_is_a_row_or_in_a_note() {
     );
 }
 
+#[rstest]
+#[case("", "\"{'1,5': 1.234}\"\n", r#"{"1,5": 1.234}"#)]
+#[case("", "\"{'a': '1.234'}\"\n", r#"{"a": 1234}"#)]
+#[case("", "{'a': 1.234}\r\n", r#"{"a": 1234}"#)]
+#[case("", "\"{'a': 1.234, 'b': 1,5}\"\n", r#"{"a": 1234, "b": 1.5}"#)]
+#[case("AND FORMAT = 'cqlsh'", "{'a': 1.234}\n", r#"{"a": 1234}"#)]
+fn only_cqlsh_groups_the_digits_of_elements(
+    #[case] and: &str,
+    #[case] line: &str,
+    #[case] map: &str,
+) {
+    let mut table = table("k int, m int");
+    table.columns[1].ty = crate::fuzz::ty("map<text, decimal>");
+    let statement = format!("COPY t FROM STDIN WITH THOUSANDSSEP = '.' {and}");
+    let (rows, _) = dry_run(&table, &statement, format!("1,{line}").as_bytes()).unwrap();
+    let (value, mut json) = (
+        values(rows[0].as_ref().unwrap()).nth(1).unwrap(),
+        String::new(),
+    );
+    write::json(&table.columns[1].ty, value, &mut json);
+    assert_eq!(json, map);
+}
+
+#[test]
+fn a_large_window_is_no_damage() {
+    let rows = read("k text", "", b"\x28\xb5\x2f\xfd\x00\xa0\x11\x00\x00a\n");
+    assert!(rows[0].contains("--long=31"), "{rows:?}");
+}
+
 #[test]
 fn a_line_of_commas_is_not_split() {
     let rows = read(

@@ -133,6 +133,15 @@ fn is_compact(text: &str) -> bool {
         && ranges.into_iter().enumerate().all(fits)
 }
 
+/// The same for `ddmmyyyyhhmmss` and `mmddyyyyhhmmss`.
+fn is_compact_with_year_last(text: &str) -> bool {
+    let spells = |month: usize, day: usize| {
+        let parts = [4..8, month..month + 2, day..day + 2, 8..14];
+        is_compact(&parts.map(|part| text.get(part).unwrap_or("?")).concat())
+    };
+    text.len() == 14 && (spells(0, 2) || spells(2, 0))
+}
+
 /// Whether a number more likely counts something else than milliseconds.
 pub(super) fn is_ambiguous(number: i64) -> bool {
     // As milliseconds these are within three years of 1970, or thousands of years from now.
@@ -157,6 +166,16 @@ fn millis(text: &str, style: &Style) -> Result<i64, String> {
         Some(Epoch::Millis) => integer,
         Some(Epoch::Micros) => integer.map(|micros| micros.div_euclid(1_000)),
         Some(Epoch::Nanos) => integer.map(|nanos| nanos.div_euclid(1_000_000)),
+        None if style
+            .format
+            .as_ref()
+            .is_some_and(|format| format.resembles(text)) =>
+        {
+            return Err(format!(
+                "{} has the digits of DATETIMEFORMAT, but is no such date; set EPOCHUNIT = 'ms' if it counts milliseconds",
+                excerpt(text)
+            ));
+        }
         None if is_compact(text) && text.len() < 15 => {
             return Err(format!(
                 "{} is ambiguous: set DATETIMEFORMAT = '{}' for a date, or EPOCHUNIT = 'ms' for milliseconds",
@@ -168,7 +187,7 @@ fn millis(text: &str, style: &Style) -> Result<i64, String> {
             // An export puts a zero before the milliseconds of a distant year.
             let digits = text.trim_start_matches('-');
             let is_marked = digits.len() > 15 && digits.starts_with('0');
-            return integer.filter(|n| is_marked || !is_ambiguous(*n)).ok_or_else(|| {
+            return integer.filter(|n| is_marked || !is_ambiguous(*n) && !is_compact_with_year_last(text)).ok_or_else(|| {
                 format!(
                     "{} is ambiguous as a date: set EPOCHUNIT to 's', 'ms', 'us', 'ns' or 'spreadsheet', or set DATETIMEFORMAT",
                     excerpt(text)

@@ -73,6 +73,13 @@ impl DateFormat {
         BrokenDownTime::from(moment).to_string(&self.writes).ok()
     }
 
+    /// Whether the format writes only digits, and as many as the text has.
+    pub(super) fn resembles(&self, text: &str) -> bool {
+        let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let example = self.write(Timestamp::UNIX_EPOCH).unwrap_or_default();
+        example.len() == text.len() && is_digits(&example) && is_digits(text)
+    }
+
     /// The local time and its zone, if the text has this format.
     pub(super) fn read(&self, text: &str) -> Option<(DateTime, String)> {
         let mut parsed =

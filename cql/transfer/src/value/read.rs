@@ -89,6 +89,7 @@ static LITERAL: Style = Style {
     booleans: None,
     null: None,
     is_cqlsh: false,
+    has_cql_elements: false,
 };
 
 fn scalar(ty: &CqlType, text: &str, style: &Style, out: &mut Vec<u8>) -> Result<(), String> {
@@ -264,7 +265,9 @@ impl<'a> Parser<'a> {
                 excerpt(word)
             ));
         }
-        if is_spelled {
+        let is_of_cql =
+            style.has_cql_elements && !number::is_integer(ty) && number::has_ambiguous_point(word);
+        if is_spelled && !is_of_cql {
             return scalar(ty, word, style, out);
         }
         if word.contains(|c| c != '.' && number::is_group_mark(c)) {

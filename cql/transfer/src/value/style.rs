@@ -29,6 +29,8 @@ pub(crate) struct Style {
     pub(crate) null: Option<String>,
     /// Whether `FORMAT` is `'cqlsh'`, so that a space follows each comma between elements.
     pub(crate) is_cqlsh: bool,
+    /// Whether `[1.234]` has CQL's decimal point, although `THOUSANDSSEP` is a point.
+    pub(crate) has_cql_elements: bool,
 }
 
 /// What stands between the whole part of a number and its fraction.

@@ -280,6 +280,52 @@ fn options_mean_what_they_mean_in_cqlsh(
     }
 }
 
+#[rstest]
+#[case("2012-07-01 10:00 MSK", "", Ok("06:00"))]
+#[case("2026-07-01 10:00 MSK", "", Ok("07:00"))]
+#[case("2026-07-01 10:00 NPT", "", Ok("04:15"))]
+#[case("2026-07-01 10:00 India Standard Time", "", Ok("04:30"))]
+#[case("2026-07-01 10:00 Coordinated Universal Time", "", Ok("10:00"))]
+#[case("2026-07-01 10:00 Central European Summer Time", "", Ok("08:00"))]
+#[case("2026-07-01 10:00 Pacific Time", "", Ok("17:00"))]
+#[case("2026-11-01 01:30 Pacific Time", "", Err("TIMEZONE"))]
+#[case("2026-01-01 10:00 Central European Summer Time", "", Err("TIMEZONE"))]
+#[case("2026-07-01 10:00 British Summer Time", "", Err("TIMEZONE"))]
+#[case("2026-07-01 10:00 GST", "", Err("TIMEZONE"))]
+#[case("2026-01-01 10:00", "AND TIMEZONE = 'PST'", Ok("18:00"))]
+#[case("2026-07-01 10:00", "AND TIMEZONE = 'PDT'", Ok("17:00"))]
+#[case("2026-07-01 10:00", "AND TIMEZONE = 'CET'", Ok("08:00"))]
+#[case(
+    "2026-07-01 10:00",
+    "AND TIMEZONE = 'Japan Standard Time'",
+    Ok("01:00")
+)]
+#[case("2026-07-01 10:00", "AND TIMEZONE = 'PST'", Err("one offset all year"))]
+#[case("2026-07-01 10:00", "AND TIMEZONE = 'EST'", Err("one offset all year"))]
+#[case(
+    "20261325101500",
+    "AND DATETIMEFORMAT = '%Y%m%d%H%M%S'",
+    Err("no such date")
+)]
+#[case("1772662500000", "AND DATETIMEFORMAT = '%Y%m%d'", Ok("22:15"))]
+#[case("25032026101500", "", Err("set DATETIMEFORMAT"))]
+#[case("03252026101500", "", Err("set DATETIMEFORMAT"))]
+fn a_moment_is_read_only_if_it_has_one_meaning(
+    #[case] text: &str,
+    #[case] with: &str,
+    #[case] expected: Result<&str, &str>,
+) {
+    match (respelled("timestamp", text, with), expected) {
+        (Err(error), Err(part)) => assert!(error.contains(part), "{error}"),
+        (read, expected) => assert_eq!(
+            read.as_ref()
+                .map(|read| &read[11..16])
+                .map_err(String::as_str),
+            expected
+        ),
+    }
+}
+
 #[test]
 fn a_list_with_nulls_is_written_as_a_list() {
     let bytes = [2, -1, 4, 7].map(i32::to_be_bytes).concat();
