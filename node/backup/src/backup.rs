@@ -75,13 +75,14 @@ pub(crate) async fn run(
     };
     clear(cluster, &upload.tag).await;
     repository.clear_pending().await?;
+    let place = (repository.resolved.as_ref())
+        .map_or_else(String::new, |path| format!(" It is in {}", path.display()));
     Ok(format!(
-        "Saved backup {}: {}, of which {} are new{}. It is in {}{unfit}{warnings}",
+        "Saved backup {}: {}, of which {} are new{}.{place}{unfit}{warnings}",
         backup.id,
         contents(&backup.catalog),
         size(upload.new_bytes.get()),
-        omissions(&backup),
-        repository.name
+        omissions(&backup)
     ))
 }
 

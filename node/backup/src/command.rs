@@ -188,7 +188,8 @@ fn repository(given: &ArgMatches, creates: bool) -> Result<Repository, String> {
     location::open(text(given, "location").unwrap_or_default(), &s3, creates)
 }
 
-/// Carries out a command line, the program first, and returns the text to print. Progress goes to `console`.
+/// Carries out a command line, the program first, and returns the text to print. Progress goes to `console`, and the
+/// results of a command that fails all the same to `print`.
 ///
 /// # Errors
 /// For standard error.
@@ -201,14 +202,16 @@ pub fn run<'a>(
     arguments: Vec<OsString>,
     read_file: ReadFile<'a>,
     console: Console<'static>,
+    print: fn(&str),
 ) -> Pin<Box<dyn Future<Output = Result<String, String>> + 'a>> {
-    Box::pin(run_command(arguments, read_file, console))
+    Box::pin(run_command(arguments, read_file, console, print))
 }
 
 async fn run_command(
     arguments: Vec<OsString>,
     read_file: ReadFile<'_>,
     console: Console<'static>,
+    print: fn(&str),
 ) -> Result<String, String> {
     let parser = Command::new("messina")
         .subcommands(commands())
@@ -225,7 +228,7 @@ async fn run_command(
     if let Some((command, given)) = given.subcommand() {
         let repository = repository(given, false)?;
         return match command {
-            "list" => maintenance::list(&repository).await,
+            "list" => maintenance::list(&repository, print).await,
             "verify" => maintenance::verify(&repository, text(given, "id"), &progress).await,
             _ => {
                 let prune = maintenance::prune(

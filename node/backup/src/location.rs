@@ -26,6 +26,7 @@ fn create_private(directory: &Path) -> std::io::Result<()> {
 fn has_time_of_day(name: &str) -> bool {
     name.split_once(':').is_some_and(|(hours, minutes)| {
         hours.bytes().rev().take_while(u8::is_ascii_digit).count() >= 2
+            && hours.parse::<std::net::Ipv4Addr>().is_err()
             && minutes.bytes().take_while(u8::is_ascii_digit).count() == 2
     })
 }
@@ -67,10 +68,9 @@ fn open_directory(name: &str, creates: bool) -> Result<Repository, String> {
     }
     std::fs::read_dir(&root).map_err(|error| failed(&error))?;
     let store = LocalFileSystem::new_with_prefix(&root).map_err(|error| failed(&error))?;
-    Ok(Repository::new(
-        Box::new(store.with_fsync(true)),
-        &root.to_string_lossy(),
-    ))
+    let mut repository = Repository::new(Box::new(store.with_fsync(true)), name);
+    repository.resolved = Path::new(name).is_relative().then_some(root);
+    Ok(repository)
 }
 
 /// Opens the location that a command line names. If it `creates`, a directory need not exist.

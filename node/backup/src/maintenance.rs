@@ -1,13 +1,18 @@
 //! `messina backup list`, `verify` and `prune`, which need no cluster.
 
+use std::time::Duration;
+
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_api::nodetool::remote::{ProgressBar, size};
+use node_env::Deadline;
 
 use crate::file_error::Fault;
 use crate::repository::{Backup, Repository, backup_path, chunk_path, contents, omissions};
 use crate::verify::{bad_chunks, report};
 
 const DELETES_AT_ONCE: usize = 16;
+/// A read that fails after so long was retried, and the next would take as long.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 fn summary(backup: &Backup) -> String {
     let keyspaces = Vec::from_iter(backup.catalog.keyspaces.keys().map(String::as_str)).join(", ");
@@ -19,20 +24,21 @@ fn summary(backup: &Backup) -> String {
     )
 }
 
-/// Fails if it cannot read a manifest; the error then has the other lines too.
-pub(crate) async fn list(repository: &Repository) -> Result<String, String> {
-    let (mut lines, mut is_complete) = (Vec::new(), true);
+/// Fails if it cannot read a manifest, but first gives the list to `print`: a script may need the other backups just then.
+pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<String, String> {
+    let (mut lines, mut problems) = (Vec::new(), Vec::new());
     for id in repository.ids().await? {
+        let patience = Deadline::after(PATIENCE);
         match repository.backup(Some(&id)).await {
             Ok(backup) => lines.push(format!("{id}  {}", summary(&backup))),
             Err(error) => {
                 lines.push(format!("{id}  {error}"));
-                is_complete = false;
-                if error.fault == Fault::Unreadable {
-                    return Err(format!(
-                        "the list has stopped at a manifest that cannot be read, and may be intact:\n{}",
-                        lines.join("\n")
-                    ));
+                let stops = error.fault == Fault::Unreadable && patience.has_passed();
+                problems.push(error.message);
+                if stops {
+                    problems
+                        .push("The list has stopped at this file, which may be intact.".to_owned());
+                    break;
                 }
             }
         }
@@ -40,14 +46,15 @@ pub(crate) async fn list(repository: &Repository) -> Result<String, String> {
     match repository.pending().await {
         Ok(pending) => lines.extend(pending.map(|backup| format!("{}  incomplete", backup.id))),
         Err(error) => {
-            lines.push(error.into());
-            is_complete = false;
+            lines.push(error.to_string());
+            problems.push(error.message);
         }
     }
-    if !is_complete {
+    if !problems.is_empty() {
+        print(&lines.join("\n"));
         Err(format!(
-            "some manifests cannot be used:\n{}",
-            lines.join("\n")
+            "some manifests cannot be read:\n{}",
+            problems.join("\n")
         ))
     } else if lines.is_empty() {
         Ok(format!("{} has no backups.", repository.name))

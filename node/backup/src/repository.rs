@@ -100,8 +100,10 @@ pub(crate) struct Repository {
     with_checksums: Option<Box<dyn ObjectStore>>,
     needs_checksums: Cell<bool>,
     classes: ListedClasses,
-    /// An absolute path, or a URL.
+    /// As the command line has it.
     pub(crate) name: String,
+    /// The absolute path, if the name is a relative one.
+    pub(crate) resolved: Option<std::path::PathBuf>,
 }
 
 impl Repository {
@@ -112,6 +114,7 @@ impl Repository {
             needs_checksums: Cell::new(false),
             classes: ListedClasses::default(),
             name: name.trim_end_matches('/').to_owned(),
+            resolved: None,
         }
     }
 

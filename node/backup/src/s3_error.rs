@@ -62,8 +62,12 @@ impl S3Error {
             .and_then(|body| quick_xml::de::from_reader(&**body).ok())
             .unwrap_or_default();
         let code = printable(&document.code);
+        // Servers have several codes for a missing file, but these say nothing about the file.
+        let lacks_other = ["NoSuchBucket", "NoSuchAccessPoint", "KMS."]
+            .iter()
+            .any(|start| code.starts_with(start));
         if code.is_empty() && !status.is_redirection()
-            || status == StatusCode::NOT_FOUND && code != "NoSuchBucket"
+            || status == StatusCode::NOT_FOUND && !lacks_other
         {
             return None;
         }

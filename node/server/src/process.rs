@@ -127,6 +127,7 @@ fn backup() -> ExitCode {
         std::env::args_os().collect(),
         &read_credentials,
         console(),
+        print,
     ))
 }
 

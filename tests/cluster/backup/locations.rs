@@ -33,6 +33,7 @@ async fn a_location_that_looks_remote_is_refused() {
         "ann@host:/x",
         "host:x",
         "minio01:9000/b",
+        "10.0.0.12:22/b",
         "~/x",
     ] {
         let said = run(&[name]);
@@ -47,6 +48,24 @@ async fn a_location_that_looks_remote_is_refused() {
             "{said}"
         );
     }
+    let whole = root.join("a/b:c");
+    let said = run(&[whole.to_str().unwrap()]);
+    assert!(
+        said.lines().any(|line| line.ends_with(" are new.")),
+        "{said}"
+    );
+
+    let mut manifests = std::fs::read_dir(whole.join("backups")).unwrap();
+    std::fs::File::create(manifests.next().unwrap().unwrap().path()).unwrap();
+    let mut list = Command::new(program());
+    let list = list.args(["backup", "list"]).arg(whole).output().unwrap();
+    let lines = String::from_utf8(list.stdout).unwrap();
+    assert_eq!(
+        (list.status.code(), lines.lines().count()),
+        (Some(1), 2),
+        "{lines}"
+    );
+
     // What an earlier release has saved there can be read, but gets no new backup.
     assert!(run(&["verify", "s3:/b"]).contains("is intact"));
     assert!(run(&["s3:/b"]).contains("looks like a remote one"));

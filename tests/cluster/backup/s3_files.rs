@@ -13,6 +13,7 @@ async fn only_a_damaged_file_is_to_be_deleted() {
             (403, "AccessDenied", "permissions"),
             (403, "InvalidObjectState", "restore the archived files"),
             (404, "NoSuchBucket", "bucket does not exist"),
+            (404, "NoSuchAccessPoint", "NoSuchAccessPoint"),
             (404, "NoSuchKey", "it is missing"),
             (200, "APageOfAProxy", "another length"),
         ] {
