@@ -183,7 +183,14 @@ impl Options {
             return Err("BEGINTOKEN must not be above ENDTOKEN".into());
         }
         if is_import {
-            return Ok(());
+            return match self.max_rows {
+                Some(max) if (1..=self.skip_rows).contains(&max) => Err(format!(
+                    "MAXROWS includes the lines of SKIPROWS, so no row would be read; write MAXROWS = {}",
+                    self.skip_rows.saturating_add(max)
+                )
+                .into()),
+                Some(_) | None => Ok(()),
+            };
         }
         let null = self.null.as_deref().unwrap_or("");
         if null.contains([delimiter, quote, '\n', '\r']) {
@@ -386,6 +393,7 @@ mod tests {
     #[case("FROM 'f' WITH headr = true", "did you mean HEADER?")]
     #[case("FROM 'f' WITH header = 1", "HEADER takes 'true' or 'false', not '1'")]
     #[case("FROM 'f' WITH ttl = 1 AND TTL = 2", "TTL is given twice")]
+    #[case("FROM 'f' WITH skiprows = 5 AND maxrows = 5", "write MAXROWS = 10")]
     #[case("TO 'f.XLSX'", "does not write .xlsx")]
     #[case("TO 'f.tar.gz'", "does not write .tar")]
     #[case("TO 'f.csv.bz2' WITH format = 'csv'", "does not write .bz2")]

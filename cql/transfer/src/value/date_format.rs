@@ -14,6 +14,8 @@ pub(crate) struct DateFormat {
     /// One for each spelling of an offset.
     reads: Vec<String>,
     has_full_year: bool,
+    /// Python takes `%I` without `%p` for the morning.
+    is_morning: bool,
     /// Whether its day or its month comes first.
     pub(super) order: Option<DateOrder>,
 }
@@ -65,6 +67,7 @@ impl DateFormat {
             writes,
             reads,
             has_full_year: directives.contains(['Y', 'G']),
+            is_morning: directives.contains('I') && !directives.contains(['p', 'P']),
             order,
         })
     }
@@ -92,7 +95,10 @@ impl DateFormat {
             parsed.set_month(parsed.month().or(Some(1))).ok()?;
             parsed.set_day(Some(1)).ok()?;
         }
-        let local = parsed.to_datetime().ok()?;
+        let mut local = parsed.to_datetime().ok()?;
+        if self.is_morning && local.hour() == 12 {
+            local = local.with().hour(0).build().ok()?;
+        }
         // jiff takes `26` for a year of the first century.
         let year = parsed.year().or(parsed.iso_week_year())?;
         if self.has_full_year && year < 1_000 && !text.contains(&format!("{year:04}")) {
@@ -101,5 +107,25 @@ impl DateFormat {
         let offset = parsed.offset().map(|offset| offset.to_string());
         let zone = offset.or_else(|| parsed.iana_time_zone().map(str::to_owned));
         Some((local, zone.unwrap_or_default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("%F %I:%M", "2026-03-25 12:15", 0)]
+    #[case("%F %I:%M %p", "2026-03-25 12:15 PM", 12)]
+    #[case("%F %H:%M", "2026-03-25 12:15", 12)]
+    fn twelve_is_read_as_python_reads_it(
+        #[case] format: &str,
+        #[case] text: &str,
+        #[case] hour: i8,
+    ) {
+        let (local, _) = DateFormat::new(format).unwrap().read(text).unwrap();
+        assert_eq!(local.hour(), hour);
     }
 }
