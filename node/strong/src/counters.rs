@@ -1,9 +1,10 @@
 //! The metrics of strongly consistent tables.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use cql_types::Uuid;
+use cql_types::{HostId, Uuid};
 
 /// The most stopped groups that a node names; each of its heartbeats carries them.
 pub(crate) const STOPPED_NAMED_MAX: usize = 64;
@@ -47,9 +48,15 @@ pub(crate) struct Gauges {
     pub(crate) suspended: AtomicU64,
     pub(crate) log_bytes: AtomicU64,
     stopped: Mutex<Vec<Uuid>>,
+    behind: Mutex<BTreeSet<HostId>>,
 }
 
 impl Gauges {
+    /// The nodes that must copy a tablet which this shard leads before they can acknowledge its writes.
+    pub(crate) fn behind(&self) -> MutexGuard<'_, BTreeSet<HostId>> {
+        self.behind.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The suspended and the failed groups, up to one more than [`STOPPED_NAMED_MAX`].
     pub(crate) fn stopped(&self) -> MutexGuard<'_, Vec<Uuid>> {
         self.stopped.lock().unwrap_or_else(PoisonError::into_inner)

@@ -166,6 +166,13 @@ impl StrongHandle {
         (all.len() <= STOPPED_NAMED_MAX && !self.awaits_suspects()).then_some(all)
     }
 
+    /// The nodes with a voter that is behind the log of a group which this node leads. One may be listed several times.
+    #[must_use]
+    pub fn nodes_behind(&self) -> Vec<HostId> {
+        let shards = self.shards.iter();
+        Vec::from_iter(shards.flat_map(|shard| shard.gauges.behind().clone()))
+    }
+
     /// The metrics of the node.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {

@@ -723,6 +723,10 @@ impl GroupHost {
     fn publish_gauges(&self, awake: &[GroupId]) {
         let (groups, gauges, driver) = (&self.groups, &self.inbox.gauges, &self.cx.driver);
         let awake = awake.iter().filter_map(|id| groups.running.get(id));
+        let behind = awake
+            .clone()
+            .flat_map(|group| maintenance::voters_behind(group, &self.cx));
+        *gauges.behind() = behind.collect();
         let leaderless = awake.filter(|group| group.ticks.leaderless >= LEADERLESS_TICKS);
         for (gauge, value) in [
             (&gauges.groups, groups.running.len()),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cql_types::HostId;
 use node_cluster::Tablet;
 use node_env::injected_bug;
 use node_raft::{GroupId, GroupStatus, MemberId, MembersChange};
@@ -13,7 +14,7 @@ use crate::context::Context;
 use crate::envelope::Content;
 use crate::full_disk;
 use crate::group::Group;
-use crate::membership::{self, Step, member_of};
+use crate::membership::{self, Step, member_of, replica_of};
 
 pub(crate) const TICK: Duration = Duration::from_millis(50);
 
@@ -249,6 +250,24 @@ pub(crate) fn is_catching_up(group: &Group, cx: &Context) -> bool {
                 && cx.is_member_up(route.tablet(group.identity.last), peer.member)
         })
     })
+}
+
+/// For a leader: the nodes of the voters that need entries which the log has dropped.
+pub(crate) fn voters_behind(group: &Group, cx: &Context) -> Vec<HostId> {
+    let position = cx.driver.position(group.id);
+    let status = position
+        .filter(|own| own.is_leader && group.replicated + 1 < own.first_index)
+        .and_then(|_| cx.driver.status(group.id));
+    let Some(status) = status else {
+        return Vec::new();
+    };
+    let route = cx.route(group.identity);
+    let behind = status.peers.iter().filter(|peer| {
+        peer.matched + 1 < status.first_index && status.members.voters.contains(&peer.member)
+    });
+    let replicas =
+        behind.filter_map(|peer| replica_of(route.tablet(group.identity.last), peer.member));
+    replicas.map(|replica| replica.host).collect()
 }
 
 /// Drops half of a log, so that members that are a little behind need no copy.
