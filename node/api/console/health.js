@@ -59,6 +59,7 @@ export const LACKS = {
 /** The other problems of the cluster's data. @type {Partial<Record<string, {tone: Tone, label: string}>>} */
 const DATA_PROBLEMS = {
   replication_factor: { tone: "warn", label: "Too few nodes" },
+  replication_change: { tone: "busy", label: "Replication changing" },
   restore_stopped: { tone: "bad", label: "Restore stopped" },
   restore_running: { tone: "busy", label: "Restoring" },
 };
@@ -173,7 +174,7 @@ function dataProblems(cluster) {
   const all = gather(cluster, (report) => report.data_problems ?? []);
   return groups(all, ({ kind, subject }) => [kind, subject]).map((same) => {
     const { kind, text, remedy, node } = same.find(({ node }) => node.host_id === cluster.local) ?? same[0];
-    const page = kind.startsWith("restore") ? "tasks" : "tables";
+    const page = kind.startsWith("restore") || kind === "replication_change" ? "tasks" : "tables";
     return {
       ...(LACKS[kind] ?? DATA_PROBLEMS[kind] ?? { tone: "warn", label: words(kind) }),
       text: node.host_id === cluster.local ? text : `${node.address}: ${text}`,

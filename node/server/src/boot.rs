@@ -155,7 +155,7 @@ pub(crate) async fn boot_with(
     };
     let (peer_schemas, clock_skews) = (liveness.schemas.clone(), liveness.clock_skews.clone());
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
-    let full = liveness.full.clone();
+    let (full, has_stalled_shard) = (liveness.full.clone(), liveness.has_stalled_shard.clone());
     let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
     spawn_until_stopped(&tasks, "liveness", liveness.run())?;
     control.track_addresses(&env, &options, &down, &tasks)?;
@@ -199,6 +199,7 @@ pub(crate) async fn boot_with(
         endpoint,
         down,
         full,
+        has_stalled_shard,
         phase,
         reports,
         clock_skews,

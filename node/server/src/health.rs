@@ -5,6 +5,7 @@ mod availability;
 mod cluster;
 mod outages;
 mod restores;
+mod stalls;
 mod stop;
 mod stop_check;
 mod tablets;
@@ -95,7 +96,11 @@ impl HealthMonitor {
     /// # Cancel safety
     /// Safe.
     pub async fn watch(self) {
-        tokio::join!(self.log_faults(), self.follow_data());
+        tokio::join!(
+            self.log_faults(),
+            self.follow_data(),
+            stalls::watch(&self.node)
+        );
     }
 
     /// Notes when tablets begin to lack something, whether or not anybody asks. Control must not look at all tablets itself.

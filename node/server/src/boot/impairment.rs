@@ -5,9 +5,14 @@ use node_storage::{DiskState, Storage};
 use node_strong::StrongHandle;
 
 /// What this node cannot do for its replicas, if anything.
-pub(crate) fn impairment(storage: &Storage, strong: &StrongHandle) -> Option<Impairment> {
+pub(crate) fn impairment(
+    storage: &Storage,
+    strong: &StrongHandle,
+    has_stalled_shard: bool,
+) -> Option<Impairment> {
     let impairment = Impairment {
-        rejects_writes: storage.disk().state() >= DiskState::Full
+        rejects_writes: has_stalled_shard
+            || storage.disk().state() >= DiskState::Full
             || !matches!(storage.engine().health(), backend::Health::Ok),
         stopped_groups: StoppedGroups::new(strong.stopped_groups()),
     };

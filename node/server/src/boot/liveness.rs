@@ -66,6 +66,7 @@ pub(super) struct Liveness {
     pub(super) strong: StrongHandle,
     pub(super) group0_reports: Reports,
     pub(super) phase: Published<Phase>,
+    pub(super) has_stalled_shard: Published<bool>,
     /// The nodes that are stopping, or whose heartbeats have timed out.
     pub(super) down: Published<BTreeSet<HostId>>,
     /// The nodes whose disks are full, which may include this one.
@@ -139,7 +140,7 @@ impl Liveness {
             is_disk_full: self.storage.disk().is_full(),
             schema_version: Some(state.schema.version().as_u64_pair()),
             clean_version: self.clean_version(state),
-            impairment: impairment(&self.storage, &self.strong),
+            impairment: impairment(&self.storage, &self.strong, *self.has_stalled_shard.load()),
             misses_receiver,
         })
     }

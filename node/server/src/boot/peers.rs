@@ -298,6 +298,7 @@ impl ControlRpc {
             strong,
             group0_reports: Default::default(),
             phase: Published::new(Phase::Starting),
+            has_stalled_shard: Published::new(false),
             down: Published::new(BTreeSet::new()),
             full: Published::new(BTreeSet::new()),
             reports: Published::new(BTreeMap::new()),

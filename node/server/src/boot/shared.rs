@@ -56,6 +56,8 @@ pub struct NodeShared {
     pub down: Published<BTreeSet<HostId>>,
     /// The nodes whose disks are full, which may include this one.
     pub full: Published<BTreeSet<HostId>>,
+    /// Whether one of its shards, or a sync of a shard's commit log, hangs; the other nodes are told.
+    pub has_stalled_shard: Published<bool>,
     /// Whether it starts, serves or stops; the other nodes are told.
     pub phase: Published<Phase>,
     /// What the other nodes have last said of themselves.

@@ -46,6 +46,8 @@ pub(super) struct Assessment {
     /// The worst first.
     groups: Vec<Group>,
     factors: Vec<String>,
+    /// The keyspaces whose replication is changing.
+    changing: Vec<String>,
     tablets: u64,
     strong_without_quorum: u64,
 }
@@ -75,6 +77,12 @@ impl Assessment {
             state_version: Some(state.version),
             groups: groups.collect(),
             factors: unreachable_factors(state),
+            changing: state
+                .topology
+                .replication_changes
+                .keys()
+                .map(ToString::to_string)
+                .collect(),
             tablets: tables.map(|one| one.tablets()).sum(),
             strong_without_quorum: strong.map(|one| one.lacking(Lack::Quorum)).sum(),
             survey,
@@ -190,7 +198,10 @@ impl DataHealth {
 
     pub(crate) fn data_problems(&self) -> Vec<DataProblem> {
         let Assessment {
-            groups, factors, ..
+            groups,
+            factors,
+            changing,
+            ..
         } = &*self.assessment;
         let factors = factors.iter().take(FACTORS_MAX).map(|line| {
             let (text, remedy) = line.rsplit_once("; ").unwrap_or((line, ""));
@@ -201,9 +212,17 @@ impl DataHealth {
                 remedy: remedy.to_owned(),
             }
         });
+        // Until its end, levels are counted from the replicas that a tablet has, so none seems to be missing.
+        let changing = changing.iter().take(FACTORS_MAX).map(|keyspace| DataProblem {
+            kind: "replication_change".to_owned(),
+            subject: keyspace.clone(),
+            text: format!("The ALTER KEYSPACE of {keyspace} is not finished: its tablets may lack their new replicas"),
+            remedy: "follow it with `messina nodetool tasks`".to_owned(),
+        });
         let lacks = groups.iter().filter_map(|group| group.problem(self.now));
         lacks
             .chain(factors)
+            .chain(changing)
             .chain(restore_problems(&self.restores))
             .collect()
     }

@@ -9,8 +9,8 @@ use node_env::{Metric, metrics};
 use super::words;
 use crate::boot::NodeShared;
 
-/// A write of the Raft log that takes longer counts as stalled.
-const STALL: Duration = Duration::from_secs(5);
+/// A write of a log, or a response of a shard, that takes longer counts as stalled.
+pub(super) const STALL: Duration = Duration::from_secs(5);
 
 /// Something that is wrong with the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +19,7 @@ pub(super) enum Fault {
     NoQuorum,
     NoLeader,
     Stalled,
+    ShardStalled,
 }
 
 /// Whether a node answers.
@@ -38,8 +39,8 @@ pub(super) struct Member {
     pub(super) presence: Presence,
     pub(super) is_in_local_data_center: bool,
     pub(super) is_excluded: bool,
-    /// Since its last heartbeat, or else since this node started.
-    silence: Duration,
+    /// Since its last heartbeat, or else since this node started; `None` if it says that it stops.
+    silence: Option<Duration>,
 }
 
 /// The cluster at one moment.
@@ -54,6 +55,7 @@ pub struct ClusterHealth {
     pub(super) is_election_overdue: bool,
     /// Whether this node's Raft log waits for its disk.
     is_stalled: bool,
+    has_stalled_shard: bool,
 }
 
 impl ClusterHealth {
@@ -71,18 +73,21 @@ impl ClusterHealth {
             let address = member
                 .addresses
                 .map(|addresses| addresses.internal.to_string());
+            let is_stopping = reports.get(&host).is_some_and(|report| report.is_stopping);
+            let heard = heard.get(&host).copied().unwrap_or(node.started);
             let member = Member {
                 name: address.unwrap_or_else(|| host.to_string()),
                 presence,
                 is_in_local_data_center: member.data_center == state.local.data_center,
                 is_excluded: member.is_excluded,
-                silence: now.saturating_sub(heard.get(&host).copied().unwrap_or(node.started)),
+                silence: (!is_stopping).then(|| now.saturating_sub(heard)),
             };
             (host, member)
         });
         let writing_since = *node.group0.writing_since().load();
         Self {
             is_stalled: writing_since.is_some_and(|since| now.saturating_sub(since) >= STALL),
+            has_stalled_shard: *node.has_stalled_shard.load(),
             members: members.collect(),
             voters: state.voters(),
             leader: node.group0.leader(),
@@ -117,10 +122,13 @@ impl ClusterHealth {
         self.has_quorum() && self.presence(self.leader) != Presence::Down
     }
 
-    /// Whether changes of schema and roles fail.
+    /// Whether changes of schema and roles fail, or writes to a shard of this node.
     #[must_use]
     pub fn is_impaired(&self) -> bool {
-        self.is_stalled || !self.has_quorum() || (self.is_election_overdue && !self.has_leader())
+        self.is_stalled
+            || self.has_stalled_shard
+            || !self.has_quorum()
+            || (self.is_election_overdue && !self.has_leader())
     }
 
     /// Whether this node is in a minority, so that clients are better off elsewhere.
@@ -168,6 +176,10 @@ impl ClusterHealth {
             let text = "A write to the Raft log is stalled, so this node cannot apply schema or role changes: check the disks and their free space, and see the log";
             faults.insert(Fault::Stalled, text.to_owned());
         }
+        if self.has_stalled_shard {
+            let text = "A shard or its commit log is stalled, so it acknowledges no writes: check the disks and the load of this node";
+            faults.insert(Fault::ShardStalled, text.to_owned());
+        }
         if !self.has_leader() {
             let text = "The Raft log has no leader, so schema and roles cannot change";
             faults.insert(Fault::NoLeader, text.to_owned());
@@ -191,17 +203,20 @@ impl ClusterHealth {
             Fault::NodeDown(host) => {
                 let member = self.members.get(&host);
                 let is_excluded = member.is_some_and(|member| member.is_excluded);
-                let silence = words::duration(member.map_or(Duration::ZERO, |one| one.silence));
+                let how = match member.and_then(|member| member.silence) {
+                    Some(silence) => format!("silent for {}", words::duration(silence)),
+                    None => "drained or told to stop".to_owned(),
+                };
                 let first = if is_excluded {
                     "it can never come back, so"
                 } else {
                     "restart it; if it is lost,"
                 };
                 format!(
-                    "{text}, and has been silent for {silence}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
+                    "{text}, and has been {how}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
                 )
             }
-            Fault::NoQuorum | Fault::NoLeader | Fault::Stalled => text,
+            Fault::NoQuorum | Fault::NoLeader | Fault::Stalled | Fault::ShardStalled => text,
         };
         faults.into_iter().map(with_remedy).collect()
     }
@@ -252,7 +267,7 @@ pub(super) mod tests {
                 },
                 is_in_local_data_center: !word.contains('r'),
                 is_excluded: false,
-                silence: Duration::ZERO,
+                silence: None,
             };
             (*host, member)
         });
@@ -262,6 +277,7 @@ pub(super) mod tests {
             leader: with('l').next().unwrap_or_default(),
             is_election_overdue: false,
             is_stalled: false,
+            has_stalled_shard: false,
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::HostId;
 use node_cluster::{ClusterState, Tablet};
-use node_liveness::{Impairment, StoppedGroups};
+use node_liveness::{Impairment, Phase, StoppedGroups};
 
 use crate::boot::{NodeShared, impairment};
 
@@ -29,10 +29,20 @@ pub(super) enum Outage {
     Silent,
     DownForOthers,
     AwaitsHints,
+    /// It must copy a strongly consistent tablet before it can acknowledge a write to that.
+    CatchingUp,
     Reserved,
 }
 
 impl Outage {
+    /// Whether the node runs and votes in the Raft log all the same.
+    pub(super) const fn is_partial(self) -> bool {
+        matches!(
+            self,
+            Self::RejectsWrites | Self::AwaitsHints | Self::CatchingUp
+        )
+    }
+
     /// What is said of one node, and of several, and the remedy.
     const fn words(self) -> [&'static str; 3] {
         match self {
@@ -62,9 +72,9 @@ impl Outage {
                 "check the network, and firewalls on the internode port",
             ],
             Self::RejectsWrites => [
-                "rejects writes",
-                "reject writes",
-                "see `messina nodetool health` there, and free disk space",
+                "takes no writes",
+                "take no writes",
+                "see `messina nodetool health` there: a disk is full, has failed or hangs",
             ],
             Self::StoppedGroups => [
                 "has suspended or failed replicas",
@@ -86,6 +96,11 @@ impl Outage {
                 "have yet to receive hints",
                 "wait for the hints, which `messina_hint_queues` counts on their senders",
             ],
+            Self::CatchingUp => [
+                "has yet to catch up with strongly consistent tablets",
+                "have yet to catch up with strongly consistent tablets",
+                "wait until those are copied, and if that lasts, see `messina nodetool health` there",
+            ],
             Self::Reserved => [
                 "is about to be stopped by another operator",
                 "are about to be stopped by other operators",
@@ -103,19 +118,22 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    /// From the heartbeats. This node serves, or it could not be asked.
+    /// From the heartbeats. This node has started, or it could not be asked.
     pub(super) fn of(node: &NodeShared, state: &ClusterState) -> Self {
         let (down, reports, mut all) = (node.down.load(), node.reports.load(), Self::default());
-        let own = impairment(&node.storage, &node.strong);
+        let own = impairment(&node.storage, &node.strong, *node.has_stalled_shard.load());
+        // The others then count this node as down, although they hear it.
+        let is_stopping = *node.phase.load() == Phase::Stopping;
         for (host, member) in &state.topology.nodes {
             let report = reports.get(host);
             let serving = match report {
                 _ if member.is_excluded => Err(Outage::Excluded),
+                _ if *host == state.local.host_id && is_stopping => Err(Outage::Down),
                 _ if *host == state.local.host_id => Ok(own.as_ref()),
                 _ if down.contains(host) => Err(Outage::Down),
                 None => Err(Outage::Unheard),
                 Some(report) if !report.serves_clients => Err(Outage::Starting),
-                Some(report) if report.misses_receiver => Err(Outage::Unreached),
+                Some(report) if report.misses_receiver && !is_stopping => Err(Outage::Unreached),
                 Some(report) => Ok(report.impairment.as_ref()),
             };
             match serving {
@@ -139,9 +157,7 @@ impl Outages {
     /// The first cause counts, unless the node still serves something in spite of it.
     pub(super) fn add(&mut self, host: HostId, outage: Outage) {
         let known = self.nodes.entry(host).or_insert(outage);
-        if matches!(known, Outage::RejectsWrites | Outage::AwaitsHints)
-            && outage != Outage::AwaitsHints
-        {
+        if known.is_partial() && !outage.is_partial() {
             *known = outage;
         }
     }

@@ -34,7 +34,32 @@ struct Affected {
     shares: Vec<String>,
     /// Their other nodes that do not serve them.
     hosts: BTreeSet<HostId>,
+    /// Whether any of them is in a keyspace whose replication is not changing.
+    has_settled_factor: bool,
 }
+
+/// What to do about too few replicas or voters.
+#[derive(Clone, Copy)]
+struct LowRemedy {
+    text: &'static str,
+    /// Whether no wait helps.
+    is_final: bool,
+}
+
+const RAISE: LowRemedy = LowRemedy {
+    text: "raise the replication factor to 3",
+    is_final: true,
+};
+
+const AWAIT_CHANGE: LowRemedy = LowRemedy {
+    text: "wait for the ALTER KEYSPACE that is under way",
+    is_final: false,
+};
+
+const GROW: LowRemedy = LowRemedy {
+    text: "grow the cluster to 3 nodes",
+    is_final: true,
+};
 
 /// A stop of some nodes, and what the other nodes lack already.
 pub(super) struct Stop<'s> {
@@ -63,7 +88,11 @@ impl Stop<'_> {
     pub(super) fn judge(&self, verdict: &mut StopVerdict) {
         for (cost, affected) in self.affected() {
             let tablets = words::tables(affected.shares.into_iter());
-            let raise = "raise the replication factor to 3";
+            let raise = if affected.has_settled_factor {
+                RAISE
+            } else {
+                AWAIT_CHANGE
+            };
             let (text, low_remedy) = match cost {
                 Cost::Quorum => (format!("{tablets} would lack a quorum"), None),
                 Cost::LocalQuorum(name) => (
@@ -97,18 +126,18 @@ impl Stop<'_> {
         }
     }
 
-    /// `low_remedy` is given for what no wait avoids.
+    /// `low_remedy` is given for a cost that is there although all other nodes serve.
     fn record(
         &self,
         verdict: &mut StopVerdict,
         text: String,
-        low_remedy: Option<&str>,
+        low_remedy: Option<LowRemedy>,
         absent: &BTreeSet<HostId>,
     ) {
         match (low_remedy, self.outages.explain(self.state, absent)) {
             (Some(_), _) if self.allows_low_replication => verdict.warnings.push(text),
-            (Some(remedy), _) => {
-                verdict.is_final = true;
+            (Some(LowRemedy { text: remedy, is_final }), _) => {
+                verdict.is_final |= is_final;
                 verdict.reasons.push(format!("{text}; {remedy}, {ACCEPT}"));
             }
             (None, Some((cause, remedy))) => {
@@ -143,6 +172,7 @@ impl Stop<'_> {
                     affected
                         .hosts
                         .extend(others.filter(|host| !self.hosts.contains(host)));
+                    affected.has_settled_factor |= levels.change.is_none();
                     *counts.entry(cost).or_default() += 1;
                 }
             }
@@ -187,12 +217,7 @@ impl Stop<'_> {
     }
 
     fn judge_raft_log(&self, verdict: &mut StopVerdict) {
-        let votes = |host: &HostId| {
-            matches!(
-                self.outages.get(*host),
-                None | Some(Outage::RejectsWrites | Outage::AwaitsHints)
-            )
-        };
+        let votes = |host: &HostId| self.outages.get(*host).is_none_or(Outage::is_partial);
         let is_lost = |voters: &BTreeSet<HostId>| {
             let left = voters.difference(self.hosts).filter(|host| votes(host));
             !voters.is_disjoint(self.hosts) && 2 * left.count() <= voters.len()
@@ -204,7 +229,7 @@ impl Stop<'_> {
         let absent = BTreeSet::from_iter(absent.copied());
         let is_small = self.state.topology.present().count() < MEMBERS_MIN as usize;
         let text = "The Raft log would lack a quorum, so schema and roles could not change";
-        let low_remedy = (is_small && absent.is_empty()).then_some("grow the cluster to 3 nodes");
+        let low_remedy = (is_small && absent.is_empty()).then_some(GROW);
         self.record(verdict, text.to_owned(), low_remedy, &absent);
     }
 }

@@ -39,6 +39,8 @@ pub struct Standing {
     down: BTreeSet<String>,
     /// Those for which it has hints.
     hinted: BTreeSet<String>,
+    /// Those that are behind the log of a strongly consistent tablet that it leads.
+    behind: BTreeSet<String>,
     is_reserved: bool,
 }
 
@@ -96,6 +98,12 @@ impl StopCheck {
                 .map(ToString::to_string)
                 .collect(),
             hinted: hinted.iter().map(ToString::to_string).collect(),
+            behind: node
+                .strong
+                .nodes_behind()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             is_reserved: node.env.clock.monotonic() < *self.reserved_until.lock(),
         }
     }
@@ -272,6 +280,9 @@ fn outages(
         }
         for host in standing.hinted.iter().filter_map(parse) {
             outages.add(host, Outage::AwaitsHints);
+        }
+        for host in standing.behind.iter().filter_map(parse) {
+            outages.add(host, Outage::CatchingUp);
         }
     }
     outages

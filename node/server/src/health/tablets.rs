@@ -1,7 +1,8 @@
 //! What the tablets of each user table lack, and since when. Pure.
 //!
 //! # Cost
-//! A table's tablets are looked at only when they, its replication or the outages have changed.
+//! A table's tablets are looked at only when they, its replication or the outages have changed. While tablets only move, levels
+//! are counted again for those that have changed or lack something, and the others are just compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use cql_schema::{Replication, Table};
 use cql_types::{HostId, TableId};
 use node_api::Lack;
-use node_cluster::{ClusterState, ReplicationChange, TabletMap};
+use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap};
 use node_coordinator::Levels;
 
 use super::outages::Outages;
@@ -34,6 +35,8 @@ pub(super) struct TableGaps {
     map: TabletMap,
     replication: (Replication, Option<ReplicationChange>),
     pub(super) gaps: BTreeMap<Need, Gap>,
+    /// For each tablet, whether it lacks nothing.
+    are_whole: Vec<bool>,
 }
 
 impl TableGaps {
@@ -45,9 +48,14 @@ impl TableGaps {
         self.gaps.get(&(lack, None)).map_or(0, |gap| gap.tablets)
     }
 
-    fn is_current(&self, map: &TabletMap, levels: &Levels<'_>) -> bool {
+    fn has_levels(&self, levels: &Levels<'_>) -> bool {
         let (replication, change) = &self.replication;
-        self.map.is(map) && replication == levels.replication && change.as_ref() == levels.change
+        replication == levels.replication && change.as_ref() == levels.change
+    }
+
+    /// Whether it has this very tablet at this place, and that lacks nothing.
+    fn has_whole(&self, index: usize, tablet: &Tablet) -> bool {
+        self.are_whole.get(index) == Some(&true) && self.map.tablets().get(index) == Some(tablet)
     }
 }
 
@@ -65,10 +73,11 @@ impl Survey {
         let tables = state.user_tablets().filter_map(|(id, map)| {
             let table = state.schema.table_by_id(id)?;
             let (levels, old) = (Levels::of(state, &table.keyspace)?, self.tables.get(&id));
-            if let Some(old) = old.filter(|old| has_same_outages && old.is_current(map, &levels)) {
+            let alike = old.filter(|old| has_same_outages && old.has_levels(&levels));
+            if let Some(old) = alike.filter(|old| old.map.is(map)) {
                 return Some((id, Arc::clone(old)));
             }
-            let mut gaps = gaps(map, &levels, &outages);
+            let (mut gaps, are_whole) = gaps(map, &levels, &outages, alike.map(Arc::as_ref));
             for (need, gap) in &mut gaps {
                 let before = old.and_then(|old| old.gaps.get(need));
                 gap.since = before.map_or(now, |before| before.since);
@@ -78,6 +87,7 @@ impl Survey {
                 map: map.clone(),
                 replication: (levels.replication.clone(), levels.change.cloned()),
                 gaps,
+                are_whole,
             };
             Some((id, Arc::new(new)))
         });
@@ -88,13 +98,24 @@ impl Survey {
     }
 }
 
-fn gaps(map: &TabletMap, levels: &Levels<'_>, outages: &Outages) -> BTreeMap<Need, Gap> {
+/// Also tells which tablets lack nothing. `alike` is the table before, if its levels and the outages were the same.
+fn gaps(
+    map: &TabletMap,
+    levels: &Levels<'_>,
+    outages: &Outages,
+    alike: Option<&TableGaps>,
+) -> (BTreeMap<Need, Gap>, Vec<bool>) {
     let mut gaps = BTreeMap::<Need, Gap>::new();
-    for tablet in map.tablets() {
+    let mut are_whole = vec![true; map.tablets().len()];
+    for (index, (tablet, is_whole)) in map.tablets().iter().zip(&mut are_whole).enumerate() {
+        if alike.is_some_and(|old| old.has_whole(index, tablet)) {
+            continue;
+        }
         let writes = levels.shortfall(tablet, |host| outages.serves_writes(host, tablet));
         if !writes.lacks_replica {
             continue;
         }
+        *is_whole = false;
         let reads = levels.shortfall(tablet, |host| outages.serves_reads(host, tablet));
         let lacks = [
             (Lack::EveryReplica, reads.lacks_every_replica),
@@ -113,5 +134,5 @@ fn gaps(map: &TabletMap, levels: &Levels<'_>, outages: &Outages) -> BTreeMap<Nee
             gap.hosts.extend(outages.of_tablet(tablet));
         }
     }
-    gaps
+    (gaps, are_whole)
 }

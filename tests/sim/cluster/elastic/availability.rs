@@ -1,6 +1,7 @@
 //! What health says of tablets, against what requests get; and which nodes can be stopped.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::Consistency::{All, LocalQuorum, One, Quorum};
 use messina::boot::Phase;
@@ -355,5 +356,119 @@ fn a_low_factor_can_be_accepted_while_all_other_replicas_serve() {
         request.nodes.clear();
         let verdict = Checks::of(&cluster).ask(kept, &request).await;
         assert_says(&verdict.reasons[0], &["k.t would lack a quorum", "is down"]);
+    });
+}
+
+#[test]
+fn a_drained_node_agrees_with_its_peers() {
+    run(1, async {
+        let cluster = serving(3, 3).await;
+        cluster.node(3).node.shared.phase.publish(Phase::Stopping);
+        sleep(5 * SECOND).await;
+        cluster.fill(Quorum).await;
+        assert_says(&problems(cluster.node(3)), &["under-replicated"]);
+        assert_eq!(problems(cluster.node(3)), problems(cluster.node(1)));
+        let of_nodes = monitor(cluster.node(1)).now().problems().concat();
+        assert_says(&of_nodes, &["127.0.0.3 is down", "has been drained"]);
+    });
+}
+
+#[test]
+fn a_stalled_commit_log_is_no_part_of_a_quorum() {
+    run(1, async {
+        let cluster = serving(3, 3).await;
+        let (first, third) = (cluster.node(1), cluster.node(3));
+        let scenario = async {
+            cluster.fill(All).await;
+            third.machine.stall.hold(20 * SECOND);
+            cluster.fill(Quorum).await;
+            sleep(8 * SECOND).await;
+            first.insert(All, "k.t", 0).await.unwrap_err();
+            let own = monitor(third).now();
+            assert_says(&own.problems().concat(), &["commit log is stalled"]);
+            assert!(own.is_impaired());
+            assert_says(&problems(first), &["127.0.0.3 takes no writes"]);
+            let verdict = ok_to_stop(&cluster, 1).await;
+            assert_says(&verdict.message(), &["not ok", "takes no writes"]);
+            sleep(20 * SECOND).await;
+            assert_eq!(monitor(third).now().problems(), [""; 0]);
+            assert_eq!(problems(first), "");
+        };
+        tokio::select! {
+            biased;
+            () = scenario => {}
+            () = monitor(third).watch() => unreachable!("the node runs"),
+        }
+    });
+}
+
+#[test]
+fn a_replica_that_must_copy_its_tablet_holds_up_a_restart() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
+        let (_, machine) = cluster.lose(3).await;
+        let table = "ALTER TABLE k.t ADD text text";
+        cluster.node(1).run(One, table).await;
+        let large = format!("UPDATE k.t SET text = '{}' WHERE p = 0", "x".repeat(4_000));
+        for _ in 0..100 {
+            cluster.node(1).run(Quorum, &large).await;
+        }
+        cluster.start(3, machine).await;
+        cluster.node(3).inject("stream_before_fetch", Action::Fail);
+        serve(&cluster).await;
+        cluster.node(3).hit("stream_before_fetch").await;
+        for _ in 0..20 {
+            let verdict = ok_to_stop(&cluster, 1).await;
+            assert_says(&verdict.message(), &["not ok", "3 has yet to catch up"]);
+            sleep(SECOND / 2).await;
+        }
+        cluster.node(3).end_injections();
+        sleep(30 * SECOND).await;
+        assert!(ok_to_stop(&cluster, 1).await.ok);
+    });
+}
+
+#[test]
+fn a_factor_that_is_being_raised_is_a_problem_and_worth_a_wait() {
+    run(1, async {
+        let cluster = serving(3, 1).await;
+        let first = cluster.node(1);
+        for member in &cluster.members {
+            member.inject("stream_before_fetch", Action::Delay(SECOND));
+        }
+        let alter = format!("ALTER KEYSPACE k WITH {}", replication(3));
+        let looking = async {
+            first.hit("stream_before_fetch").await;
+            assert_says(&problems(first), &["ALTER KEYSPACE of k is not finished"]);
+            let verdict = ok_to_stop(&cluster, 1).await;
+            assert!(!verdict.ok && !verdict.is_final, "{verdict:?}");
+            cluster.members.iter().for_each(Member::end_injections);
+        };
+        tokio::join!(first.run(One, &alter), looking);
+        cluster.settle(3).await;
+        assert_eq!(problems(first), "");
+    });
+}
+
+#[test]
+fn a_monitor_that_follows_a_rebuild_counts_as_a_new_one_does() {
+    run(1, async {
+        let mut cluster = serving(4, 3).await;
+        let (dead, _machine) = cluster.lose(4).await;
+        for member in &cluster.members {
+            let delay = Action::Delay(u32::from(member.number) * SECOND);
+            member.inject("stream_before_fetch", delay);
+        }
+        let first = cluster.node(1);
+        let (following, counts) = (monitor(first), RefCell::new(BTreeSet::new()));
+        first.operate(first.removal(dead, false)).await.unwrap();
+        until("all replicas are rebuilt", || {
+            let lacking = following.data().lacking(Lack::Replica);
+            assert_eq!(lacking, monitor(first).data().lacking(Lack::Replica));
+            counts.borrow_mut().insert(lacking);
+            lacking == 0
+        })
+        .await;
+        assert!(counts.borrow().len() > 2, "{counts:?}");
     });
 }
