@@ -108,7 +108,7 @@ mod tests {
     fn steps_journals_and_listings_keep_their_format_and_withstand_damage() {
         let mut rng = SeededRng::new(1);
         for step in STEPS {
-            let limits = r#""limits":{"stall_seconds":9,"without":["ID"]}"#;
+            let limits = r#""limits":{"stall_seconds":9,"without":["ID"],"full":["ID"]}"#;
             let request = format!(r#"{{"hosts":["ID"],"step":{step},{limits}}}"#);
             check::<LimitedRequest>(&request, &mut rng);
         }
