@@ -149,7 +149,7 @@ impl RowsReply {
             rows: result.row_count(),
             bytes: result.byte_count() as u64,
             stats: result.stats,
-            more: result.more.as_deref().or(end.as_ref()),
+            more: end.as_ref().or(result.more.as_deref()),
         };
         let mut writer = self.begin(&summary, out)?;
         let table = self.select.plan.table();
@@ -162,7 +162,9 @@ impl RowsReply {
 
     #[inline]
     fn end_of_full_page(&self, parts: &[ReadResult], more: Option<&Position>) -> Option<Position> {
-        let full_page = self.full_page.as_ref().filter(|_| more.is_none())?;
+        // A row that is added to the last partition belongs in the next page, although that partition has ended for now.
+        let has_ended = more.is_none_or(|more| more.clustering.is_none());
+        let full_page = self.full_page.as_ref().filter(|_| has_ended)?;
         full_page.end(parts, parts.iter().map(ReadResult::row_count).sum())
     }
 
@@ -226,7 +228,7 @@ impl RowsReply {
             rows: page.parts.iter().map(ReadResult::row_count).sum(),
             bytes: page.byte_count(),
             stats: page.stats,
-            more: page.more.as_deref().or(end.as_ref()),
+            more: end.as_ref().or(page.more.as_deref()),
         };
         let mut writer = self.begin(&summary, out)?;
         let mut parts = std::mem::take(&mut page.parts);
