@@ -116,7 +116,9 @@ async fn requests_are_counted_by_kind_table_and_statement() {
         ],
     )
     .await;
-    assert!(!metrics.contains(r#"table="c""#));
+    // One node cannot satisfy the factor, and the series about that have their own limit.
+    let mut of_other = metrics.lines().filter(|line| line.contains(r#"table="c""#));
+    assert!(of_other.all(|line| line.starts_with("messina_table_tablets_lacking")));
     let report = until(node, "/messina/cluster/statements", |all| {
         all["nodes"][0]["report"].is_object()
     })
