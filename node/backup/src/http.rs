@@ -64,7 +64,7 @@ fn load_authorities() -> Result<(HttpsTls, String), String> {
     Ok((tls, path.to_owned()))
 }
 
-/// The message for a handshake that another try would not mend.
+/// The message for a handshake that another try would not complete.
 fn refused_handshake(error: &std::io::Error, bundle: &str) -> String {
     let why = error.to_string();
     let remedy = if why.contains("not valid for name") {

@@ -12,7 +12,7 @@ use crate::verify::{bad_chunks, report};
 
 const DELETES_AT_ONCE: usize = 16;
 /// A read that fails after so long was retried, and the next would take as long.
-const PATIENCE: Duration = Duration::from_secs(10);
+const UNREADABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn summary(backup: &Backup) -> String {
     let keyspaces = Vec::from_iter(backup.catalog.keyspaces.keys().map(String::as_str)).join(", ");
@@ -28,12 +28,12 @@ fn summary(backup: &Backup) -> String {
 pub(crate) async fn list(repository: &Repository, print: fn(&str)) -> Result<String, String> {
     let (mut lines, mut problems) = (Vec::new(), Vec::new());
     for id in repository.ids().await? {
-        let patience = Deadline::after(PATIENCE);
+        let deadline = Deadline::after(UNREADABLE_TIMEOUT);
         match repository.backup(Some(&id)).await {
             Ok(backup) => lines.push(format!("{id}  {}", summary(&backup))),
             Err(error) => {
                 lines.push(format!("{id}  {error}"));
-                let stops = error.fault == Fault::Unreadable && patience.has_passed();
+                let stops = error.fault == Fault::Unreadable && deadline.has_passed();
                 problems.push(error.message);
                 if stops {
                     problems

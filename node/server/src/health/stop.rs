@@ -52,7 +52,7 @@ const RAISE: LowRemedy = LowRemedy {
 };
 
 const AWAIT_CHANGE: LowRemedy = LowRemedy {
-    text: "wait for the ALTER KEYSPACE that is under way",
+    text: "wait for the ALTER KEYSPACE that is in progress",
     is_final: false,
 };
 
