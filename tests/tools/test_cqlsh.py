@@ -225,7 +225,9 @@ def test_messina_cql_takes_a_saved_login_if_the_node_asks_for_one(start, cqlsh, 
         run = functools.partial(cqlsh, cluster.nodes[0].address, cluster.port, "-e", ONE_ROW, link=False)
         assert "requires a login" in run(status=1).stderr
         login = "username = cassandra\npassword = cassandra\n"
-        save("cqlshrc", f"[connection]\nhostname = {closed}\nssl = true\n[authentication]\nkeyspace = nope\n{login}")
+        save("cqlshrc", f"[connection]\nssl = true\n[authentication]\n{login}")
+        assert "turns on TLS" in run(status=1).stderr
+        save("cqlshrc", f"[connection]\nhostname = {closed}\n[authentication]\nkeyspace = nope\n{login}")
         assert run().stderr == ""
         assert "requires a login" in run("--cqlshrc", "/dev/null", status=1).stderr
         assert "cannot log in" in run("-u", "cassandra", "-p", "wrong", status=1).stderr

@@ -214,7 +214,7 @@ fn open_with_saved_login(
         Ok(connection) => return Ok(connection),
         Err(error @ Error::Login { .. }) if options.login.is_none() => {
             let mut warnings = Vec::new();
-            let login = leftovers::login(flags, &mut warnings);
+            let login = leftovers::login(flags, options, &mut warnings);
             warnings.iter().for_each(|warning| output.warn(warning));
             match login? {
                 Some((role, password)) => {

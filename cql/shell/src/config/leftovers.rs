@@ -13,12 +13,17 @@ use crate::failure::Failure;
 /// The role, and its password unless that must be asked for.
 pub(crate) fn login(
     flags: &ArgMatches,
+    tried: &Options,
     warnings: &mut Vec<String>,
 ) -> Result<Option<(String, Option<String>)>, Failure> {
     if flags.contains_id("cqlshrc") || flags.contains_id("credentials") {
         return Ok(None);
     }
-    let (cqlshrc, directory) = File::default_cqlshrc(warnings)?;
+    let (mut cqlshrc, directory) = File::default_cqlshrc(warnings)?;
+    // A password that is saved for TLS must not be sent without it.
+    if tried.tls.is_none() && cqlshrc.switch("connection", "ssl")? == Some(true) {
+        return Ok(None);
+    }
     Sources {
         dialect: Dialect::Messina,
         flags,
