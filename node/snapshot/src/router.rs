@@ -142,17 +142,20 @@ impl Router<'_> {
         chunks: &[Chunk],
     ) -> Result<FullReplicas, StepError> {
         let mut still_full = BTreeSet::new();
-        let found = self.import_once(target, step, chunks, &still_full).await?;
         let known = self.limits.full.as_deref().unwrap_or_default();
-        let hosts = found.iter().flatten().map(|(host, _)| host);
-        let hosts = hosts.filter(|host| known.contains(host));
-        still_full.extend(hosts.map(|host| HostId(host.uuid())));
-        let is_strong = (self.service.states.load().tablets.get(target.table))
-            .is_some_and(TabletMap::is_strongly_consistent);
-        if still_full.is_empty() || !is_strong {
-            return Ok(found);
+        // Each round but the last adds one of the known nodes.
+        loop {
+            let found = self.import_once(target, step, chunks, &still_full).await?;
+            let hosts = found.iter().flatten().map(|(host, _)| host);
+            let hosts = hosts.filter(|host| known.contains(host));
+            let before = still_full.len();
+            still_full.extend(hosts.map(|host| HostId(host.uuid())));
+            let is_strong = (self.service.states.load().tablets.get(target.table))
+                .is_some_and(TabletMap::is_strongly_consistent);
+            if still_full.len() == before || !is_strong {
+                return Ok(found);
+            }
         }
-        self.import_once(target, step, chunks, &still_full).await
     }
 
     /// Strongly consistent tablets first give up their replicas on the `full` nodes, and on absent ones that are down.
