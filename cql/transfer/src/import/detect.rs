@@ -430,7 +430,9 @@ fn learn_elements(sample: &Records, detected: &mut Detected) {
         return;
     }
     let note = "read a point in an element such as [1.234] as a decimal point; if cqlsh wrote the file, FORMAT = 'cqlsh' makes it separate thousands";
-    let note = has_between_digits(b'.').then(|| note.to_owned());
+    // Such an element may come after the sample.
+    let mut columns = detected.layout.columns.iter();
+    let note = (columns.any(|column| !column.ty.is_scalar())).then(|| note.to_owned());
     detected.notes.extend(note);
     for style in &mut detected.layout.styles {
         style.has_cql_elements = true;

@@ -22,7 +22,6 @@ pub(super) fn matching(pattern: &Path) -> io::Result<Vec<PathBuf>> {
         }
         paths = found;
     }
-    paths.retain(|path| path.exists());
     Ok(paths)
 }
 
@@ -63,6 +62,14 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+
+    #[test]
+    fn a_dangling_link_matches_so_that_the_import_fails() {
+        let root = tempfile::tempdir().unwrap();
+        let link = root.path().join("p1");
+        std::os::unix::fs::symlink("nowhere", &link).unwrap();
+        assert_eq!(matching(&root.path().join("p*")).unwrap(), [link]);
+    }
 
     #[rstest]
     #[case("d[1]/p*", "p1 p2 p\u{fffd}")]

@@ -66,7 +66,7 @@ impl Zone {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let fixed = offset(lookup(CONSTANT, name).unwrap_or(name)).map(TimeZone::fixed);
         // The tz database has these without the summer time that CQL gives them.
-        let is_open = ["EST", "MST"].contains(&name);
+        let is_open = ["EST", "MST"].contains(&name.to_ascii_uppercase().as_str());
         let rules = fixed.or_else(|| region(name).filter(|_| !is_open));
         rules.map(Self::Rules).or_else(|| {
             let seasons = [1, 7].map(|month| date(2026, month, 15).at(0, 0, 0, 0));
