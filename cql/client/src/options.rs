@@ -127,7 +127,11 @@ fn variable(prefix: &str, name: &str) -> String {
         .replace('-', "_")
 }
 
-fn seconds(text: &str) -> Result<Duration, &'static str> {
+/// Parses a timeout.
+///
+/// # Errors
+/// The text is no number of seconds in the allowed range.
+pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     let seconds = text
         .parse()
         .ok()

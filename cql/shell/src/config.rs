@@ -14,8 +14,9 @@ use crate::dialect::Dialect;
 use crate::failure::Failure;
 use crate::ini::Ini;
 use crate::output::values::{self, Style};
-use connection::{Sources, seconds};
+use connection::Sources;
 pub(crate) use connection::{ask_password, variable};
+use cql_client::seconds;
 use file::File;
 
 /// cqlsh shows this many decimals.

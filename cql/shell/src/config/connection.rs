@@ -3,11 +3,10 @@
 use std::io::BufRead as _;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
-use cql_client::{Address, Options, Tls, Verify, escape_controls};
+use cql_client::{Address, Options, Tls, Verify, escape_controls, seconds};
 
 use super::file::{File, is_exposed};
 use crate::commands::expand_home;
@@ -17,16 +16,6 @@ use crate::failure::Failure;
 /// An empty variable is not set.
 pub(crate) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-pub(super) fn seconds(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text
-        .parse()
-        .ok()
-        .filter(|seconds| (0.001..=1e6).contains(seconds));
-    seconds
-        .map(Duration::from_secs_f64)
-        .ok_or("give a number of seconds from 0.001 to 1000000")
 }
 
 /// The default options, with the host and the port of a `cqlshrc`.
