@@ -23,7 +23,7 @@ use file::File;
 const CQLSH_PRECISION: usize = 5;
 
 pub(crate) struct Config {
-    /// Its login is in the next field.
+    /// The connection options, without the login, which is in the next field.
     pub(crate) options: Options,
     /// The role, and its password if it is known.
     pub(crate) login: Option<(String, Option<String>)>,

@@ -38,7 +38,7 @@ impl<R: BufRead> Lines<R> {
     /// The next line with its end, or about `most` bytes of it. It is empty at the end of the input.
     ///
     /// # Errors
-    /// Those of the input.
+    /// The input cannot be read.
     pub fn read(&mut self, most: usize) -> io::Result<Vec<u8>> {
         let mut line = Vec::new();
         while line.len() < most && !self.is_whole(&line) {

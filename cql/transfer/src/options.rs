@@ -49,7 +49,7 @@ pub(crate) struct Options {
     pub(crate) escape: Option<u8>,
     pub(crate) null: Option<String>,
     pub(crate) encoding: Option<Charset>,
-    /// Of an export; an import goes by the first bytes.
+    /// The compression of an export; an import goes by the first bytes.
     pub(crate) compression: Option<Compression>,
     pub(crate) style: Style,
     pub(crate) escape_formulas: bool,

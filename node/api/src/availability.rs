@@ -37,7 +37,7 @@ impl Lack {
 pub struct TabletsLacking {
     /// The keyspace of the table.
     pub keyspace: String,
-    /// Its name.
+    /// The name of the table.
     pub table: String,
     /// What they lack.
     pub lacks: Lack,

@@ -15,7 +15,7 @@ use crate::options::Options;
 use crate::statement::path;
 
 pub(super) struct Output {
-    /// Of the first file; `None` for standard output.
+    /// The name of the first file; `None` for standard output.
     name: Option<String>,
     file: Option<Compressor<File>>,
     /// Each file while it is written, and its name afterwards.
