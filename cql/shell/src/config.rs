@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgMatches;
-use cql_client::Options;
+use cql_client::{Options, seconds};
 
 use crate::dialect::Dialect;
 use crate::failure::Failure;
@@ -16,7 +16,6 @@ use crate::ini::Ini;
 use crate::output::values::{self, Style};
 use connection::Sources;
 pub(crate) use connection::{ask_password, variable};
-use cql_client::seconds;
 use file::File;
 
 /// cqlsh shows this many decimals.
