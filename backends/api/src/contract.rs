@@ -80,6 +80,26 @@
 //!   What was in them stays an error for reads until newer values are there, and is absent in `survivors` (engines with
 //!   checksums).
 //!
+//! # Optional clauses
+//!
+//! They bind an engine whose [`Factory`](crate::Factory) says that it supports them, and then overrule the clauses above.
+//!
+//! - **C34 concurrent ingests**: any number of ingests may live at a time, instead of C13. They apply in the order in which they
+//!   are installed. The caller keeps them on disjoint keys, or on operands whose order does not matter.
+//! - **C35 concurrent compaction**: calls of `compact` on several threads do different steps side by side. One that finds only
+//!   work which another has taken is `Idle`. `Stats::runs` counts the key range with the most runs, and leaves out time windows
+//!   that need no more compaction.
+//! - **C36 operands**: the value of a key is the merge, from old to new, of its last put and the operands after it, or of the
+//!   operands after its last delete. Every read gives that one value, and `supersedes` only saves it work.
+//! - **C37 operands and damage**: an operand does not make a lost key readable, as a put does. `survivors` merges the versions
+//!   that are left, and `get_since_loss` those that are newer than the loss, also after compactions.
+//! - **C38 partial values**: a compaction shows `visit_partial` the merge of its inputs, once for each key. `Replace` and `Remove`
+//!   act on that merge alone: what it hid stays hidden, and the other versions stay. `OtherVersions` misses none of them.
+//! - **C39 properties**: the collector sees each entry of an SSTable, and its result is kept across a reopen. `visit_sstables`
+//!   misses no SSTable of its range.
+//! - **C40 range options**: data is written with the options of its range, and is read whatever they are now. The key space is
+//!   split only at the keys that the hooks name, where their options change, and at the bounds of discarded ranges.
+//!
 //! # Less than everything
 //!
 //! - **C32 what is missing is said**: a [`Capability`](crate::Capability) that an engine does not name is nothing that a caller

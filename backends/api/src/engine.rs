@@ -13,6 +13,7 @@ use bytes::Bytes;
 use crate::budget::DiskBudget;
 use crate::capability::Capability;
 use crate::error::Error;
+use crate::properties::Sstable;
 
 /// A key and its value.
 pub type Entry = (Bytes, Bytes);
@@ -167,6 +168,13 @@ pub trait Engine: Send + Sync {
         stats.disk_bytes / stats.runs.max(1) * stats.runs.saturating_sub(3)
     }
 
+    /// The key ranges that have more than `runs` sorted runs, in key order; as cheap as [`stats`](Self::stats) if they are few.
+    ///
+    /// The default, `None`, means that [`Stats::runs`] applies to all keys.
+    fn backlog_above(&self, _runs: u64) -> Option<Vec<Backlog>> {
+        None
+    }
+
     /// Asks that [`CompactionGoal::Due`] rewrite more, in small steps, so that the hooks see old entries soon after new ones
     /// come among them. Holds until the next call or a reopen, and does not wait.
     ///
@@ -242,7 +250,30 @@ pub trait Snapshot: Send + Sync {
         }
         Ok(())
     }
+
+    /// For a key whose read fails with [`Error::Lost`]: the merge of the operands that are newer than all that was lost (C37).
+    ///
+    /// # Errors
+    /// As [`get`](Self::get), but never [`Error::Lost`].
+    fn get_since_loss(&self, _key: &[u8]) -> Result<Option<Bytes>, Error> {
+        Ok(None)
+    }
+
+    /// Shows `visitor` each SSTable that may have a key in `start..end`, without reading the disk (C39).
+    ///
+    /// Returns `false`, the default, if the engine keeps no properties.
+    fn visit_sstables(
+        &self,
+        _start: &[u8],
+        _end: &[u8],
+        _visitor: &mut SstableVisitor<'_>,
+    ) -> bool {
+        false
+    }
 }
+
+/// Takes an SSTable and the number of its sorted run; SSTables with the same number share no key.
+pub type SstableVisitor<'a> = dyn FnMut(usize, Sstable<'_>) + 'a;
 
 /// A scan in progress.
 pub trait Scan: Send {
@@ -299,6 +330,15 @@ pub trait Ingest: Send {
     /// # Errors
     /// As [`put`](Self::put).
     fn delete(&mut self, key: &[u8]) -> Result<(), Error>;
+
+    /// Adds an operand, which the [merge operator](crate::MergeOperator) combines with the older value (C36). It counts as a put.
+    ///
+    /// # Errors
+    /// As [`put`](Self::put). [`Error::Io`], the default, without [`Factory::supports_merge`](crate::Factory::supports_merge) or
+    /// without an operator.
+    fn merge(&mut self, _key: &[u8], _operand: &[u8]) -> Result<(), Error> {
+        Err(Error::no_merge_operator())
+    }
 
     /// Installs the batch: atomic, durable and visible when it returns (C9, C10).
     ///
@@ -424,6 +464,17 @@ pub struct Stats {
     pub compactions: u64,
     /// Bytes written by compactions since open.
     pub compaction_written_bytes: u64,
+}
+
+/// A key range that waits for compaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backlog {
+    /// Its first key.
+    pub start: Vec<u8>,
+    /// The first key after it; `None` if it ends with the key space.
+    pub end: Option<Vec<u8>>,
+    /// Its sorted runs, counted as in [`Stats::runs`].
+    pub runs: u64,
 }
 
 /// Lookups of data blocks in the block cache.

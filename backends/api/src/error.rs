@@ -94,6 +94,14 @@ impl Error {
         Self::io("read without waiting", io::ErrorKind::WouldBlock.into())
     }
 
+    /// The error of an operand that the engine or its hooks cannot merge.
+    #[must_use]
+    pub fn no_merge_operator() -> Self {
+        let why = "the engine has no merge operator; open it with the hooks that wrote it";
+        let source = io::Error::new(io::ErrorKind::Unsupported, why);
+        Self::io("merge an operand", source)
+    }
+
     /// Whether a blocking read would have waited for the disk instead.
     #[must_use]
     pub fn is_would_block(&self) -> bool {

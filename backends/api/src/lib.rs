@@ -25,20 +25,33 @@ mod error;
 
 mod gc;
 mod limits;
+mod merge;
 mod open;
+mod properties;
+mod published;
+mod range_options;
 
 pub use budget::DiskBudget;
 pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{
-    CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health, Ingest,
-    Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport, Visitor,
+    Backlog, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health,
+    Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
+    VerifyReport, Visitor,
 };
 pub use entries::Entries;
 pub use error::Error;
 pub use gc::{Gc, GcHooks, GcRun, KeepAll};
 pub use limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+pub use merge::{Age, MergeOperator, Merged, OtherVersions};
 pub use open::{Factory, OpenOptions};
+pub use properties::{
+    MAX_PROPERTIES_BYTES, OverlappingSstables, PropertyCollector, PropertyHooks, Sstable,
+};
+pub use published::Published;
+pub use range_options::{
+    CompactionStrategy, Compression, PrefixExtractor, RangeHooks, RangeOptions,
+};
 
 /// The former name of [`CompactionGoal`]; engines written against earlier releases use it.
 pub use engine::CompactionGoal as Goal;

@@ -22,6 +22,21 @@ pub trait Factory: Send + Sync {
         false
     }
 
+    /// Whether its engines run several ingests and several compaction steps at a time (C34, C35).
+    fn supports_concurrency(&self) -> bool {
+        false
+    }
+
+    /// Whether its engines take [operands](crate::Ingest::merge) and keep [properties](crate::PropertyHooks) (C36 to C39).
+    fn supports_merge(&self) -> bool {
+        false
+    }
+
+    /// Whether its engines obey [`RangeHooks`](crate::RangeHooks) (C40).
+    fn supports_range_options(&self) -> bool {
+        false
+    }
+
     /// Opens the database in a directory and creates it when there is none (C27).
     ///
     /// # Errors

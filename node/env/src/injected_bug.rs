@@ -59,6 +59,22 @@ pub enum InjectedBug {
     ConcurrentFlushes,
     /// Tombstones above the purge watermark are purged, so a replay resurrects deleted data.
     IgnorePurgeWatermark,
+    /// A compaction purges a tombstone without regard to older SSTables that have its row.
+    PurgeWithoutOlderSstables,
+    /// A compaction purges a tombstone without regard to newer SSTables that have its row.
+    PurgeWithoutNewerSstables,
+    /// An expired SSTable is dropped although it shadows data in another one.
+    ExpireWithoutOverlaps,
+    /// A flush of merge operands takes no range lock, so a concurrent put hides them.
+    OperandWithoutRangeLock,
+    /// Metadata that all flushes write is put, not merged by maximum, so it can go backwards.
+    SharedKeysWithoutMaximum,
+    /// A merge operand is written over the head of a large row.
+    OperandOnLargeRow,
+    /// The row cache keeps its entry when a flush writes an operand for it.
+    RowCacheWithoutOperand,
+    /// An index build does not wait for the flushes that began before its index existed.
+    IndexWithoutFlushWait,
     /// The postings of a flush are ingested after its rows, not with them.
     PostingsInSecondIngest,
     /// The postings of equal elements of a collection share one key.

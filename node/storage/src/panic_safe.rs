@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
+    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
     FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot,
     Stats, VerifyReport,
 };
@@ -126,6 +126,10 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| Ok(self.0.compaction_backlog_bytes())).unwrap_or(0)
     }
 
+    fn backlog_above(&self, runs: u64) -> Option<Vec<Backlog>> {
+        catch_panic(|| Ok(self.0.backlog_above(runs))).ok()?
+    }
+
     fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
         let call = || self.0.minimize_space_amplification(is_enabled);
         catch_unwind(AssertUnwindSafe(call)).unwrap_or(false)
@@ -174,6 +178,15 @@ impl Ingest for PanicSafeIngest {
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Error> {
         catch_panic(|| self.0.as_mut().ok_or(Error::IngestFailed)?.delete(key))
+    }
+
+    fn merge(&mut self, key: &[u8], operand: &[u8]) -> Result<(), Error> {
+        catch_panic(|| {
+            self.0
+                .as_mut()
+                .ok_or(Error::IngestFailed)?
+                .merge(key, operand)
+        })
     }
 
     fn finish(mut self: Box<Self>) -> Result<Ingested, Error> {

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry, Error,
-    FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot,
-    Stats, VerifyReport, Visitor,
+    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry,
+    Error, FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan,
+    Snapshot, Stats, VerifyReport, Visitor,
 };
 use cql_types::Space;
 
@@ -151,6 +151,10 @@ impl Engine for CompressingEngine {
 
     fn compaction_backlog_bytes(&self) -> u64 {
         self.engine.compaction_backlog_bytes()
+    }
+
+    fn backlog_above(&self, runs: u64) -> Option<Vec<Backlog>> {
+        self.engine.backlog_above(runs)
     }
 
     fn minimize_space_amplification(&self, is_enabled: bool) -> bool {

@@ -1,0 +1,61 @@
+//! Table properties: the owner's summary of each SSTable, which the engine keeps in memory and cannot interpret (C39).
+
+/// The most bytes that the properties of one SSTable may have.
+pub const MAX_PROPERTIES_BYTES: usize = 4096;
+
+/// Collects properties, and decides by them which SSTables are worth dropping or compacting.
+///
+/// Its methods must not panic or call the engine. Empty properties mean that nothing is known.
+pub trait PropertyHooks: Send + Sync {
+    /// An ingest or a compaction begins an SSTable.
+    fn collector(&self) -> Box<dyn PropertyCollector>;
+
+    /// The time window of an SSTable in a range that has [`CompactionStrategy::TimeWindow`](crate::CompactionStrategy).
+    /// Later windows have higher numbers.
+    fn time_window(&self, _sstable: Sstable<'_>, _window_seconds: u64) -> Option<i64> {
+        None
+    }
+
+    /// Whether an SSTable may be dropped unread. The engine drops it only if no put or delete in it hides an older version.
+    fn is_expired(
+        &self,
+        _sstable: Sstable<'_>,
+        _overlapping: &mut dyn OverlappingSstables,
+    ) -> bool {
+        false
+    }
+
+    /// Whether merging these SSTables, which are all that a key range has, would free enough to be worth it. They come
+    /// newest first. It must not say so again of the result, or compaction would never end (C19).
+    fn is_worth_compacting(&self, _sstables: &[Sstable<'_>]) -> bool {
+        false
+    }
+}
+
+/// Summarizes the entries of one SSTable.
+pub trait PropertyCollector: Send {
+    /// Adds a put or an operand, or without a value a delete. Keys ascend.
+    fn add(&mut self, key: &[u8], value: Option<&[u8]>);
+
+    /// Returns the properties. The engine takes more than [`MAX_PROPERTIES_BYTES`] for none.
+    fn finish(self: Box<Self>) -> Vec<u8>;
+}
+
+/// The other SSTables whose key ranges overlap that of one SSTable.
+pub trait OverlappingSstables {
+    /// Whether `matches` accepts one of them. The answer covers each ingest that finished before this call.
+    fn any(&mut self, matches: &mut dyn FnMut(Sstable<'_>) -> bool) -> bool;
+}
+
+/// What is known of an SSTable without reading it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Sstable<'a> {
+    /// No key in it is smaller.
+    pub first_key: &'a [u8],
+    /// No key in it is larger.
+    pub last_key: &'a [u8],
+    /// About how many bytes on disk lie between these keys.
+    pub disk_bytes: u64,
+    /// They describe all that was written, which is more if the engine has narrowed its bounds since.
+    pub properties: &'a [u8],
+}

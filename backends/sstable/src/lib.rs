@@ -1,0 +1,7 @@
+//! A storage engine with compaction groups, a merge operator and one file for each flush.
+
+mod file_system;
+mod sizes;
+
+pub use file_system::{FileSystem, ReadFile, WriteFile};
+pub use sizes::Sizes;
