@@ -149,7 +149,7 @@ impl LsmState {
         match self.levels_if_saving_space(tree) {
             Some(levels) => self.minimize_space(open, &levels),
             None if options.is_premature(tree) => Ok(false),
-            None => self.run_strategy(open, Arc::new(options.strategy())),
+            None => self.run_strategy(open, Arc::new(options.next_strategy(tree))),
         }
     }
 
@@ -174,7 +174,7 @@ impl LsmState {
         let done = self.run(open, |tree| {
             let table_bytes = self
                 .levels_if_saving_space(tree)
-                .map_or(self.strategy_options.table_bytes, |levels| {
+                .map_or(self.strategy_options.grown_table_bytes(tree), |levels| {
                     levels.last_level_table_bytes()
                 });
             tree.major_compact(table_bytes, EVERY_OLD_VERSION)

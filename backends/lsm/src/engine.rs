@@ -20,7 +20,7 @@ use crate::scan::ViewScan;
 use crate::state::LsmState;
 use crate::table::LastBlocks;
 use crate::verify;
-use crate::view::{OnLoss, View};
+use crate::view::{OnLoss, ThreadView};
 
 /// From this many runs on, an ingest does a compaction step first.
 const RUNS_SOFT_LIMIT: usize = 64;
@@ -94,7 +94,7 @@ impl LsmEngine {
 
     fn new_snapshot(&self, lost: OnLoss) -> LsmSnapshot {
         LsmSnapshot {
-            view: self.state.view().ok(),
+            view: self.state.thread_view().ok(),
             lost,
             options: ReadOptions::default(),
             last_blocks: LastBlocks::default(),
@@ -111,7 +111,7 @@ impl LsmEngine {
 impl Engine for LsmEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.state
-            .view()?
+            .thread_view()?
             .get(key, OnLoss::Fails, ReadOptions::default(), None)
     }
 
@@ -279,14 +279,14 @@ impl Engine for LsmEngine {
 /// A view that somebody reads.
 struct LsmSnapshot {
     /// `None` when the engine was closed already.
-    view: Option<Arc<View>>,
+    view: Option<Arc<ThreadView>>,
     lost: OnLoss,
     options: ReadOptions,
     last_blocks: LastBlocks,
 }
 
 impl LsmSnapshot {
-    fn view(&self) -> Result<&Arc<View>, Error> {
+    fn view(&self) -> Result<&Arc<ThreadView>, Error> {
         self.view.as_ref().ok_or(Error::Closed)
     }
 }

@@ -55,6 +55,13 @@ impl LsmFactory {
         self
     }
 
+    /// Sets how many files the data may fill before they grow beyond that size; 1,000 when not set.
+    #[must_use]
+    pub fn with_tables_wanted(mut self, count: u64) -> Self {
+        self.strategy_options.tables_wanted = count.max(1);
+        self
+    }
+
     /// Lets a test refuse the writes of the engines that are opened from here on.
     #[must_use]
     pub fn with_faults(mut self, faults: Arc<FaultSwitch>) -> Self {

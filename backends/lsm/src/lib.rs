@@ -37,6 +37,7 @@ mod engine;
 mod error;
 mod factory;
 mod fault;
+mod file_growth;
 mod filter_limit;
 pub mod in_place;
 mod ingest;

@@ -8,11 +8,11 @@ use backend::{Direction, Entry, Error, Scan, Visitor};
 
 use crate::losses::Loss;
 use crate::run_scan::{Bounds, RunScan};
-use crate::view::{OnLoss, View};
+use crate::view::{OnLoss, ThreadView};
 
 /// A merge of all runs of a view; a few runs at most, so the nearest head is found by looking at each.
 pub(crate) struct ViewScan {
-    view: Arc<View>,
+    view: Arc<ThreadView>,
     bounds: Bounds,
     /// The runs that have entries left, the newest first; emptied by an error.
     runs: Vec<RunScan>,
@@ -23,7 +23,7 @@ pub(crate) struct ViewScan {
 }
 
 impl ViewScan {
-    pub(crate) fn new(view: Arc<View>, bounds: Bounds, lost: OnLoss) -> Result<Self, Error> {
+    pub(crate) fn new(view: Arc<ThreadView>, bounds: Bounds, lost: OnLoss) -> Result<Self, Error> {
         let count = if bounds.is_empty() {
             0
         } else {

@@ -26,6 +26,9 @@ const UPPER_LEVEL_TABLES: u64 = 16;
 /// The sizes of a tree's levels.
 pub(crate) struct Levels {
     options: StrategyOptions,
+    /// The strategy of an ordinary step.
+    usual: Leveled,
+    grown_table_bytes: u64,
     first_tables: u8,
     first_runs: usize,
     first_bytes: u64,
@@ -45,6 +48,8 @@ impl Levels {
         };
         Self {
             options,
+            usual: options.next_strategy(tree),
+            grown_table_bytes: options.grown_table_bytes(tree),
             // Only compared with a threshold that is a `u8` too.
             first_tables: u8::try_from(version.l0().table_count()).unwrap_or(u8::MAX),
             first_runs: version.l0().run_count(),
@@ -64,7 +69,7 @@ impl Levels {
     /// Where files of the last level are cut.
     pub(crate) fn last_level_table_bytes(&self) -> u64 {
         let bytes = (self.upper_bytes() + self.last_bytes) / LAST_LEVEL_TABLES;
-        bytes.clamp(TABLE_BYTES_MIN, self.options.table_bytes)
+        bytes.clamp(TABLE_BYTES_MIN, self.grown_table_bytes)
     }
 
     /// Merges the first level into narrow files above the last. `None` if the usual files are narrow enough, or if a single
@@ -92,7 +97,7 @@ impl LsmState {
             Some(strategy) => self.run_strategy(open, Arc::new(strategy)),
             None => Ok(false),
         };
-        let usual = || levels.options.strategy();
+        let usual = || levels.usual.clone();
         let first = || levels.merge_first_level().unwrap_or_else(usual);
         if step(levels.is_first_due.then(first))? || step(levels.has_excess.then(usual))? {
             return Ok(true);

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use backend::Error;
+use backend::{Error, Published};
 use lsm_tree::{AbstractTree, SeqNo};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
@@ -20,7 +20,7 @@ use crate::in_place::InPlace;
 use crate::manifest;
 use crate::opener::{OpenTree, Opener};
 use crate::strategy::StrategyOptions;
-use crate::view::View;
+use crate::view::{ThreadView, View};
 
 /// Versions below it may go: all but the newest, because views keep the tables that they read.
 pub(crate) const EVERY_OLD_VERSION: SeqNo = SeqNo::MAX;
@@ -29,7 +29,7 @@ pub(crate) const EVERY_OLD_VERSION: SeqNo = SeqNo::MAX;
 pub(crate) struct LsmState {
     /// `None` once closed.
     open: RwLock<Option<Arc<OpenTree>>>,
-    published: RwLock<Option<Arc<View>>>,
+    published: Published<Option<Arc<View>>, Option<Arc<ThreadView>>>,
     /// Views that were replaced and may still be read; dropped by writers, because that deletes files.
     retired: Mutex<Vec<Arc<View>>>,
     pub(crate) maintenance: Mutex<()>,
@@ -76,7 +76,7 @@ impl LsmState {
         Self {
             backlog_bytes: AtomicU64::new(backlog_bytes),
             open: RwLock::new(Some(Arc::new(open))),
-            published: RwLock::new(Some(view)),
+            published: Published::new(Some(view)),
             retired: Mutex::default(),
             maintenance: Mutex::default(),
             slot: Mutex::default(),
@@ -104,16 +104,23 @@ impl LsmState {
     }
 
     pub(crate) fn view(&self) -> Result<Arc<View>, Error> {
-        self.published.read().clone().ok_or(Error::Closed)
+        self.published.load().ok_or(Error::Closed)
+    }
+
+    /// As [`view`](Self::view), for readers: it writes to no memory that other threads use.
+    pub(crate) fn thread_view(&self) -> Result<Arc<ThreadView>, Error> {
+        let derive = |view: &Option<Arc<View>>| view.clone().map(|view| Arc::new(ThreadView(view)));
+        let view = self.published.with(derive, Clone::clone);
+        view.ok_or(Error::Closed)
     }
 
     /// Makes the newest version of the tree the one that is read.
     pub(crate) fn publish(&self, open: &OpenTree) {
         let _publishing = self.publishing.lock();
-        let previous = self.published.read().clone();
+        let previous = self.published.load();
         let view = Arc::new(View::of(open, &self.opener, previous.as_deref()));
         drop(previous);
-        let old = self.published.write().replace(view);
+        let old = self.published.replace(Some(view));
         self.retired.lock().extend(old);
         if let Some(tree) = open.tree() {
             self.backlog_bytes
@@ -140,12 +147,8 @@ impl LsmState {
         let Ok(view) = self.view().map(|view| change(View::clone(&view))) else {
             return;
         };
-        // The engine may have closed meanwhile.
-        if let Some(published) = &mut *self.published.write() {
-            self.retired
-                .lock()
-                .push(std::mem::replace(published, Arc::new(view)));
-        }
+        let old = self.published.replace(Some(Arc::new(view)));
+        self.retired.lock().extend(old);
         self.drop_retired();
     }
 
@@ -327,8 +330,8 @@ impl LsmState {
         if *self.slot.lock() {
             return Err(Error::IngestInProgress);
         }
-        let view = self.published.write().take();
-        drop(view);
+        let _publishing = self.publishing.lock();
+        drop(self.published.replace(None));
         self.retired.lock().clear();
         self.open.write().take();
         Ok(())

@@ -4,7 +4,7 @@ use lsm_tree::compaction::{Leveled, MoveDown};
 use lsm_tree::{AbstractTree, AnyTree};
 
 /// Each level of the strategy is so many times as large as the one above.
-const LEVEL_RATIO: u64 = 10;
+pub(crate) const LEVEL_RATIO: u64 = 10;
 
 /// So many table files in the first level are merged, however few runs they make.
 const FIRST_LEVEL_TABLES_MAX: usize = 256;
@@ -18,8 +18,10 @@ pub(crate) const TABLE_BYTES_MIN: u64 = 64 * 1024;
 /// How large table files are, and how many of them may wait.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StrategyOptions {
-    /// Where table files are cut.
+    /// Where table files are cut, until there are too many.
     pub(crate) table_bytes: u64,
+    /// Files grow when the data would fill more than this many. Upper levels and the ends of steps add smaller ones.
+    pub(crate) tables_wanted: u64,
     /// Table files in the first level that make a compaction due.
     pub(crate) first_level_tables: u8,
 }
@@ -28,6 +30,7 @@ impl Default for StrategyOptions {
     fn default() -> Self {
         Self {
             table_bytes: 64 * 1024 * 1024,
+            tables_wanted: 1_000,
             first_level_tables: 4,
         }
     }
@@ -83,7 +86,8 @@ impl StrategyOptions {
         let lower = Vec::from_iter(lower.filter(|bytes| *bytes > 0));
         let some_files_of = |bytes: u64| bytes.min(MERGE_TABLES_MAX * self.table_bytes);
         let of_first = version.l0().size() + lower.first().copied().map_or(0, some_files_of);
-        of_first.max(some_files_of(lower.iter().sum()))
+        let grown_bytes = MERGE_TABLES_MAX * self.grown_table_bytes(tree);
+        of_first.max(grown_bytes.min(lower.iter().sum()))
     }
 
     /// The strategy that gives it, step by step.

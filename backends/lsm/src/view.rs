@@ -1,6 +1,7 @@
 //! A view: the immutable tables of one version, and how a key is found in them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -38,6 +39,18 @@ pub(crate) struct View {
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
     _directory: Arc<Directory>,
+}
+
+/// The reference of one thread to a view. Its count has a cache line of its own.
+#[repr(align(128))]
+pub(crate) struct ThreadView(pub(crate) Arc<View>);
+
+impl Deref for ThreadView {
+    type Target = View;
+
+    fn deref(&self) -> &View {
+        &self.0
+    }
 }
 
 /// The result of reading data that was lost to damage.

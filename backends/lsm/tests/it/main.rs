@@ -3,6 +3,7 @@
 mod conformance;
 mod damage;
 mod directory;
+mod file_growth;
 mod in_place;
 mod levels;
 mod read_options;

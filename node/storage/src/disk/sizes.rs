@@ -14,14 +14,14 @@ pub enum Reserve {
 }
 
 impl Reserve {
-    /// A flush of the fullest memtables, twice the largest data file, and a share of the data for a large node's records.
+    /// A flush of the fullest memtables, two data files of a small node, and a share of the data for a large node's files.
     pub(super) fn of_data(self, data: u64, unflushed_peak: u64) -> u64 {
         match self {
             Self::Off => 0,
             Self::Fixed(bytes) => bytes,
             Self::Automatic => {
                 let files = data.saturating_mul(2).min(144 * MIB);
-                16 * MIB + unflushed_peak + files + (data / 512).min(4_096 * MIB)
+                16 * MIB + unflushed_peak + files + (data / 512).min(20_480 * MIB)
             }
         }
     }
@@ -199,7 +199,8 @@ mod tests {
             let mut full = node(data, 0);
             full.held = full.wanted / 2 + 1;
             assert_eq!(full.state(DiskState::Full), DiskState::Full);
-            assert!(full.loan_max() > 64 * MIB);
+            // The files of `lsm` grow to a thousandth of the data.
+            assert!(full.loan_max() > (data / 1_000).clamp(64 * MIB, 8 * GIB));
             full.held -= 1;
             assert_eq!(full.state(DiskState::Full), DiskState::Exhausted);
         }
