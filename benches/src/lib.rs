@@ -10,6 +10,7 @@ pub mod process;
 pub mod rows;
 pub mod stats;
 pub mod stopwatch;
+pub mod threads;
 
 /// A benchmark exits at the first error and prints it.
 pub type BenchResult<T = ()> = Result<T, Box<dyn std::error::Error>>;

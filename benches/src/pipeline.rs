@@ -8,7 +8,7 @@ use std::net::{SocketAddr, TcpStream};
 use bytes::BytesMut;
 use cql_protocol::{
     Consistency, Frame, FrameDecoder, Limits, Opcode, OutgoingParameters, OutgoingValues, Peer,
-    RequestEncoder, Response, ResultBody, Version,
+    RequestEncoder, Response, ResultBody, Rows, Version,
 };
 use cql_types::Bound;
 
@@ -59,6 +59,19 @@ impl Pipeline {
     pub fn query(&mut self, statement: &str) -> BenchResult<Response> {
         let parameters = OutgoingParameters::new(Consistency::One);
         self.call(|out| ENCODER.query(out, 0, statement, &parameters))
+    }
+
+    /// Reads a page of at most `rows` rows.
+    ///
+    /// # Errors
+    /// The server rejects the statement, or it returns no rows.
+    pub fn page(&mut self, statement: &str, rows: i32, after: Option<&[u8]>) -> BenchResult<Rows> {
+        let mut parameters = OutgoingParameters::new(Consistency::One);
+        (parameters.page_size, parameters.paging_state) = (Some(rows), after);
+        match self.call(|out| ENCODER.query(out, 0, statement, &parameters))? {
+            Response::Result(ResultBody::Rows(rows)) => Ok(rows),
+            other => Err(format!("unexpected response to a query: {other:?}").into()),
+        }
     }
 
     /// Prepares a statement and gives its id.

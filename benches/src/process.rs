@@ -105,7 +105,9 @@ impl Node {
             ("--api-port", "0".to_owned()),
             ("--storage-port", storage.to_string()),
         ] {
-            all.extend([name.to_owned(), value]);
+            if !arguments.contains(&name) {
+                all.extend([name.to_owned(), value]);
+            }
         }
         all.extend(arguments.iter().map(|&argument| argument.to_owned()));
         let child = start(program, &all, directory.path())?;
@@ -138,6 +140,33 @@ impl Node {
             &sync,
         ];
         Self::spawn(&arguments.program()?, &options)
+    }
+
+    /// As [`Node::spawn`], with the REST API that [`Node::nodetool`] needs.
+    ///
+    /// # Errors
+    /// As [`Node::spawn`].
+    pub fn spawn_with_api(program: &Path, arguments: &[&str]) -> BenchResult<Self> {
+        let port = free_port()?.to_string();
+        Self::spawn(program, &[arguments, &["--api-port", &port]].concat())
+    }
+
+    /// Runs a command of `nodetool` to its end.
+    ///
+    /// # Errors
+    /// The command fails, or the node has no REST API.
+    pub fn nodetool(&self, command: &str) -> BenchResult {
+        let mut from_option = self.arguments.iter().skip_while(|one| *one != "--api-port");
+        let port = from_option.nth(1).ok_or("the node has no REST API")?;
+        let output = Command::new(&self.program)
+            .args(["nodetool", "--host", &self.ip.to_string()])
+            .args(["--port", port, command])
+            .output()?;
+        if !output.status.success() {
+            let why = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("nodetool {command} failed: {why}").into());
+        }
+        Ok(())
     }
 
     /// `kill -9`; returns once the process is gone.
@@ -244,7 +273,7 @@ impl Drop for Node {
 
 /// What a process of this machine uses.
 #[derive(Debug, Clone, Copy)]
-pub struct Usage(u32);
+pub struct Usage(pub(crate) u32);
 
 impl Usage {
     /// Any process.

@@ -94,11 +94,7 @@ impl Rows {
     }
 
     fn write_one(&mut self, out: &mut BytesMut, stream: i16, key: u64) {
-        for bytes in self.value.chunks_mut(8) {
-            let random = self.rng.next_u64().to_le_bytes();
-            let part = random.get(..bytes.len()).unwrap_or_default();
-            bytes.copy_from_slice(part);
-        }
+        self.rng.fill(&mut self.value);
         execute(
             out,
             stream,
@@ -125,6 +121,14 @@ impl Rng {
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
         self.0.wrapping_mul(0x2545_f491_4f6c_dd1d)
+    }
+
+    /// Fills a buffer with bytes that do not compress.
+    pub fn fill(&mut self, out: &mut [u8]) {
+        for bytes in out.chunks_mut(8) {
+            let random = self.next_u64().to_le_bytes();
+            bytes.copy_from_slice(random.get(..bytes.len()).unwrap_or_default());
+        }
     }
 
     /// The next one below a limit, which is not 0.

@@ -1,0 +1,75 @@
+//! CPU per request with flushes and compactions. The nodes get their requests in turn, so that noise slows all alike.
+
+use messina_benches::BenchResult;
+use messina_benches::stats::{Table, per_op};
+
+use crate::server::{Server, Setup};
+use crate::workloads::{Client, Workload};
+
+/// A node gets so many requests before the next one does.
+const TURN: u64 = 50_000;
+
+pub(crate) fn run(setup: &Setup) -> BenchResult {
+    let keys = setup.rows;
+    let uniform = |reads| Workload::Uniform { keys, reads };
+    let mut table = Table::new(&[
+        "workload",
+        "engine",
+        "CPU µs/request",
+        "relative to the last",
+    ]);
+    // The name, the workload, and how many requests warm up and are measured.
+    let small = [("sustained overwrites", uniform(0), 0, 2 * keys)];
+    let large = [
+        ("flushed-read", uniform(2), 2 * keys, keys),
+        ("flushed-mixed", uniform(1), 0, 3 * keys),
+        ("series-append", Workload::Series, 0, 3 * keys),
+    ];
+    for (memory, cases) in [("256MB", &small[..]), ("1024MB", &large[..])] {
+        let mut servers = Vec::new();
+        for engine in &setup.engines {
+            let mut server = Server::start(setup, engine, &["--smp", "1", "--memory", memory])?;
+            server.run(Workload::Insert, keys)?;
+            server.settle()?;
+            servers.push(server);
+        }
+        for &(name, workload, warm_up, count) in cases {
+            let micros = measure(&mut servers, workload, warm_up, count)?;
+            let last = micros.last().copied().unwrap_or(1.0);
+            for (engine, micros) in setup.engines.iter().zip(micros) {
+                let figures = [format!("{micros:.2}"), format!("{:.2}", micros / last)];
+                let [micros, ratio] = figures;
+                table.row([name.to_owned(), engine.clone(), micros, ratio]);
+            }
+        }
+    }
+    table.print();
+    Ok(())
+}
+
+fn measure(
+    servers: &mut [Server],
+    workload: Workload,
+    warm_up: u64,
+    count: u64,
+) -> BenchResult<Vec<f64>> {
+    let mut running = Vec::new();
+    for server in servers {
+        let mut client = Client::new(&mut server.connection, workload)?;
+        client.send(&mut server.connection, 0..warm_up)?;
+        let before = server.node.usage().cpu_time()?;
+        running.push((server, client, before));
+    }
+    for first in (0..count.div_ceil(TURN)).map(|turn| turn * TURN) {
+        for (server, client, _) in &mut running {
+            client.send(&mut server.connection, first..count.min(first + TURN))?;
+        }
+    }
+    let mut micros = Vec::new();
+    for (server, _, before) in running {
+        server.settle()?;
+        let spent = server.node.usage().cpu_time()? - before;
+        micros.push(per_op(spent.as_secs_f64() * 1e6, count));
+    }
+    Ok(micros)
+}
