@@ -2,6 +2,7 @@
 
 mod file_system;
 mod sizes;
+mod table;
 
 pub use file_system::{FileSystem, ReadFile, WriteFile};
 pub use sizes::Sizes;
