@@ -188,9 +188,17 @@ pub(crate) fn unshared_versions(tree: &Tree) -> Vec<String> {
 /// feature or system table rebuilds none of them, and their tests need no node.
 pub(crate) fn cluster_below_storage(tree: &Tree) -> Vec<String> {
     let is_low = |name: &str| {
-        ["backend", "cql-", "node-env", "node-storage"]
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
+        [
+            "backend",
+            "cql-",
+            "node-env",
+            "node-commitlog",
+            "node-layout",
+            "node-index",
+            "node-storage",
+        ]
+        .iter()
+        .any(|prefix| name.starts_with(prefix))
     };
     let mut findings = Vec::new();
     for manifest in tree

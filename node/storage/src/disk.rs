@@ -31,6 +31,7 @@ use parking_lot::Mutex;
 
 pub use sizes::{DiskState, Reserve};
 
+use crate::commitlog::LogDisk;
 use crate::error::WriteError;
 use crate::options::StorageOptions;
 use reserve_file::{Floor, ReserveFile};
@@ -208,19 +209,6 @@ impl DiskSpace {
         }
     }
 
-    /// The same for the commit log directory. Blocks.
-    pub(crate) fn make_room_for_log(&self, bytes: u64) {
-        if !self.lend(&self.log, bytes, Floor::Lent) {
-            // That helps if both are on one disk, and does nothing if the data has room.
-            self.make_room(bytes);
-        }
-    }
-
-    /// The free space of the commit log directory that a new segment can count on. Blocks.
-    pub(crate) fn log_free_bytes(&self) -> u64 {
-        self.log.lock().known_free_bytes(&*self.files)
-    }
-
     /// Whether there is room now.
     fn lend(&self, reserve: &Mutex<ReserveFile>, bytes: u64, floor: Floor) -> bool {
         let mut reserve = reserve.lock();
@@ -295,6 +283,27 @@ impl DiskSpace {
             .has_reserve()
             .then(|| self.sizes(&self.data.lock()))??;
         Some(Budget { disk: self, sizes })
+    }
+}
+
+impl LogDisk for DiskSpace {
+    fn has_reserve(&self) -> bool {
+        Self::has_reserve(self)
+    }
+
+    fn is_full(&self) -> bool {
+        Self::is_full(self)
+    }
+
+    fn make_room_for_log(&self, bytes: u64) {
+        if !self.lend(&self.log, bytes, Floor::Lent) {
+            // That helps if both are on one disk, and does nothing if the data has room.
+            self.make_room(bytes);
+        }
+    }
+
+    fn log_free_bytes(&self) -> u64 {
+        self.log.lock().known_free_bytes(&*self.files)
     }
 }
 

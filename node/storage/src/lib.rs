@@ -16,17 +16,19 @@
 //! | where | what |
 //! |---|---|
 //! | `store` | the store of one shard: applies writes, serves reads, seals memtables and starts their flush |
-//! | `commitlog`, `replay` | segments, the sync thread (`commitlog/sync.rs`), replay at startup |
+//! | `replay` | applies what the commit logs hold at startup |
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
-//! | `index` | attached indexes: postings, their marks, and the search for candidates |
 //! | `compression` | Zstandard for rows, and its dictionaries |
 //! | `row_cache` | flushed rows that were read singly |
-//! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
+//! | `read` | merging memtables with the engine |
+//!
+//! Three crates lie below this one: [`node_commitlog`] (segments and the sync thread), [`node_layout`] (keys
+//! and values in the engine) and [`node_index`] (attached indexes).
 //!
 //! The engine is never written on the path of a request: a write costs a copy into the commit log's buffer and a search in a map.
 //! Flushes merge with the older row, so a read finds at most one stored version of a row.
@@ -47,25 +49,20 @@
 
 mod backpressure;
 mod batch;
-mod commitlog;
 mod compaction;
 mod compaction_log;
 mod compression;
 mod cpu_priority;
 mod directories;
-mod directory_id;
 mod disk;
-mod error;
 mod estimate;
 mod expiry;
 mod export;
 mod flush;
 mod import;
 mod incomplete_rows;
-mod index;
 mod large_data;
 mod last_error;
-mod layout;
 mod memtable;
 mod node;
 mod options;
@@ -75,14 +72,16 @@ mod read;
 mod repair;
 mod replay;
 mod row_cache;
-mod space;
 mod statistics;
 mod stats;
 mod storage;
 mod store;
 mod stored_rows;
 mod table_activity;
-mod yield_now;
+
+use node_commitlog as commitlog;
+use node_index as index;
+use node_layout::{self as layout, error, space, yield_now};
 
 pub use batch::WriteBatch;
 pub use commitlog::reader::ReplayError;

@@ -36,7 +36,7 @@ use crate::commitlog::{LogId, LogPosition};
 use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
-use crate::index::memtable::MemtablePostings;
+use crate::index::memtable::{IndexedMemtable, MemtablePostings};
 use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::MetadataKey;
@@ -448,5 +448,20 @@ impl Slot {
                 (&mut partitions[at], added)
             }
         }
+    }
+}
+
+impl IndexedMemtable for Memtable {
+    fn postings(&self) -> &MemtablePostings {
+        &self.postings
+    }
+
+    fn has_some_of(&self, ranges: &[SpaceRange]) -> bool {
+        Self::has_some_of(self, ranges)
+    }
+
+    fn row_count(&self, space: Space, token: Token, key: &PartitionKey) -> usize {
+        self.partition(space, token, key)
+            .map_or(0, |partition| partition.row_count())
     }
 }

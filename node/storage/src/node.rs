@@ -12,6 +12,7 @@ use node_env::{Env, FileError, Files, LoopHandle, Priority, Rng as _, offload};
 use parking_lot::Mutex;
 
 use crate::backpressure::CompactionBacklog;
+use crate::commitlog::DirectoryId;
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
@@ -21,7 +22,6 @@ use crate::compression::catalog::CompressionCatalog;
 use crate::compression::engine::CompressingEngine;
 use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
-use crate::directory_id::DirectoryId;
 use crate::disk::{DiskSpace, watcher};
 use crate::error::StorageError;
 use crate::flush::{
@@ -122,7 +122,7 @@ impl Node {
         let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
         let marks = load_marks(&*engine)?;
         spaces.check_losses(&*engine);
-        let indexes = Arc::new(IndexCatalog::new(marks, &options));
+        let indexes = Arc::new(IndexCatalog::new(marks, options.index_budget()));
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());
         let backlog = Arc::new(CompactionBacklog::default());

@@ -7,6 +7,7 @@ use cql_types::length_usize;
 
 use crate::commitlog::{LogId, LogOptions, SyncMode};
 use crate::disk::Reserve;
+use crate::index::catalog::IndexBudget;
 
 /// Length of a segment of the local store's log: half of it takes any group 0 change twice, as an entry and as what it does.
 /// A constant, so that what one node agrees to can be written by all.
@@ -65,6 +66,13 @@ impl StorageOptions {
     /// The bytes that postings may take in one memtable or merge. A sealed memtable has half as many at most.
     pub(crate) fn postings_bytes(&self) -> usize {
         length_usize((self.memtable_bytes / 2).clamp(1 << 10, 1 << 30))
+    }
+
+    pub(crate) fn index_budget(&self) -> IndexBudget {
+        IndexBudget {
+            buffer_bytes: self.postings_bytes(),
+            vector_cache_bytes: self.cache_bytes / 2,
+        }
     }
 
     /// The log of the local store: always synced before responses leave.

@@ -6,7 +6,6 @@
 //! Snapshots and scans are not wrapped, which would cost every read an allocation; their one user, `layout::long_keys`, calls
 //! [`catch_panic`] itself.
 
-use std::io;
 use std::ops::{Bound, Range};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -19,20 +18,7 @@ use backend::{
     Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
-
-/// Makes a call of the engine. Costs nothing unless it panics.
-#[inline]
-pub(crate) fn catch_panic<T>(call: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-    catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| Err(panicked(&panic_text(&*panic))))
-}
-
-#[cold]
-fn panicked(text: &str) -> Error {
-    Error::io(
-        "use the storage engine",
-        io::Error::other(format!("the engine panicked: {text}")),
-    )
-}
+pub(crate) use node_layout::panic::{catch_panic, panicked};
 
 /// An engine whose calls do not panic.
 pub(crate) struct PanicSafeEngine(pub(crate) Arc<dyn Engine>);

@@ -18,7 +18,6 @@
 
 mod bare_row;
 mod cached_rows;
-mod candidates;
 mod copy;
 mod cursor;
 mod range_tombstones;
@@ -28,22 +27,19 @@ mod scan;
 mod single;
 mod source;
 
-use std::ops::Bound;
-
-use cql_mutation::{Partitions, ReadCommand, ReadResult};
-use cql_types::{Space, Token};
+use cql_mutation::ReadResult;
+pub(crate) use node_index::candidates::{Candidate, Candidates, CandidatesEnd, RowKeys};
+pub(crate) use node_layout::space::{space_of, wanted_ranges};
 
 pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
 pub(crate) use cached_rows::CacheAccess;
-pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd, RowKeys};
 pub(crate) use copy::{Copied, CopyBudget, copy, copy_candidates};
 pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};
 
 use crate::commitlog::LogPosition;
-use crate::space::SpaceRange;
 
 /// A result, and what must be durable before it may leave.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,48 +48,4 @@ pub struct ReadOutput {
     pub result: ReadResult,
     /// The highest position of the shard's log that the rows depend on.
     pub depends_on: LogPosition,
-}
-
-/// The space that holds a token, in a list of disjoint ranges; fast if they ascend.
-pub(crate) fn space_of(owned_ranges: &[SpaceRange], token: Token) -> Option<Space> {
-    let holds = |range: &&SpaceRange| range.first <= token && token <= range.last;
-    let likely = owned_ranges.get(owned_ranges.partition_point(|range| range.last < token));
-    let range = likely
-        .filter(holds)
-        .or_else(|| owned_ranges.iter().find(holds))?;
-    Some(range.space)
-}
-
-/// The parts of `owned_ranges` that a command wants, in token order; only for reads of token ranges.
-pub(crate) fn wanted_ranges(command: &ReadCommand, owned_ranges: &[SpaceRange]) -> Vec<SpaceRange> {
-    let Partitions::Range { start, end } = &command.partitions else {
-        return Vec::new();
-    };
-    let first = match start {
-        Bound::Unbounded => Some(Token::MIN),
-        Bound::Included(token) => Some(*token),
-        Bound::Excluded(token) => token.next(),
-    };
-    let last = match end {
-        Bound::Unbounded => Some(Token::MAX),
-        Bound::Included(token) => Some(*token),
-        Bound::Excluded(token) => token.0.checked_sub(1).map(Token),
-    };
-    let (Some(mut first), Some(last)) = (first, last) else {
-        return Vec::new();
-    };
-    if let Some(position) = &command.resume {
-        first = first.max(position.token);
-    }
-    let mut wanted: Vec<SpaceRange> = owned_ranges
-        .iter()
-        .map(|range| SpaceRange {
-            space: range.space,
-            first: range.first.max(first),
-            last: range.last.min(last),
-        })
-        .filter(|range| range.first <= range.last)
-        .collect();
-    wanted.sort_by_key(|range| range.first);
-    wanted
 }

@@ -1,0 +1,333 @@
+//! The segment allocator: a thread that creates, recycles and removes commit log segments.
+//!
+//! It serves all logs of a node and is as urgent as they are: when a log is full, writes wait for it.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+use parking_lot::Mutex;
+
+use super::segment::SegmentHeader;
+use super::state::{Segment, SharedLog, path};
+use super::{LogLocation, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
+
+/// Operators set the level of these lines by this name.
+const LOGGER: &str = "node_storage::commitlog::allocator";
+
+/// The disk that holds the segments, as far as the allocator shares it with others.
+pub trait LogDisk: Send + Sync {
+    /// Whether the disk keeps a reserve. Without one, the allocator calls no other method.
+    fn has_reserve(&self) -> bool;
+
+    /// Whether the node rejects writes for lack of space.
+    fn is_full(&self) -> bool;
+
+    /// The free space that a new segment can count on. Blocks.
+    fn log_free_bytes(&self) -> u64;
+
+    /// Gives up part of the reserve, so that `bytes` are free. Blocks.
+    fn make_room_for_log(&self, bytes: u64);
+}
+
+/// After the operating system refused a segment.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// A segment has its full length only while so many of that length are free.
+const FREE_SEGMENTS_MIN: u64 = 4;
+
+/// One that is borrowed from the reserve is this part of a short one.
+const BORROWED_SHARE: u64 = 4;
+
+type Logs = Arc<Mutex<Vec<Weak<SharedLog>>>>;
+
+/// The thread that makes segments, as those who start and end logs see it.
+pub struct SegmentAllocator {
+    logs: Logs,
+    thread: LoopHandle,
+}
+
+impl SegmentAllocator {
+    /// Starts the thread that prepares and removes segments.
+    pub fn start(env: &Env, disk: &Arc<impl LogDisk + 'static>) -> Self {
+        let logs = Logs::default();
+        let body = AllocatorLoop {
+            logs: Arc::clone(&logs),
+            disk: disk
+                .has_reserve()
+                .then(|| Arc::clone(disk) as Arc<dyn LogDisk>),
+            state: AllocationState::Healthy,
+        };
+        Self {
+            logs,
+            thread: env
+                .spawn
+                .dedicated("log segments", Priority::Foreground, Box::new(body)),
+        }
+    }
+
+    /// Wakes the thread of segments: a log wants one, or gives one back.
+    pub fn waker(&self) -> Waker {
+        self.thread.waker()
+    }
+
+    /// Looks after a log for as long as it is there.
+    pub fn serve(&self, log: &Arc<SharedLog>) {
+        let mut logs = self.logs.lock();
+        logs.retain(|log| log.strong_count() > 0);
+        logs.push(Arc::downgrade(log));
+    }
+
+    /// The handle of its thread.
+    pub fn thread(&self) -> &LoopHandle {
+        &self.thread
+    }
+}
+
+/// Whether logs get the segments that they want.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AllocationState {
+    Healthy,
+    /// New ones are refused; writes go on in those that are there.
+    Failing,
+    /// Writes are refused too.
+    Exhausted,
+}
+
+struct AllocatorLoop {
+    logs: Logs,
+    /// `None` without a reserve.
+    disk: Option<Arc<dyn LogDisk>>,
+    state: AllocationState,
+}
+
+impl AllocatorLoop {
+    /// Says once what has changed, however often it is tried.
+    fn log_transition(&mut self, now: AllocationState, error: Option<&FileError>) {
+        let before = std::mem::replace(&mut self.state, now);
+        let is_full = error.is_some_and(FileError::is_full);
+        let error = error.map(tracing::field::display);
+        match (before, now) {
+            (AllocationState::Healthy | AllocationState::Failing, AllocationState::Exhausted)
+                if !is_full =>
+            {
+                tracing::error!(
+                    target: LOGGER,
+                    error,
+                    "failed to allocate a commit log segment: rejecting writes"
+                );
+            }
+            (AllocationState::Healthy | AllocationState::Failing, AllocationState::Exhausted) => {
+                tracing::error!(target: LOGGER, error, "the commit log is full: rejecting writes");
+            }
+            (AllocationState::Healthy, AllocationState::Failing) => tracing::warn!(
+                target: LOGGER,
+                error,
+                "failed to allocate a commit log segment; writes continue in the preallocated ones"
+            ),
+            (AllocationState::Failing | AllocationState::Exhausted, AllocationState::Healthy) => {
+                tracing::info!(target: LOGGER, "commit log segment allocation recovered: accepting writes");
+            }
+            // That writes go on is told when the disk gives segments again.
+            (AllocationState::Exhausted, AllocationState::Failing) => {
+                self.state = AllocationState::Exhausted
+            }
+            (AllocationState::Healthy, AllocationState::Healthy)
+            | (AllocationState::Failing, AllocationState::Failing)
+            | (AllocationState::Exhausted, AllocationState::Exhausted) => {}
+        }
+    }
+}
+
+impl Loop for AllocatorLoop {
+    fn poll(&mut self, phase: Phase) -> LoopPoll {
+        if phase == Phase::Stopping {
+            return LoopPoll::Done;
+        }
+        let logs: Vec<_> = self.logs.lock().iter().filter_map(Weak::upgrade).collect();
+        let mut status = AllocationState::Healthy;
+        let mut allocation_error = None;
+        for log in logs {
+            if let Err(error) = log.allocate(self.disk.as_deref()) {
+                status = if status == AllocationState::Exhausted || log.is_full() {
+                    AllocationState::Exhausted
+                } else {
+                    AllocationState::Failing
+                };
+                allocation_error.get_or_insert(error);
+            }
+        }
+        self.log_transition(status, allocation_error.as_ref());
+        match allocation_error {
+            Some(_) => LoopPoll::IdleFor(RETRY),
+            None => LoopPoll::Idle,
+        }
+    }
+}
+
+impl SharedLog {
+    /// Makes the segments that are wanted, from free ones first, and removes free ones that are too many.
+    ///
+    /// # Errors
+    /// [`FileErrorKind::Full`] when there is no space: call again when some came back; others: try again later.
+    pub(super) fn allocate(&self, disk: Option<&dyn LogDisk>) -> Result<(), FileError> {
+        // One at a time, so that numbers come in order.
+        let _allocating = self.allocating.lock();
+        loop {
+            let (free, length, length_min, number, salt) = {
+                let state = &mut *self.lock();
+                let Some(length) = state.missing(&self.options) else {
+                    break;
+                };
+                let fits = |segment: &Arc<Segment>| segment.length == length;
+                let free = state.free.iter().position(fits);
+                let free = free.map(|at| state.free.swap_remove(at));
+                let number = state.next_number;
+                state.next_number += 1;
+                (free, length, state.length_min(), number, state.salt())
+            };
+            let length = match disk {
+                Some(disk) if free.is_none() => self.affordable(disk, length, length_min),
+                Some(_) | None => length,
+            };
+            let made = match free {
+                Some(free) => recycle(&self.location, &free, number, salt).inspect(|segment| {
+                    tracing::debug!(target: LOGGER, %segment, from = %free, "recycled a segment");
+                    self.counters.segments_recycled.add(1);
+                }),
+                None => create(&self.location, number, salt, length).inspect(|segment| {
+                    tracing::debug!(target: LOGGER, %segment, bytes = length, "created a segment");
+                    self.counters.segments_created.add(1);
+                }),
+            };
+            let mut state = self.lock();
+            state.allocation_error = made.as_ref().err().cloned();
+            if made.is_err() {
+                // The next one takes the place of what may be left of this one: a gap, or an empty file before others, is
+                // a loss.
+                state.next_number = number;
+            }
+            let made = made.map(|segment| state.spares.push_back(Arc::new(segment)));
+            drop(state);
+            self.space_changed.notify_waiters();
+            made?;
+        }
+        // A full node needs their space more.
+        let is_full = disk.is_some_and(LogDisk::is_full);
+        self.remove_free(if is_full { 0 } else { self.options.spares })
+    }
+
+    /// Shortens a new segment when space is short, down to `length_min`, and borrows for it when there is none.
+    fn affordable(&self, disk: &dyn LogDisk, length: u64, length_min: u64) -> u64 {
+        let free_bytes = disk.log_free_bytes();
+        let fits = |length: &u64| length.saturating_mul(FREE_SEGMENTS_MIN) <= free_bytes;
+        let short = self.options.first_segment_bytes;
+        let whole = Some(length).filter(|_| !disk.is_full());
+        let mut lengths = whole.into_iter().chain([short.max(length_min)]);
+        lengths.find(fits).unwrap_or_else(|| {
+            let length = (short / BORROWED_SHARE).max(length_min);
+            // Twice, for what the file system takes besides.
+            disk.make_room_for_log(length.saturating_mul(2));
+            length
+        })
+    }
+
+    /// Makes segments in reserve, on the thread of the log: a write has failed, and what it wrote needs another place.
+    pub(super) fn allocate_spares(&self) -> Result<(), FileError> {
+        self.lock().wants_spares = true;
+        self.allocate(None)
+    }
+
+    /// Keeps so many free segments, to be used again, and removes the others.
+    fn remove_free(&self, kept: usize) -> Result<(), FileError> {
+        loop {
+            let free = {
+                let free = &mut self.lock().free;
+                let odd = free
+                    .iter()
+                    .position(|one| one.length != self.options.segment_bytes);
+                match odd.or(free.len().checked_sub(kept + 1)) {
+                    Some(at) => free.swap_remove(at),
+                    None => return Ok(()),
+                }
+            };
+            match self.location.files.remove(&free.path) {
+                Ok(()) => {
+                    tracing::debug!(target: LOGGER, segment = %free, bytes = free.length, "removed a segment");
+                    self.counters.segments_removed.add(1);
+                }
+                Err(error) if error.kind == FileErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+/// A new file, zero-filled and synced, with its name synced too.
+fn create(
+    location: &LogLocation,
+    number: u64,
+    salt: u64,
+    length: u64,
+) -> Result<Segment, FileError> {
+    let path = path(location, number);
+    match location.files.remove(&path) {
+        Ok(()) => {}
+        Err(error) if error.kind == FileErrorKind::NotFound => {}
+        Err(error) => return Err(error),
+    }
+    let file = location.files.create(&path, length, SYNC_LOG_SEGMENT)?;
+    // The header becomes durable with the first frames: the sync that covers them covers it.
+    file.write_at(0, &header(location, number, salt, length))?;
+    location
+        .files
+        .sync_dir(&location.directory, SYNC_LOG_DIRECTORY)?;
+    Ok(Segment {
+        file,
+        path,
+        number,
+        salt,
+        length,
+    })
+}
+
+/// The same file under another number and salt; its old frames are in the engine.
+///
+/// The header is not synced here: it becomes durable with the first frames, and replay goes by the header. The name is,
+/// so that numbers have no gap after a crash.
+fn recycle(
+    location: &LogLocation,
+    free: &Segment,
+    number: u64,
+    salt: u64,
+) -> Result<Segment, FileError> {
+    let path = path(location, number);
+    free.file
+        .write_at(0, &header(location, number, salt, free.length))?;
+    location.files.rename(&free.path, &path)?;
+    location
+        .files
+        .sync_dir(&location.directory, SYNC_LOG_DIRECTORY)?;
+    Ok(Segment {
+        file: Arc::clone(&free.file),
+        path,
+        number,
+        salt,
+        length: free.length,
+    })
+}
+
+fn header(
+    location: &LogLocation,
+    number: u64,
+    salt: u64,
+    length: u64,
+) -> [u8; super::segment::HEADER] {
+    let header = SegmentHeader {
+        log: location.id.number(),
+        number,
+        salt,
+        length,
+    };
+    header.encode(location.owner)
+}

@@ -1,0 +1,622 @@
+//! State shared by the shard, the sync thread and the segment allocator: the open segments and the pending frames.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use node_env::{File, FileError, Rng, SeededRng, Waker};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+
+use super::frame::{self, Kind, SharedValue};
+use super::segment::HEADER;
+use super::{LogError, LogLocation, LogOptions, LogPosition};
+use crate::metrics::LogCounters;
+
+/// Operators set the level of these lines by this name.
+const LOGGER: &str = "node_storage::commitlog::state";
+
+/// An open segment file.
+#[derive(Debug)]
+pub(crate) struct Segment {
+    pub file: Arc<dyn File>,
+    pub path: PathBuf,
+    pub number: u64,
+    pub salt: u64,
+    pub length: u64,
+}
+
+impl std::fmt::Display for Segment {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}", self.path.file_name().unwrap_or_default().display())
+    }
+}
+
+/// Consecutive frames of a batch that go into one segment; one with long values is a run of its own.
+#[derive(Clone, Debug)]
+pub(super) struct Run {
+    pub(super) segment: Arc<Segment>,
+    /// Where in the segment.
+    pub(super) offset: u64,
+    /// Which bytes of the batch.
+    pub(super) start: usize,
+    pub(super) end: usize,
+    /// Long values, which are not among these bytes but shared with the memtable.
+    pub(super) shared: Vec<SharedValue>,
+}
+
+impl Run {
+    fn is_followed_by(&self, next: &Self) -> bool {
+        self.segment.number == next.segment.number
+            && self.shared.is_empty()
+            && next.shared.is_empty()
+    }
+
+    /// Bytes in the segment.
+    pub(super) fn len(&self) -> u64 {
+        (self.end - self.start + frame::shared_bytes(&self.shared)) as u64
+    }
+}
+
+/// Frames on their way to the disk.
+#[derive(Debug, Default)]
+pub(super) struct SyncGroup {
+    pub(super) bytes: Vec<u8>,
+    pub(super) runs: Vec<Run>,
+    /// The last sequence in it.
+    pub(super) last: u64,
+    pub(super) frames: u64,
+}
+
+/// An empty batch keeps the memory of the one before unless that was larger than usual.
+const KEPT_BYTES: usize = 4 << 20;
+
+impl SyncGroup {
+    pub(super) fn clear(&mut self) {
+        self.bytes.clear();
+        if self.bytes.capacity() > KEPT_BYTES {
+            self.bytes = Vec::new();
+        }
+        self.runs.clear();
+        self.frames = 0;
+    }
+}
+
+/// The segment that takes frames, and where its next one goes.
+#[derive(Debug)]
+struct Open {
+    segment: Arc<Segment>,
+    offset: u64,
+}
+
+/// A segment that takes no more frames.
+#[derive(Debug)]
+struct Used {
+    segment: Arc<Segment>,
+    /// No frame in it has a larger sequence.
+    last: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    pending: SyncGroup,
+    next_sequence: u64,
+    /// `None` until the first frame asks for space: a log that nobody writes takes nothing of the disk.
+    current: Option<Open>,
+    pub(super) spares: VecDeque<Arc<Segment>>,
+    used: VecDeque<Used>,
+    /// Segments whose frames are all in the engine.
+    pub(super) free: Vec<Arc<Segment>>,
+    pub(super) next_number: u64,
+    /// The largest frame that found no space since segments were made last; 0 for none.
+    requested: usize,
+    /// Not before the first segment is half full: in a log that is hardly used it lasts for long.
+    pub(super) wants_spares: bool,
+    pub(super) rng: SeededRng,
+    /// Set while the operating system refuses space.
+    pub(super) allocation_error: Option<FileError>,
+    failure: Option<FileError>,
+    /// Whether the sync thread will look at pending frames without being woken, as it does in periodic mode.
+    is_batching: bool,
+    /// Whether what was accepted so far must be synced now, in periodic mode too.
+    is_sync_requested: bool,
+}
+
+/// One log, shared between its shard, its thread and the one that makes segments.
+#[derive(Debug)]
+pub struct SharedLog {
+    pub(super) location: LogLocation,
+    pub(super) options: LogOptions,
+    pub(super) counters: Arc<LogCounters>,
+    state: Mutex<State>,
+    durable: AtomicU64,
+    /// The durable position moved, or the log failed.
+    pub(super) moved: Notify,
+    /// There is other space than before.
+    pub space_changed: Notify,
+    /// A segment was opened: the log takes more of the disk.
+    pub grew: Notify,
+    /// Held while segments are made.
+    pub(super) allocating: Mutex<()>,
+    /// Wakes who makes segments: one is missing or free.
+    allocator: Waker,
+}
+
+impl SharedLog {
+    /// A log without segments; `allocator` makes them when frames want space.
+    pub fn new(
+        location: LogLocation,
+        options: LogOptions,
+        rng: SeededRng,
+        counters: Arc<LogCounters>,
+        allocator: Waker,
+    ) -> Self {
+        Self {
+            location,
+            options,
+            counters,
+            state: Mutex::new(State {
+                pending: SyncGroup::default(),
+                next_sequence: 1,
+                next_number: FIRST_NUMBER,
+                requested: 0,
+                wants_spares: false,
+                current: None,
+                spares: VecDeque::new(),
+                used: VecDeque::new(),
+                free: Vec::new(),
+                rng,
+                allocation_error: None,
+                failure: None,
+                is_batching: false,
+                is_sync_requested: false,
+            }),
+            durable: AtomicU64::new(0),
+            moved: Notify::new(),
+            space_changed: Notify::new(),
+            grew: Notify::new(),
+            allocating: Mutex::default(),
+            allocator,
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    /// The id of this log.
+    pub fn id(&self) -> super::LogId {
+        self.location.id
+    }
+
+    /// Accepts a frame, or refuses it before anything has changed; `write` appends its body, which has at most `most` bytes
+    /// with those that are shared. Neither these are copied here nor is their checksum made.
+    ///
+    /// The first value is its position, the second whether the sync thread must be woken for it.
+    #[inline]
+    pub fn append(
+        &self,
+        most: usize,
+        shared: Vec<SharedValue>,
+        write: impl FnOnce(&mut Vec<u8>),
+    ) -> Result<(LogPosition, bool), LogError> {
+        let size = self.check_size(most)?;
+        let state = &mut *self.lock();
+        if let Some(cause) = &state.failure {
+            return Err(LogError::Stopped {
+                cause: cause.clone(),
+            });
+        }
+        if !state.current_fits(size) {
+            let opened = state.next_segment(size);
+            // Before the error is returned: a refusal needs a new segment even more than a success does.
+            self.allocator.wake();
+            opened?;
+            self.grew.notify_one();
+        }
+        // Nothing fails from here on. Replay takes a gap in the sequences for damage.
+        let sequence = state.next_sequence;
+        state.next_sequence += 1;
+        let was_empty = state.pending.bytes.is_empty();
+        let is_long = !shared.is_empty();
+        state.push(sequence, shared, |shared, out| {
+            let size = size - frame::shared_bytes(shared);
+            out.reserve(size);
+            let start = out.len();
+            frame::append(out, sequence, Kind::Mutations, shared, write);
+            assert!(
+                out.len() - start <= size,
+                "a frame exceeds its reserved size"
+            );
+        });
+        let must_wake = if state.is_batching {
+            // It comes back by itself, but pending frames hold memory until then.
+            is_long || state.pending.bytes.len() > PERIODIC_BYTES
+        } else {
+            // The first pending frame has woken it for all that follow.
+            was_empty
+        };
+        Ok((LogPosition(sequence), must_wake))
+    }
+
+    /// Whether a body of this many bytes would be accepted now.
+    #[inline]
+    pub fn check_space(&self, body: usize) -> Result<(), LogError> {
+        let size = self.check_size(body)?;
+        let state = &mut *self.lock();
+        if let Some(cause) = &state.failure {
+            return Err(LogError::Stopped {
+                cause: cause.clone(),
+            });
+        }
+        if state.has_space(size) {
+            return Ok(());
+        }
+        let allocation_error = state.request_space(size);
+        self.allocator.wake();
+        Err(allocation_error)
+    }
+
+    /// The largest body that a frame may have.
+    #[inline]
+    pub fn body_max(&self) -> usize {
+        self.options.body_max()
+    }
+
+    fn check_size(&self, body: usize) -> Result<usize, LogError> {
+        let max = self.options.body_max();
+        if body <= max {
+            Ok(frame::size(body))
+        } else {
+            Err(LogError::TooLarge { bytes: body, max })
+        }
+    }
+
+    /// The highest position up to which everything is on the disk.
+    #[inline]
+    pub fn durable(&self) -> LogPosition {
+        LogPosition(self.durable.load(Ordering::Acquire))
+    }
+
+    /// The position of the last accepted frame.
+    #[inline]
+    pub fn last(&self) -> LogPosition {
+        LogPosition(self.lock().next_sequence - 1)
+    }
+
+    /// The failure that ended the log, if one did.
+    #[inline]
+    pub fn failure(&self) -> Option<FileError> {
+        self.lock().failure.clone()
+    }
+
+    /// Waits until the durable position moved or the log failed, since the last call.
+    pub async fn moved(&self) {
+        self.moved.notified().await;
+    }
+
+    /// The number of the first segment that is needed when everything up to `flushed` is in the engine.
+    pub fn segment_after(&self, flushed: LogPosition) -> u64 {
+        let state = self.lock();
+        let used = state.used.iter().find(|used| used.last > flushed.0);
+        let current = state.current.as_ref().map(|open| &open.segment);
+        let first = used.map(|used| &used.segment).or(current);
+        first.map_or(FIRST_NUMBER, |segment| segment.number)
+    }
+
+    /// Everything up to `flushed` is in the engine: segments that hold nothing else are free, but for those from
+    /// `first_segment` on, which the engine takes for there.
+    pub fn release(&self, flushed: LogPosition, first_segment: u64) {
+        let state = &mut *self.lock();
+        assert!(
+            flushed.0 < state.next_sequence,
+            "flushed position {} is ahead of the last accepted frame {}",
+            flushed.0,
+            state.next_sequence - 1
+        );
+        while let Some(used) = state.used.front()
+            && used.last <= flushed.0
+            && used.segment.number < first_segment
+        {
+            if let Some(used) = state.used.pop_front() {
+                tracing::debug!(target: LOGGER, segment = %used.segment, position = used.last, "all frames are flushed; the segment is clean");
+                state.free.push(used.segment);
+            }
+        }
+        if !state.free.is_empty() {
+            self.allocator.wake();
+        }
+    }
+
+    /// Bytes of segments that hold frames.
+    pub fn used_bytes(&self) -> u64 {
+        let state = self.lock();
+        state
+            .used
+            .iter()
+            .map(|used| used.segment.length)
+            .sum::<u64>()
+            + state.current.as_ref().map_or(0, |open| open.offset)
+    }
+
+    /// Whether a write found no space and there still is none.
+    pub(super) fn is_full(&self) -> bool {
+        let state = self.lock();
+        state.requested > 0 && !state.has_space(state.requested)
+    }
+
+    /// Why writes are refused until the disk gives another segment, if they are.
+    pub fn refusal(&self) -> Option<LogError> {
+        let cause = self.lock().allocation_error.clone();
+        (cause.is_some() && self.is_full()).then_some(LogError::NoSpace { cause })
+    }
+
+    /// Asks for a sync of all accepted frames; returns whether the sync thread must be woken for it.
+    pub fn request_sync(&self) -> bool {
+        !std::mem::replace(&mut self.lock().is_sync_requested, true)
+    }
+
+    /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested.
+    pub(super) fn take(&self, into: &mut SyncGroup) -> bool {
+        let state = &mut *self.lock();
+        std::mem::swap(&mut state.pending, into);
+        // After a round without frames the sync thread sleeps until it is woken, in either mode.
+        state.is_batching =
+            matches!(self.options.sync, super::SyncMode::Periodic(_)) && !into.bytes.is_empty();
+        if !state.wants_spares && state.current.as_ref().is_some_and(Open::is_half_full) {
+            state.wants_spares = true;
+            self.allocator.wake();
+        }
+        std::mem::take(&mut state.is_sync_requested)
+    }
+
+    pub(super) fn publish(&self, durable: u64) {
+        let before = self.durable.fetch_max(durable, Ordering::AcqRel);
+        assert!(
+            before <= durable,
+            "durable position regressed from {before} to {durable}"
+        );
+        self.moved.notify_one();
+    }
+
+    /// Ends the log: nothing more is accepted, and what was not durable may be or not be there after a restart.
+    pub fn fail(&self, cause: FileError) {
+        tracing::error!(target: LOGGER, log = %self.location.id, error = %cause, "the commit log has failed: rejecting all writes");
+        // The first failure is the cause; later ones follow from it.
+        self.lock().failure.get_or_insert(cause);
+        self.moved.notify_one();
+        self.space_changed.notify_waiters();
+    }
+
+    /// Gives the frames of `batch` from the failed run on, and all that are pending, another place, in segments that
+    /// nothing was written to yet. The failed segment takes no more frames.
+    pub(super) fn relocate(
+        &self,
+        batch: &mut SyncGroup,
+        failed_run: usize,
+    ) -> Result<(), LogError> {
+        let state = &mut *self.lock();
+        let mut older = std::mem::take(batch);
+        let newer = std::mem::take(&mut state.pending);
+        let moved = older.runs.split_off(failed_run);
+        let Some(run) = moved.first() else {
+            unreachable!("run {failed_run} of {} has failed", older.runs.len())
+        };
+        let (stays, moves) = older.bytes.split_at(run.start);
+        let failed_segment = Arc::clone(&run.segment);
+        let failed = failed_segment.number;
+        let mut untouched: VecDeque<Arc<Segment>> = VecDeque::new();
+        let runs = moved.iter().chain(&newer.runs);
+        let planned = runs
+            .map(|run| &run.segment)
+            .chain(state.current.as_ref().map(|open| &open.segment))
+            .chain(&state.spares);
+        for segment in planned {
+            // Several runs may name one segment, and replay needs the numbers to ascend.
+            if segment.number > failed
+                && untouched
+                    .back()
+                    .is_none_or(|last| last.number < segment.number)
+            {
+                untouched.push_back(Arc::clone(segment));
+            }
+        }
+        let Some(first_moved) = frame::u64_at(moves, 16) else {
+            unreachable!("a run has no frame")
+        };
+        // Segments behind the failed one were only planned for; no byte has reached them.
+        state.used.retain(|used| used.segment.number < failed);
+        state.used.push_back(Used {
+            segment: failed_segment,
+            last: first_moved - 1,
+        });
+        state.pending = SyncGroup {
+            bytes: stays.to_vec(),
+            runs: std::mem::take(&mut older.runs),
+            last: older.last,
+            frames: older.frames + newer.frames,
+        };
+        state.spares = untouched;
+        let first = state
+            .spares
+            .pop_front()
+            .ok_or(LogError::NoSpace { cause: None });
+        let placed = first.and_then(|segment| {
+            state.current = Some(Open::new(segment));
+            state.push_all(&older.bytes, &moved)?;
+            state.push_all(&newer.bytes, &newer.runs)
+        });
+        std::mem::swap(&mut state.pending, batch);
+        self.allocator.wake();
+        placed
+    }
+}
+
+/// In periodic mode the sync thread is woken early when this much waits.
+const PERIODIC_BYTES: usize = 256 << 10;
+
+fn fits(segment: &Segment, size: usize) -> bool {
+    HEADER as u64 + size as u64 <= segment.length
+}
+
+impl Open {
+    fn new(segment: Arc<Segment>) -> Self {
+        Self {
+            segment,
+            offset: HEADER as u64,
+        }
+    }
+
+    fn fits(&self, size: usize) -> bool {
+        self.offset + size as u64 <= self.segment.length
+    }
+
+    fn is_half_full(&self) -> bool {
+        self.offset > self.segment.length / 2
+    }
+}
+
+impl State {
+    fn current_fits(&self, size: usize) -> bool {
+        self.current.as_ref().is_some_and(|open| open.fits(size))
+    }
+
+    fn has_space(&self, size: usize) -> bool {
+        self.current_fits(size) || self.spares.iter().any(|spare| fits(spare, size))
+    }
+
+    /// Notes that a frame of this size finds no space; the refusal that the writer gets.
+    fn request_space(&mut self, size: usize) -> LogError {
+        self.requested = self.requested.max(size);
+        LogError::NoSpace {
+            cause: self.allocation_error.clone(),
+        }
+    }
+
+    /// The length of the segment to be made next; `None` if there are enough.
+    pub(super) fn missing(&mut self, options: &LogOptions) -> Option<u64> {
+        if self.requested > 0 && !self.has_space(self.requested) {
+            let is_first = self.current.is_none() && self.spares.is_empty();
+            let short = options.first_segment_bytes;
+            // Segments are filled with zeros first, so a short one answers the first write sooner.
+            let short_is_enough = HEADER as u64 + self.requested as u64 <= short;
+            return Some(if is_first && short_is_enough {
+                short
+            } else {
+                options.segment_bytes
+            });
+        }
+        self.requested = 0;
+        let wants_spare = self.wants_spares && self.spares.len() < options.spares;
+        wants_spare.then_some(options.segment_bytes)
+    }
+
+    /// The shortest segment that takes the largest frame that waits.
+    pub(super) const fn length_min(&self) -> u64 {
+        HEADER as u64 + self.requested as u64
+    }
+
+    /// Opens a segment; what was open takes no more frames. `last` is the sequence before its first frame.
+    fn open(&mut self, segment: Arc<Segment>, last: u64) {
+        let full = self.current.replace(Open::new(segment));
+        self.used.extend(full.map(|full| Used {
+            segment: full.segment,
+            last,
+        }));
+    }
+
+    /// Opens the first spare that takes a frame of this size; smaller ones before it become free.
+    fn next_segment(&mut self, size: usize) -> Result<(), LogError> {
+        let Some(at) = self.spares.iter().position(|spare| fits(spare, size)) else {
+            return Err(self.request_space(size));
+        };
+        let last = self.next_sequence - 1;
+        let mut opened = self.spares.drain(..=at).collect::<Vec<_>>();
+        if let Some(segment) = opened.pop() {
+            if self.current.is_some() {
+                self.wants_spares = true;
+            }
+            self.open(segment, last);
+        }
+        // Skipped spares stay until they are released in order: replay takes a missing number for damage.
+        self.used
+            .extend(opened.into_iter().map(|segment| Used { segment, last }));
+        Ok(())
+    }
+
+    /// Appends one frame, written by `write`, at the place where the current segment goes on.
+    fn push(
+        &mut self,
+        sequence: u64,
+        shared: Vec<SharedValue>,
+        write: impl FnOnce(&[SharedValue], &mut Vec<u8>),
+    ) {
+        let Some(current) = &mut self.current else {
+            unreachable!("frame {sequence} was accepted without an open segment");
+        };
+        let start = self.pending.bytes.len();
+        write(&shared, &mut self.pending.bytes);
+        let new = Run {
+            segment: Arc::clone(&current.segment),
+            offset: current.offset,
+            start,
+            end: self.pending.bytes.len(),
+            shared,
+        };
+        current.offset += new.len();
+        debug_assert!(
+            current.offset <= current.segment.length,
+            "frame {sequence} overflows its segment"
+        );
+        match self.pending.runs.last_mut() {
+            // A run is one system call.
+            Some(run) if run.is_followed_by(&new) => run.end = new.end,
+            Some(_) | None => self.pending.runs.push(new),
+        }
+        self.pending.last = sequence;
+        self.pending.frames += 1;
+    }
+
+    /// Places frames that have their sequences already.
+    fn push_all(&mut self, bytes: &[u8], runs: &[Run]) -> Result<(), LogError> {
+        for run in runs {
+            let shared = frame::shared_bytes(&run.shared);
+            let mut frames = bytes.get(run.start..run.end).unwrap_or_default();
+            while let (Some(length), Some(sequence)) =
+                (frame::u32_at(frames, 0), frame::u64_at(frames, 16))
+            {
+                let size = frame::size(length as usize);
+                let Some((one, rest)) = frames.split_at_checked(size - shared) else {
+                    unreachable!("frame {sequence} extends past its run")
+                };
+                if !self.current_fits(size) {
+                    let spare = self.spares.pop_front();
+                    let Some(segment) = spare.filter(|spare| fits(spare, size)) else {
+                        return Err(self.request_space(size));
+                    };
+                    self.open(segment, sequence - 1);
+                }
+                self.pending.frames -= 1; // counted before
+                self.push(sequence, run.shared.clone(), |_, out| {
+                    out.extend_from_slice(one)
+                });
+                frames = rest;
+            }
+        }
+        Ok(())
+    }
+
+    /// A salt that no file of this log had; zero would look like unwritten bytes.
+    pub(super) fn salt(&mut self) -> u64 {
+        self.rng.next_u64() | 1
+    }
+}
+
+/// The first number of a log's segments.
+pub(super) const FIRST_NUMBER: u64 = 1;
+
+/// The path of a segment of this log.
+pub(super) fn path(location: &LogLocation, number: u64) -> PathBuf {
+    location.directory.join(location.id.file_name(number))
+}

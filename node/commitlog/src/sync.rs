@@ -1,0 +1,202 @@
+//! The sync thread of a commit log: writes pending frames, calls `fdatasync` and publishes the durable position.
+//! In batch mode it syncs after every write (group commit), in periodic mode once per period and on request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_env::{FileError, Loop, LoopPoll, NodeClock, Phase};
+
+use super::frame;
+use super::state::{Run, Segment, SharedLog, SyncGroup};
+use super::{SYNC_LOG_FRAMES, SyncMode};
+
+/// Operators set the level of these lines by this name.
+const LOGGER: &str = "node_storage::commitlog::sync";
+
+/// In periodic mode frames gather this long before they are written.
+const BATCH_WINDOW: Duration = Duration::from_millis(10);
+
+/// The body of the sync thread of one shard.
+pub struct SyncLoop {
+    log: Arc<SharedLog>,
+    clock: Arc<NodeClock>,
+    batch: SyncGroup,
+    /// Segments with frames that were written and not synced.
+    dirty: Vec<Arc<Segment>>,
+    /// The last sequence that was written.
+    written: u64,
+    /// Where the next frame goes, until it is noted there that the last one is durable.
+    end: Option<(Arc<Segment>, u64)>,
+    last_sync: Duration,
+    has_failed: bool,
+}
+
+impl SyncLoop {
+    /// Makes the loop that writes and syncs `log`.
+    pub fn new(log: Arc<SharedLog>, clock: Arc<NodeClock>) -> Self {
+        let last_sync = clock.monotonic();
+        Self {
+            log,
+            clock,
+            batch: SyncGroup::default(),
+            dirty: Vec::new(),
+            written: 0,
+            end: None,
+            last_sync,
+            has_failed: false,
+        }
+    }
+
+    /// Writes everything that is pending, moving it to other segments once if a write fails.
+    fn write(&mut self) -> Result<(), FileError> {
+        let mut from = 0;
+        let mut retried = false;
+        while let Err((failed, error)) = self.write_runs(from) {
+            if retried {
+                return Err(error);
+            }
+            if let Err(error) = self.log.allocate_spares() {
+                tracing::warn!(target: LOGGER, log = %self.log.location.id, error = %error, "failed to allocate spare commit log segments");
+            }
+            if self.log.relocate(&mut self.batch, failed).is_err() {
+                return Err(error);
+            }
+            tracing::warn!(target: LOGGER, log = %self.log.location.id, error = %error, "commit log write failed, retrying in the next segment");
+            (from, retried) = (failed, true);
+        }
+        assert_eq!(
+            self.written + self.batch.frames,
+            self.batch.last,
+            "frames must be written in order and without a gap"
+        );
+        self.written = self.batch.last;
+        let counters = &self.log.counters;
+        counters.frames.add(self.batch.frames);
+        counters
+            .bytes
+            .add(self.batch.runs.iter().map(Run::len).sum());
+        if let Some(last) = self.batch.runs.pop() {
+            let end = last.offset + last.len();
+            self.end = Some((last.segment, end));
+        }
+        self.batch.clear();
+        Ok(())
+    }
+
+    /// Notes behind the last frame that it is durable. Later frames say so too, but there may be none, and then damage of
+    /// the last one would look like a write that was cut short.
+    fn write_end_marker(&mut self) {
+        let Some((segment, offset)) = self.end.take() else {
+            return;
+        };
+        let end = frame::end(segment.salt, self.log.durable().0);
+        if offset + end.len() as u64 > segment.length {
+            return;
+        }
+        // Nobody waits for it, and the next frame goes to the same place.
+        if let Err(error) = segment.file.write_at(offset, &end) {
+            tracing::debug!(target: LOGGER, log = %self.log.location.id, %error, "failed to write the end marker of the commit log");
+        }
+    }
+
+    fn write_runs(&mut self, from: usize) -> Result<(), (usize, FileError)> {
+        let durable = self.log.durable().0;
+        assert!(
+            durable <= self.written,
+            "durable position {durable} is ahead of written position {}",
+            self.written
+        );
+        for (index, run) in self.batch.runs.iter().enumerate().skip(from) {
+            let Some(bytes) = self.batch.bytes.get_mut(run.start..run.end) else {
+                unreachable!("a run of frames ends at byte {} of its batch", run.end)
+            };
+            let mut rest = &mut *bytes;
+            while let Some(size) = frame::seal(rest, &run.shared, run.segment.salt, durable) {
+                (_, rest) = rest.split_at_mut(size);
+            }
+            let mut offset = run.offset;
+            for chunk in frame::chunks(bytes, &run.shared) {
+                if let Err(error) = run.segment.file.write_at(offset, chunk) {
+                    return Err((index, error));
+                }
+                offset += chunk.len() as u64;
+            }
+            tracing::trace!(target: LOGGER, segment = %run.segment, offset = run.offset, bytes = run.len(), "wrote frames; the segment is dirty");
+            if self
+                .dirty
+                .last()
+                .is_none_or(|last| last.number != run.segment.number)
+            {
+                self.dirty.push(Arc::clone(&run.segment));
+            }
+        }
+        Ok(())
+    }
+
+    /// Syncs what was written and publishes it.
+    fn sync(&mut self) -> Result<(), FileError> {
+        for segment in &self.dirty {
+            segment.file.sync_data(SYNC_LOG_FRAMES)?;
+            tracing::trace!(target: LOGGER, %segment, position = self.written, "synced a segment");
+            self.log.counters.syncs.add(1);
+        }
+        self.dirty.clear();
+        self.last_sync = self.clock.monotonic();
+        debug_assert!(
+            self.written <= self.log.last().0,
+            "a frame was written that was never accepted"
+        );
+        self.log.publish(self.written);
+        Ok(())
+    }
+
+    fn work(&mut self, phase: Phase) -> Result<LoopPoll, FileError> {
+        let mut next = std::mem::take(&mut self.batch);
+        let is_requested = self.log.take(&mut next);
+        self.batch = next;
+        let wrote = !self.batch.bytes.is_empty();
+        match (wrote, self.dirty.is_empty()) {
+            (true, _) => self.write()?,
+            (false, true) => self.write_end_marker(),
+            (false, false) => {}
+        }
+        match (self.log.options.sync, phase) {
+            (SyncMode::Periodic(every), Phase::Running) => {
+                let since = self.clock.monotonic().saturating_sub(self.last_sync);
+                if !self.dirty.is_empty() && (is_requested || since >= every) {
+                    self.sync()?;
+                }
+                Ok(match (wrote, self.dirty.is_empty()) {
+                    (true, _) => LoopPoll::IdleFor(BATCH_WINDOW),
+                    (false, true) => LoopPoll::Idle,
+                    (false, false) => {
+                        LoopPoll::IdleFor(every.saturating_sub(since).max(BATCH_WINDOW))
+                    }
+                })
+            }
+            (SyncMode::Batch, _) | (SyncMode::Periodic(_), Phase::Stopping) => {
+                if !self.dirty.is_empty() {
+                    self.sync()?;
+                }
+                Ok(if wrote {
+                    LoopPoll::Again
+                } else {
+                    LoopPoll::Idle
+                })
+            }
+        }
+    }
+}
+
+impl Loop for SyncLoop {
+    fn poll(&mut self, phase: Phase) -> LoopPoll {
+        if self.has_failed {
+            return LoopPoll::Idle;
+        }
+        self.work(phase).unwrap_or_else(|cause| {
+            self.has_failed = true;
+            self.log.fail(cause);
+            LoopPoll::Idle
+        })
+    }
+}

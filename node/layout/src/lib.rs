@@ -1,0 +1,30 @@
+//! Keys and values inside the engine. Every byte of it is in `docs/internals/storage-format.md`.
+//!
+//! ```text
+//!  memtable, reads, flush           whole keys, rows, headers, chunks
+//!        │  key, value
+//!        ▼
+//!  parts (StoredParts)              long values become references among the parts of their row, and pieces behind them
+//!        │
+//!        ▼
+//!  long_keys (Reader, Writer)       keys above 32 KiB become entries of cut lists
+//!        │
+//!        ▼
+//!  backend::Snapshot, backend::Ingest
+//! ```
+
+pub mod error;
+pub mod key;
+pub mod long_keys;
+pub mod metadata_keys;
+pub mod panic;
+pub mod parts;
+pub mod space;
+pub mod value;
+pub mod yield_now;
+
+/// The longest value that a merge writes: with a cut key it becomes a longer one.
+pub const VALUE_MAX: usize = backend::MAX_VALUE_BYTES - (512 << 10);
+
+// A merge adds to the largest cell that the commit log takes.
+const _: () = assert!(node_commitlog::BODY_BYTES_MAX == VALUE_MAX - (512 << 10));
