@@ -1,0 +1,19 @@
+//! The names of the files in a database directory.
+
+pub(crate) const MANIFEST: &str = "manifest";
+
+/// A manifest that is not complete yet.
+pub(crate) const NEW_MANIFEST: &str = "manifest.new";
+
+/// The name of a file of SSTables.
+pub(crate) fn data(number: u64) -> String {
+    format!("{number:08}.sst")
+}
+
+/// The number of a file of SSTables, if `name` is exactly the name of one.
+pub(crate) fn parse_data(name: &str) -> Option<u64> {
+    let digits = name.strip_suffix(".sst")?;
+    let is_padded = digits.len() == 8 || (digits.len() > 8 && !digits.starts_with('0'));
+    let is_number = digits.len() <= 18 && digits.bytes().all(|byte| byte.is_ascii_digit());
+    (is_padded && is_number).then(|| digits.parse().ok())?
+}

@@ -1,0 +1,282 @@
+//! What all threads of an engine share: the current version, and the way to install the next.
+//!
+//! An install edits the newest version in memory and queues its edits. Whoever then gets the
+//! manifest writes all that is queued as one record, and publishes the version behind it. So
+//! concurrent installs share their syncs, and readers see only what is durable.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use backend::{Error, Health, Published, ReadOptions};
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::change::{Change, Touched};
+use crate::data_files::DataFiles;
+use crate::hooks::Hooks;
+use crate::manifest::{self, Manifest};
+use crate::sizes::Sizes;
+use crate::snapshot::{ThreadSnapshots, View};
+use crate::strategy;
+use crate::version::{Version, VirtualSstable};
+
+/// The shared state of an open engine.
+pub(crate) struct State {
+    pub(crate) hooks: Hooks,
+    pub(crate) sizes: Sizes,
+    pub(crate) files: DataFiles,
+    /// It is `None` once the engine is closed.
+    published: Published<Option<View>, ThreadSnapshots>,
+    /// It is locked before `queue`.
+    manifest: Mutex<Manifest>,
+    /// The manifest exists durably, and holds no record of an install that has failed.
+    is_manifest_settled: AtomicBool,
+    queue: Mutex<Queue>,
+    changed: Mutex<Changed>,
+    /// Why the last write failed, if it did.
+    failure: Mutex<Option<String>>,
+}
+
+/// The installs that wait for the manifest.
+#[derive(Default)]
+struct Queue {
+    /// The version after them; `None` once the engine is closed.
+    head: Option<Version>,
+    batch: Batch,
+}
+
+#[derive(Default)]
+struct Batch {
+    edits: Vec<u8>,
+    touched: Vec<Touched>,
+    outcome: Arc<OnceLock<Result<(), Error>>>,
+}
+
+/// What installs have changed since [`State::take_changed`] was last called.
+#[derive(Debug, Default)]
+pub(crate) struct Changed {
+    /// A key of each group that has changed. At first these are all groups.
+    pub(crate) groups: BTreeSet<Bytes>,
+    /// The files that have dead bytes, and may have gained some. At first these are all such files.
+    pub(crate) files: BTreeSet<u64>,
+}
+
+impl State {
+    /// Publishes the version that `manifest` holds.
+    pub(crate) fn new(
+        hooks: Hooks,
+        sizes: Sizes,
+        files: DataFiles,
+        manifest: Manifest,
+        view: &View,
+    ) -> Self {
+        let mut version = Version::clone(&view.version);
+        let starts = version.groups().map(|group| group.range.start.clone());
+        let partly_dead = version.files().filter(|used| used.dead_bytes() > 0);
+        let changed = Changed {
+            groups: starts.collect(),
+            files: partly_dead.map(|used| used.file.number).collect(),
+        };
+        for start in &changed.groups {
+            version.rate(start, strategy::rate(version.group_of(start), &hooks));
+        }
+        Self {
+            hooks,
+            sizes,
+            files,
+            published: Published::new(Some(view.with_version(version.clone()))),
+            is_manifest_settled: AtomicBool::new(manifest.is_settled()),
+            manifest: Mutex::new(manifest),
+            queue: Mutex::new(Queue {
+                head: Some(version),
+                batch: Batch::default(),
+            }),
+            changed: Mutex::new(changed),
+            failure: Mutex::default(),
+        }
+    }
+
+    /// The current version, with every install that has returned. It pins all its files.
+    pub(crate) fn version(&self) -> Result<Arc<Version>, Error> {
+        self.view().map(|view| view.version)
+    }
+
+    /// As [`Self::version`], and it also keeps the directory locked.
+    pub(crate) fn view(&self) -> Result<View, Error> {
+        self.published.load().ok_or(Error::Closed)
+    }
+
+    /// Shows `read` this thread's snapshots of the current version. It must not block.
+    #[inline]
+    pub(crate) fn with_snapshots<R>(&self, read: impl FnOnce(&ThreadSnapshots) -> R) -> R {
+        self.published.with(|view| ThreadSnapshots::new(view.clone()), read)
+    }
+
+    /// Makes the operations of `build` atomic, durable and visible, and returns its result.
+    ///
+    /// `build` runs under a lock, on the newest version. That may be newer than [`Self::version`],
+    /// so it has to check what it relies on. Without edits nothing is written.
+    ///
+    /// # Errors
+    /// [`Error::Io`], [`Error::Closed`], or that of `build`. Nothing has changed in this process.
+    pub(crate) fn install<R>(
+        &self,
+        build: impl FnOnce(&mut Change<'_>) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        let (result, outcome) = {
+            let mut queue = self.queue.lock();
+            let mut change = Change::new(queue.head.clone().ok_or(Error::Closed)?, &estimate);
+            let result = build(&mut change)?;
+            let (head, edits, touched) = change.finish(|group| strategy::rate(group, &self.hooks));
+            for edit in &edits {
+                manifest::encode_edit(edit, &mut queue.batch.edits);
+            }
+            queue.batch.touched.push(touched);
+            queue.head = Some(head);
+            (result, Arc::clone(&queue.batch.outcome))
+        };
+        {
+            let mut manifest = self.manifest.lock();
+            if outcome.get().is_none() {
+                self.commit(&mut manifest);
+            }
+        }
+        self.remove_unused_files();
+        match outcome.get() {
+            Some(Ok(())) => Ok(result),
+            Some(Err(error)) => Err(duplicate(error)),
+            None => unreachable!("a commit decides on all that is queued"),
+        }
+    }
+
+    /// Writes and publishes what is queued.
+    fn commit(&self, manifest: &mut Manifest) {
+        let (head, batch) = {
+            let mut queue = self.queue.lock();
+            (queue.head.clone(), std::mem::take(&mut queue.batch))
+        };
+        let (Some(head), Ok(view)) = (head, self.view()) else {
+            batch.outcome.get_or_init(|| Err(Error::Closed));
+            return;
+        };
+        if !batch.edits.is_empty() {
+            let appended = manifest.append(&view.version, &batch.edits);
+            self.is_manifest_settled.store(manifest.is_settled(), Ordering::SeqCst);
+            if let Err(error) = appended {
+                // What was queued meanwhile builds on the edits that have failed.
+                let mut queue = self.queue.lock();
+                queue.head = Some(Version::clone(&view.version));
+                let later = std::mem::take(&mut queue.batch);
+                later.outcome.get_or_init(|| Err(duplicate(&error)));
+                batch.outcome.get_or_init(|| Err(error));
+                return;
+            }
+        }
+        let new = view.with_version(head);
+        self.published.replace(Some(new.clone()));
+        let mut changed = self.changed.lock();
+        for touched in batch.touched {
+            changed.groups.extend(touched.groups);
+            for (number, file) in touched.files {
+                match new.version.file(number) {
+                    Some(used) if used.dead_bytes() > 0 => drop(changed.files.insert(number)),
+                    Some(_) => {}
+                    None => {
+                        changed.files.remove(&number);
+                        self.files.retire(Arc::clone(&file.handle));
+                    }
+                }
+            }
+        }
+        batch.outcome.get_or_init(|| Ok(()));
+    }
+
+    /// Takes the notes of what has changed. A [`Self::version`] after this call has those changes.
+    pub(crate) fn take_changed(&self) -> Changed {
+        std::mem::take(&mut self.changed.lock())
+    }
+
+    /// Makes the manifest if there is none yet. A data file must never exist without it.
+    pub(crate) fn ensure_manifest(&self) -> Result<(), Error> {
+        if self.is_manifest_settled.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        let mut manifest = self.manifest.lock();
+        manifest.settle(&*self.version()?)?;
+        self.is_manifest_settled.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Removes the files that no version, snapshot or scan has any more. Only writers call it.
+    pub(crate) fn remove_unused_files(&self) {
+        let unused = self.files.take_unused();
+        if unused.is_empty() {
+            return;
+        }
+        // The record of a failed install may be on the disk, and then its files have to be too.
+        // This is asked after the files were taken, since their installs had ended by then.
+        if self.ensure_manifest().is_ok() {
+            self.files.remove(unused);
+        } else {
+            unused.into_iter().for_each(|file| self.files.retire(file));
+        }
+    }
+
+    /// Notes how a write or a compaction step has ended (C29).
+    pub(crate) fn note<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
+        *self.failure.lock() = result.as_ref().err().map(Error::to_string);
+        result
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        match (self.view(), self.failure.lock().clone()) {
+            (Err(error), _) => Health::Failed {
+                reason: error.to_string(),
+            },
+            (Ok(_), Some(reason)) => Health::ReadOnly { reason },
+            (Ok(_), None) => Health::Ok,
+        }
+    }
+
+    /// Refuses all further installs and reads. The directory is free when no view is left.
+    pub(crate) fn close(&self) {
+        self.remove_unused_files();
+        let mut manifest = self.manifest.lock();
+        self.queue.lock().head = None;
+        self.published.replace(None);
+        manifest.close();
+    }
+}
+
+/// The bytes of an SSTable in `start..end`, by its index. It is zero only if no key lies there.
+pub(crate) fn estimate(sstable: &VirtualSstable, start: &[u8], end: &[u8]) -> u64 {
+    let table = &sstable.physical.table;
+    let offsets = table.approximate_offset(start).and_then(|from| {
+        let to = table.approximate_offset(end)?;
+        Ok(to.saturating_sub(from))
+    });
+    let Ok(bytes) = offsets else {
+        return (sstable.bytes / 2).max(1);
+    };
+    if bytes > 0 {
+        return bytes;
+    }
+    // The range lies within one block, and dropping an empty part may free a whole file.
+    let mut cursor = table.cursor(ReadOptions::default());
+    let is_empty = cursor.seek(start).is_ok_and(|found| !found || cursor.key() >= end);
+    u64::from(!is_empty)
+}
+
+/// The error of a commit, for one of the installs that it was for.
+fn duplicate(error: &Error) -> Error {
+    let Error::Io { doing, source } = error else {
+        return Error::Closed;
+    };
+    let source = match source.raw_os_error() {
+        Some(code) => io::Error::from_raw_os_error(code),
+        None => io::Error::new(source.kind(), source.to_string()),
+    };
+    Error::io(doing, source)
+}
