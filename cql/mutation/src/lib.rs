@@ -77,7 +77,7 @@ pub use large::{
     merge_heads, merge_window, purge, row_of_head, shadow, shadow_part, single_cells,
 };
 pub use list_equality::ListEquality;
-pub use merge::{Shadowed, merge};
+pub use merge::{Shadowed, merge, replaces};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
 pub use owned::{Cell, Column, Row, Value};
 pub use postings::{

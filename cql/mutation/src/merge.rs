@@ -141,7 +141,8 @@ impl RowBuf {
 }
 
 /// Whether `new` overwrites everything that `old` has, as an INSERT over a row does: then it is the merge of the two.
-fn replaces(new: RowRef<'_>, old: RowRef<'_>) -> bool {
+#[must_use]
+pub fn replaces(new: RowRef<'_>, old: RowRef<'_>) -> bool {
     if let Some((new_time, new_columns)) = new.plain_columns()
         && let Some((old_time, old_columns)) = old.plain_columns()
         && new_time > old_time

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::{Engine, Factory, KeepAll, OpenOptions};
+use backend::{Engine, Factory, OpenOptions};
 use cql_types::Space;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
@@ -287,7 +287,9 @@ impl Snapshots {
                     directory,
                     cache_bytes: CHECKPOINT_CACHE_BYTES,
                 };
-                node_storage::with_decompression(factory.open(&options, Arc::new(KeepAll))?)?
+                node_storage::with_decompression(
+                    factory.open(&options, node_storage::offline_hooks())?,
+                )?
             }
             (None, _) => {
                 return Err(StepError::Permanent(format!(

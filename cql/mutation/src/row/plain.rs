@@ -35,8 +35,9 @@ impl<'a> RowRef<'a> {
     }
 
     /// The one write time of the usual row, and a bit for each of its columns; `None` also if they do not fit.
+    #[must_use]
     #[inline]
-    pub(crate) fn plain_columns(self) -> Option<(WriteTime, u64)> {
+    pub fn plain_columns(self) -> Option<(WriteTime, u64)> {
         let [_format, _flags, base @ ..] = *self.as_bytes().first_chunk::<HEADER_BYTES>()?;
         let (mut columns, mut last) = (0_u64, 0);
         let is_plain = self.visit_plain(|ColumnNumber(number), _, _| {

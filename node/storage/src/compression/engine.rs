@@ -9,7 +9,7 @@ use std::sync::atomic::AtomicBool;
 use backend::{
     Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry,
     Error, FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan,
-    Snapshot, Stats, VerifyReport, Visitor,
+    Snapshot, SstableVisitor, Stats, VerifyReport, Visitor,
 };
 use cql_types::Space;
 
@@ -202,6 +202,15 @@ struct PlainSnapshot {
 }
 
 impl Snapshot for PlainSnapshot {
+    /// Operands are never compressed.
+    fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.snapshot.get_since_loss(key)
+    }
+
+    fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
+        self.snapshot.visit_sstables(start, end, visitor)
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let value = self.snapshot.get(key)?;
         value
@@ -295,6 +304,10 @@ impl Ingest for CompressingIngest {
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Error> {
         self.ingest.delete(key)
+    }
+
+    fn merge(&mut self, key: &[u8], operand: &[u8]) -> Result<(), Error> {
+        self.ingest.merge(key, operand)
     }
 
     fn finish(self: Box<Self>) -> Result<Ingested, Error> {

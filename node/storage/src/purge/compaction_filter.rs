@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use backend::{Gc, GcHooks, GcRun};
+use backend::{Gc, GcHooks, GcRun, MergeOperator, PrefixExtractor};
 use cql_mutation::{
     Deletion, PartitionHeader, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, purge, purge_dropped,
     shadow,
@@ -31,6 +31,7 @@ use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::value::CUT_LIST;
+use crate::operands::operator::{PARTITION_PREFIX, RowMerge};
 use crate::purge::rules::{OLDEST_READ_S, PurgeRules, SpaceRules};
 use crate::purge::watermark::PurgeWatermarks;
 use crate::statistics::observer::Observer;
@@ -64,7 +65,22 @@ impl CompactionFilter {
     }
 }
 
+/// The hooks with which to open the engine of a node outside of a [`Storage`](crate::Storage), as for a checkpoint or a
+/// conversion. They merge and summarize rows, and purge nothing.
+#[must_use]
+pub fn offline_hooks() -> Arc<dyn GcHooks> {
+    Arc::new(CompactionFilter::default())
+}
+
 impl GcHooks for CompactionFilter {
+    fn merge_operator(&self) -> Option<Arc<dyn MergeOperator>> {
+        Some(Arc::new(RowMerge))
+    }
+
+    fn prefix_extractor(&self) -> Option<PrefixExtractor> {
+        Some(PARTITION_PREFIX)
+    }
+
     fn run(&self, last_level: bool) -> Box<dyn GcRun> {
         let Some(parts) = self.parts.get() else {
             return Box::new(backend::KeepAll);

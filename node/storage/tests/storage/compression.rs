@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::{Direction, Factory, KeepAll, OpenOptions};
+use backend::{Direction, Factory, OpenOptions};
 use backend_memory::{Fault, MemoryFactory, Operation};
 use cql_types::Space;
 use node_env::files::{Access, read_all};
@@ -322,7 +322,10 @@ fn a_checkpoint_keeps_the_dictionary_that_goes_with_its_table() {
 
         let factory = MemoryFactory::new(world.disk.clone());
         let stored = factory
-            .open(&OpenOptions::new("/checkpoint"), Arc::new(KeepAll))
+            .open(
+                &OpenOptions::new("/checkpoint"),
+                node_storage::offline_hooks(),
+            )
             .unwrap();
         assert_ne!(rows(&*stored), expected);
         assert_eq!(rows(&*with_decompression(stored).unwrap()), expected);
