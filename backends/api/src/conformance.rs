@@ -6,7 +6,8 @@
 //!
 //! Every check gets a fresh engine under test. A check that needs a [`FaultKind`] which the engine under test lacks is skipped and says so, and
 //! so is one for a [`Capability`](crate::Capability) that the engine does not name. One that it names and does not have is
-//! found by these checks.
+//! found by these checks. The checks of an optional [`Feature`] run only if the factory supports it: a test says that it was
+//! skipped, and a report leaves it out.
 
 mod bytes;
 mod compaction;
@@ -17,12 +18,20 @@ mod errors;
 mod fixtures;
 mod ingest;
 mod lifecycle;
+mod operands;
+mod optional;
 mod order;
+mod parallel;
+mod range_options;
 mod report;
 mod snapshots;
+mod token_hooks;
 
 pub use engine_under_test::{EngineUnderTest, FaultKind, Faults, WriteFault};
+pub use optional::{Feature, OptionalCheck};
 pub use report::{Check, Failure, Missing, Outcome, Report, Verdict};
+
+use crate::open::Factory;
 
 /// The former name of [`EngineUnderTest`]; engines written against earlier releases use it.
 pub use engine_under_test::EngineUnderTest as Subject;
@@ -86,9 +95,42 @@ macro_rules! for_each_conformance_check {
     };
 }
 
+/// Hands the list of optional checks to a macro: `name "clauses" feature module`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! for_each_optional_check {
+    ($callback:path) => {
+        $callback! {
+            ingests_apply_in_install_order "C34" Concurrency parallel,
+            threads_ingest_and_compact "C34 C35" Concurrency parallel,
+            compactions_do_not_wait_for_each_other "C35" Concurrency parallel,
+            operands_agree_with_a_model "C36" Merge operands,
+            operands_need_an_operator "C36" Merge operands,
+            operands_do_not_mend_damage "C37" Merge operands,
+            hooks_act_on_partial_values "C38" Merge operands,
+            other_versions_include_later_ingests "C38" Merge parallel,
+            properties_cover_every_entry "C39" Merge operands,
+            ranges_are_compressed_as_asked "C40" RangeOptions range_options,
+            changed_options_change_no_value "C40" RangeOptions range_options,
+        }
+    };
+}
+
+macro_rules! optional_check_list {
+    ($($name:ident $clauses:literal $feature:ident $module:ident,)*) => {
+        /// The checks of the optional clauses.
+        pub const OPTIONAL_CHECKS: &[OptionalCheck] = &[$(OptionalCheck {
+            check: Check { name: stringify!($name), clauses: $clauses, body: $module::$name },
+            feature: Feature::$feature,
+        },)*];
+    };
+}
+
+crate::for_each_optional_check!(optional_check_list);
+
 macro_rules! check_list {
     (; $($name:ident $clauses:literal $module:ident :: $function:ident,)*) => {
-        /// Every check, in the order of the contract's chapters.
+        /// Every check that binds all engines, in the order of the contract's chapters.
         pub const CHECKS: &[Check] = &[$(
             Check { name: stringify!($name), clauses: $clauses, body: $module::$function },
         )*];
@@ -97,12 +139,29 @@ macro_rules! check_list {
 
 crate::for_each_conformance_check!(check_list,);
 
-/// Runs every check, each on a fresh engine under test.
+fn checks_for(factory: &dyn Factory) -> impl Iterator<Item = &'static Check> {
+    let optional = OPTIONAL_CHECKS.iter();
+    let supported = optional.filter(|optional| optional.feature.is_supported_by(factory));
+    CHECKS
+        .iter()
+        .chain(supported.map(|optional| &optional.check))
+}
+
+fn print_skipped(clauses: &str, name: &str, why: impl std::fmt::Display) {
+    // Past the harness, which keeps what passing tests print to itself.
+    let line = format!("skipped {clauses:8} {name}: {why}\n");
+    std::io::Write::write_all(&mut std::io::stdout(), line.as_bytes()).ok();
+}
+
+/// Runs every check that binds the engine, each on a fresh engine under test.
 pub fn run(make: &dyn Fn() -> Box<dyn EngineUnderTest>) -> Report {
-    let engine = make().factory().name().to_owned();
+    let under_test = make();
+    let engine = under_test.factory().name().to_owned();
+    let checks = Vec::from_iter(checks_for(under_test.factory()));
+    drop(under_test);
     Report {
         engine,
-        outcomes: CHECKS.iter().map(|check| check.run(make)).collect(),
+        outcomes: checks.iter().map(|check| check.run(make)).collect(),
     }
 }
 
@@ -113,8 +172,15 @@ pub fn run(make: &dyn Fn() -> Box<dyn EngineUnderTest>) -> Report {
 /// out by name. What the engine says that it cannot do is told, and passes.
 #[doc(hidden)]
 pub fn run_as_test(name: &str, make: &dyn Fn() -> Box<dyn EngineUnderTest>) {
-    let outcome = CHECKS
-        .iter()
+    let mut optional = OPTIONAL_CHECKS.iter();
+    if let Some(OptionalCheck { check, feature }) = optional.find(|it| it.check.name == name)
+        && !feature.is_supported_by(make().factory())
+    {
+        let why = format!("the engine does not support {}", feature.name());
+        return print_skipped(check.clauses, name, why);
+    }
+    let outcome = (CHECKS.iter())
+        .chain(OPTIONAL_CHECKS.iter().map(|optional| &optional.check))
         .find(|check| check.name == name)
         .map(|check| check.run(make));
     match outcome {
@@ -144,11 +210,7 @@ pub fn run_as_test(name: &str, make: &dyn Fn() -> Box<dyn EngineUnderTest>) {
                     missing: missing @ Missing::Capability(_),
                 },
             ..
-        }) => {
-            // Past the harness, which keeps what passing tests print to itself.
-            let line = format!("skipped {clauses:8} {name}: {missing}\n");
-            std::io::Write::write_all(&mut std::io::stdout(), line.as_bytes()).ok();
-        }
+        }) => print_skipped(clauses, name, missing),
         Some(Outcome {
             verdict: Verdict::Passed,
             ..
@@ -162,6 +224,15 @@ pub fn run_as_test(name: &str, make: &dyn Fn() -> Box<dyn EngineUnderTest>) {
 #[macro_export]
 macro_rules! each_conformance_test {
     (; $($name:ident $clauses:literal $module:ident :: $function:ident,)*) => {
+        $(conformance_test!($name $clauses);)*
+    };
+}
+
+/// The same for the optional checks.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! each_optional_test {
+    ($($name:ident $clauses:literal $feature:ident $module:ident,)*) => {
         $(conformance_test!($name $clauses);)*
     };
 }
@@ -185,6 +256,7 @@ macro_rules! conformance_tests {
             };
         }
         $crate::for_each_conformance_check!($crate::each_conformance_test,);
+        $crate::for_each_optional_check!($crate::each_optional_test);
     };
 }
 

@@ -177,10 +177,15 @@ pub(super) fn one_ingest_at_a_time(under_test: &dyn EngineUnderTest) -> Checked 
     let engine = open(under_test)?;
     let first = engine.ingest()?;
     let second = engine.ingest();
-    ensure!(
-        matches!(second, Err(Error::IngestInProgress)),
-        "a second ingest began"
-    );
+    if under_test.factory().supports_concurrency() {
+        // C34 overrules C13.
+        second?.abort();
+    } else {
+        ensure!(
+            matches!(second, Err(Error::IngestInProgress)),
+            "a second ingest began"
+        );
+    }
     first.abort();
     let again = engine.ingest()?;
     drop(again);

@@ -1,0 +1,48 @@
+//! The checks of the optional clauses, which bind only an engine whose factory supports them.
+
+use super::report::Check;
+use crate::open::Factory;
+
+/// A group of optional clauses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// [`Factory::supports_concurrency`].
+    Concurrency,
+    /// [`Factory::supports_merge`].
+    Merge,
+    /// [`Factory::supports_range_options`].
+    RangeOptions,
+}
+
+impl Feature {
+    /// Whether the factory declares it.
+    #[must_use]
+    pub fn is_supported_by(self, factory: &dyn Factory) -> bool {
+        match self {
+            Self::Concurrency => factory.supports_concurrency(),
+            Self::Merge => factory.supports_merge(),
+            Self::RangeOptions => factory.supports_range_options(),
+        }
+    }
+
+    /// The words used in reports.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Concurrency => "concurrent ingests and compactions",
+            Self::Merge => "merge operands",
+            Self::RangeOptions => "range options",
+        }
+    }
+}
+
+/// A check, and the feature without which it proves nothing.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct OptionalCheck {
+    /// The check.
+    pub check: Check,
+    /// What a factory must support.
+    pub feature: Feature,
+}
