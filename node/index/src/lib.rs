@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  write   update ─► the memtable's posting sets (memtable)
-//!  flush   older and newer entry ─► postings to put and delete, in the ingest of the rows (flush/postings.rs)
-//!  build   stored rows ─► postings and the mark, slice by slice (flush/index_build.rs)
+//!  flush   older and newer entry ─► postings to put and delete, in the ingest of the rows (flush)
+//!  build   stored rows ─► postings and the mark, slice by slice (node/storage/src/flush/index_build.rs)
 //!  read    lookups ─► for each, memtables ∪ engine (cursor, range) ─► intersection (search) ─► rows, filtered as in a scan
 //! ```
 //!
@@ -17,6 +17,7 @@
 pub mod candidates;
 pub mod catalog;
 mod cursor;
+pub mod flush;
 pub mod layout;
 pub mod mark;
 pub mod memtable;

@@ -3,7 +3,7 @@
 //! ```text
 //!  write   update ─► a code in the memtable (memtable)
 //!  flush   changed postings ─► members of lists, splits, the header; in the ingest of the rows (flush/vectors.rs)
-//!  search  memtables and the nearest lists (probe) ─► candidates ─► rows, filtered and scored exactly (store/nearest.rs)
+//!  search  memtables and the nearest lists (probe) ─► candidates ─► rows, filtered and scored exactly (in node/storage)
 //! ```
 //!
 //! # Invariants

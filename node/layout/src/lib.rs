@@ -1,8 +1,11 @@
 //! Keys and values inside the engine. Every byte of it is in `docs/internals/storage-format.md`.
 //!
 //! ```text
-//!  memtable, reads, flush           whole keys, rows, headers, chunks
-//!        │  key, value
+//!  export, repair                   partitions, rows and tombstones
+//!        │
+//!        ▼
+//!  range_scan (RangeScan)           headers, chunks of tombstones, small rows, and large rows with their parts
+//!        │  key, value              reads, flushes and indexes begin here
 //!        ▼
 //!  parts (StoredParts)              long values become references among the parts of their row, and pieces behind them
 //!        │
@@ -15,10 +18,14 @@
 
 pub mod error;
 pub mod key;
+pub mod large_row;
 pub mod long_keys;
 pub mod metadata_keys;
 pub mod panic;
 pub mod parts;
+pub mod range_scan;
+pub mod range_tombstones;
+pub mod row_key;
 pub mod space;
 pub mod value;
 pub mod yield_now;

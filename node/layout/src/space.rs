@@ -5,6 +5,8 @@ use std::ops::Bound;
 use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Space, Token};
 
+use crate::key::{SpaceToken, first_key};
+
 /// Tokens from `first` to `last`, both included, of a space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpaceRange {
@@ -89,4 +91,16 @@ pub fn wanted_ranges(command: &ReadCommand, owned_ranges: &[SpaceRange]) -> Vec<
         .collect();
     wanted.sort_by_key(|range| range.first);
     wanted
+}
+
+/// The keys of the engine that lie in a range: the first, and the first after it.
+pub fn key_bounds(range: SpaceRange) -> (Vec<u8>, Vec<u8>) {
+    let end = match range.last.next() {
+        Some(next) => SpaceToken::new(range.space, next),
+        None => SpaceToken::after(range.space),
+    };
+    (
+        first_key(SpaceToken::new(range.space, range.first)),
+        first_key(end),
+    )
 }

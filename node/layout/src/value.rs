@@ -2,6 +2,7 @@
 //!
 //! Rows, partition headers and chunks of range tombstones have the bytes that `cql_mutation` gives them.
 
+use cql_mutation::{PartitionHeader, RowBuf};
 use cql_types::length_u32;
 use node_commitlog::frame::{u32_at, u64_at};
 
@@ -45,6 +46,19 @@ pub fn decode_number(value: &[u8]) -> Result<u64, StorageError> {
         (Some(&NUMBER), Some(number), 9) => Ok(number),
         _ => Err(StorageError::corrupt("a storage metadata value")),
     }
+}
+
+/// Decodes the value of a partition's header.
+#[inline]
+pub fn decode_header(bytes: &[u8]) -> Result<PartitionHeader<'_>, StorageError> {
+    PartitionHeader::decode(bytes)
+        .map_err(|why| StorageError::undecodable("a partition header", why))
+}
+
+/// Checks a stored row, and copies it.
+#[inline]
+pub fn owned_row(bytes: &[u8]) -> Result<RowBuf, StorageError> {
+    RowBuf::parse(bytes).map_err(|why| StorageError::undecodable("a row", why))
 }
 
 #[cfg(test)]

@@ -3,25 +3,22 @@
 //! Each chunk comes from its own snapshot, and a cursor may stand inside a partition, among its range tombstones, or inside a
 //! large row. So an export keeps no state, and its memory does not depend on the size of a partition.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use backend::{Direction, Engine, Snapshot};
-use bytes::Bytes;
-use cql_mutation::{
-    ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, liveness_of_parts, row_of_head,
-};
-use cql_types::{PartitionKey, Partitioner, Space, TableId, Token};
+use backend::{Engine, Snapshot};
+use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef};
+use cql_types::{Partitioner, Space, TableId, Token};
 
 use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
-use crate::flush::decode_header;
-use crate::layout::key::{
-    FRONT, Kind, PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front, prefix_len,
-};
-use crate::layout::long_keys::{KeyScan, Reader};
-use crate::layout::parts::StoredParts;
-use crate::purge::rules::key_bounds;
-use crate::space::SpaceRange;
+use crate::layout::key::{FRONT, SpaceToken, first_key};
+use crate::layout::large_row::LargeRow;
+use crate::layout::long_keys::Reader;
+use crate::layout::range_scan::{Content, Item, RangeScan, StaticRow, StoredPartition};
+use crate::layout::range_tombstones::add_chunk;
+use crate::layout::value::owned_row;
+use crate::space::{SpaceRange, key_bounds};
 use crate::stored_rows::{StoredRows, StoredRowsBuilder};
 
 /// Where an export goes on. Cursors order as the data does.
@@ -70,19 +67,16 @@ pub enum SmallRows {
 /// About what a mutation takes beside its keys and rows.
 const MUTATION_BYTES: usize = 32;
 
-struct Partition {
-    token: Token,
-    key: PartitionKey,
-    prefix: PartitionPrefix,
-    /// Small rows that are not in a mutation yet.
-    rows: Vec<(ClusteringKey, RowBuf)>,
-}
-
-struct Export {
-    reader: Reader,
+struct Export<'r> {
+    reader: &'r Reader,
     table: TableId,
-    mutations: Vec<Mutation>,
+    small_rows: SmallRows,
     bytes_left: usize,
+    mutations: Vec<Mutation>,
+    /// The small rows of one partition that are decoded, and not in a mutation yet.
+    decoded: Option<(StoredPartition, Vec<(ClusteringKey, RowBuf)>)>,
+    stored: StoredRowsBuilder,
+    next: Option<ExportCursor>,
 }
 
 /// Reads about `bytes` from `from` to the end of the range, and at least one entry.
@@ -109,74 +103,43 @@ pub fn export_snapshot(
     bytes: usize,
     small_rows: SmallRows,
 ) -> Result<ExportChunk, StorageError> {
-    let mut export = Export {
-        reader: Reader::of(snapshot),
-        table,
-        mutations: Vec::new(),
-        bytes_left: bytes.max(1),
-    };
     let (range_start, end) = key_bounds(range);
     let start = entry_key(range.space, from).max(range_start);
     if start >= end {
         return Ok(ExportChunk::default());
     }
-    export.resend_chunk_before(&start)?;
-    let mut scan = export.scan(start.clone(), &end)?;
-    let (mut partition, mut next) = (None::<Partition>, None);
-    let mut rows = StoredRowsBuilder::default();
-    while let Some((key, value)) = scan.next()? {
-        if small_rows == SmallRows::Stored && export.bytes_left > 0 && is_small_row(&key, &value) {
-            rows.push(&key, &value, export.bytes_left);
-            export.spend(key.len() + value.len());
-            continue;
-        }
-        let open = match partition.take() {
-            Some(open) if key.starts_with(open.prefix.as_bytes()) => open,
-            other => {
-                other
-                    .into_iter()
-                    .for_each(|mut done| export.add_rows(&mut done));
-                Partition::of(&key)?
-            }
-        };
-        let open = partition.insert(open);
-        let (kind, clustering) = open
-            .prefix
-            .split(&key)
-            .ok_or(StorageError::corrupt("a key"))?;
-        if kind == Kind::Part {
-            // They have gone with their heads.
-            scan = export.scan(open.prefix.end(), &end)?;
-            continue;
-        }
-        let first_cell = if key == start { &from.cell[..] } else { &[] };
-        let stopped_at = match export.bytes_left {
-            0 => Some(Vec::new()),
-            _ => export.add_entry(open, (kind, clustering), &value, first_cell)?,
-        };
-        if let Some(cell) = stopped_at {
-            let key = key.get(FRONT..).unwrap_or_default().to_vec();
-            next = Some(ExportCursor {
-                token: open.token,
-                key,
-                cell,
-            });
-            break;
-        }
+    let reader = Reader::of(snapshot);
+    let mut export = Export {
+        reader: &reader,
+        table,
+        small_rows,
+        bytes_left: bytes.max(1),
+        mutations: Vec::new(),
+        decoded: None,
+        stored: StoredRowsBuilder::default(),
+        next: None,
+    };
+    // A flush may have divided the range tombstones anew since the last chunk, and moved some before the cursor.
+    if let Some(tombstones) = Item::tombstones_before(&reader, &start)? {
+        export.add_content(&tombstones, &[])?;
     }
-    partition
-        .into_iter()
-        .for_each(|mut done| export.add_rows(&mut done));
+    let mut scan = RangeScan::new(&reader, start.clone(), end)?;
+    while export.next.is_none()
+        && let Some(item) = scan.next_item(|key, row| export.add_small_row(key, row))?
+    {
+        let first_cell = if item.key == start {
+            &from.cell[..]
+        } else {
+            &[]
+        };
+        export.add_item(&item, first_cell)?;
+    }
+    export.add_decoded_rows();
     Ok(ExportChunk {
         mutations: export.mutations,
-        rows: rows.finish(),
-        next,
+        rows: export.stored.finish(),
+        next: export.next,
     })
-}
-
-fn is_small_row(key: &[u8], value: &[u8]) -> bool {
-    let kind = prefix_len(key).and_then(|at| key.get(at));
-    kind == Some(&Kind::Row.byte()) && !RowRef::trusted(value).is_head()
 }
 
 pub(crate) fn entry_key(space: Space, cursor: &ExportCursor) -> Vec<u8> {
@@ -187,106 +150,90 @@ pub(crate) fn entry_key(space: Space, cursor: &ExportCursor) -> Vec<u8> {
     .concat()
 }
 
-impl Partition {
-    fn of(entry_key: &[u8]) -> Result<Self, StorageError> {
-        let (_, token, key, prefix) =
-            parse_front(entry_key).ok_or(StorageError::corrupt("a key"))?;
-        Ok(Self {
-            token,
-            key,
-            prefix,
-            rows: Vec::new(),
-        })
-    }
-}
-
-pub(crate) fn owned_row(bytes: &[u8]) -> Result<RowBuf, StorageError> {
-    RowBuf::parse(bytes).map_err(|why| StorageError::undecodable("a row", why))
-}
-
-impl Export {
-    fn scan(&self, start: Vec<u8>, end: &[u8]) -> Result<KeyScan, StorageError> {
-        self.reader.scan(start, end.to_vec(), Direction::Forward)
-    }
-
-    /// A flush may have divided the range tombstones anew since the last chunk, and moved some before the cursor.
-    fn resend_chunk_before(&mut self, start: &[u8]) -> Result<(), StorageError> {
-        let Ok(partition) = Partition::of(start) else {
-            return Ok(());
-        };
-        if !matches!(partition.prefix.split(start), Some((Kind::Chunk, _))) {
-            return Ok(());
+impl Export<'_> {
+    fn add_small_row(
+        &mut self,
+        key: &[u8],
+        row: RowRef<'_>,
+    ) -> Result<ControlFlow<()>, StorageError> {
+        let value = row.as_bytes();
+        if self.bytes_left == 0 {
+            self.stop_at(&StoredPartition::of(key)?, key, Vec::new());
+            return Ok(ControlFlow::Break(()));
         }
-        let (first, _) = partition.prefix.chunks();
-        let mut before = self
-            .reader
-            .scan(first, start.to_vec(), Direction::Reverse)?;
-        if let Some((_, chunk)) = before.next()? {
-            self.add_tombstones(&partition, &chunk)?;
+        if self.small_rows == SmallRows::Stored {
+            self.stored.push(key, value, self.bytes_left);
+            self.spend(key.len() + value.len());
+            return Ok(ControlFlow::Continue(()));
+        }
+        let (partition, rows) = match &mut self.decoded {
+            Some(open) if key.starts_with(open.0.prefix.as_bytes()) => open,
+            _ => {
+                self.add_decoded_rows();
+                self.decoded.insert((StoredPartition::of(key)?, Vec::new()))
+            }
+        };
+        let (_, clustering) = partition.split(key)?;
+        rows.push((ClusteringKey::new(clustering), owned_row(value)?));
+        let bytes = partition.key.as_bytes().len() + clustering.len() + value.len();
+        self.spend(bytes);
+        Ok(ControlFlow::Continue(()))
+    }
+
+    fn add_item(&mut self, item: &Item, first_cell: &[u8]) -> Result<(), StorageError> {
+        self.add_decoded_rows();
+        let stopped_at = if self.bytes_left == 0 {
+            Some(Vec::new())
+        } else {
+            self.spend(item.bytes());
+            self.add_content(item, first_cell)?
+        };
+        if let Some(cell) = stopped_at {
+            self.stop_at(&item.partition, &item.key, cell);
         }
         Ok(())
+    }
+
+    fn stop_at(&mut self, partition: &StoredPartition, key: &[u8], cell: Vec<u8>) {
+        self.next = Some(ExportCursor {
+            token: partition.token,
+            key: key.get(FRONT..).unwrap_or_default().to_vec(),
+            cell,
+        });
     }
 
     /// Returns the position of the next cell if the chunk has ended inside a large row.
-    fn add_entry(
+    fn add_content(
         &mut self,
-        partition: &mut Partition,
-        (kind, clustering): (Kind, &[u8]),
-        value: &Bytes,
+        item: &Item,
         first_cell: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        self.spend(partition.key.as_bytes().len() + clustering.len() + value.len());
-        match kind {
-            Kind::Header => {
-                let header = decode_header(value)?;
-                let (head, whole) = match header.static_row {
-                    Some(row) if row.is_head() => (Some(row), None),
-                    row => (None, row),
-                };
-                let update = PartitionUpdate {
-                    deletion: header.deletion,
-                    static_row: whole.map(RowRef::to_buf),
-                    ..PartitionUpdate::default()
-                };
-                self.add(partition, update);
-                head.map_or(Ok(None), |head| {
-                    self.add_large_row(partition, None, head, first_cell)
-                })
-            }
-            Kind::Chunk => self.add_tombstones(partition, value).map(|()| None),
-            Kind::Row if RowRef::trusted(value).is_head() => {
-                self.add_rows(partition);
-                self.add_large_row(
-                    partition,
-                    Some(clustering),
-                    RowRef::trusted(value),
-                    first_cell,
-                )
-            }
-            Kind::Row => {
-                partition
-                    .rows
-                    .push((ClusteringKey::new(clustering), owned_row(value)?));
-                Ok(None)
-            }
-            Kind::Part => unreachable!("the parts of a large row are read with its head"),
-        }
-    }
-
-    fn add_tombstones(&mut self, partition: &Partition, chunk: &[u8]) -> Result<(), StorageError> {
         let mut update = PartitionUpdate::default();
-        let added = update.tombstones.add_chunk(chunk);
-        added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
-        self.add(partition, update);
-        Ok(())
+        let mut large = None;
+        match item.content(self.reader)? {
+            Content::Header(header) => {
+                update.deletion = header.deletion;
+                match header.static_row {
+                    Some(StaticRow::Small(row)) => update.static_row = Some(row.to_buf()),
+                    Some(StaticRow::Large(row)) => large = Some((None, row)),
+                    None => {}
+                }
+            }
+            Content::Tombstones(chunk) => add_chunk(chunk, &mut update.tombstones)?,
+            Content::LargeRow(clustering, row) => large = Some((Some(clustering), row)),
+        }
+        self.add(&item.partition, update);
+        large.map_or(Ok(None), |(clustering, row)| {
+            self.add_large_row(&item.partition, clustering, row, first_cell)
+        })
     }
 
     /// The head, and then a mutation for each part. `clustering` is `None` for the static row.
     fn add_large_row(
         &mut self,
-        partition: &Partition,
+        partition: &StoredPartition,
         clustering: Option<&[u8]>,
-        head: RowRef<'_>,
+        mut row: LargeRow<'_>,
         first_cell: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
         let update_of = |row: RowBuf| match clustering {
@@ -297,44 +244,36 @@ impl Export {
                 ..PartitionUpdate::default()
             },
         };
-        self.add(partition, update_of(row_of_head(head)));
-        let mut parts = StoredParts::new(
-            &self.reader,
-            &partition.prefix,
-            clustering.unwrap_or(STATIC_ROW),
-        );
-        let liveness = liveness_of_parts(|place| parts.part(place))?;
-        let mut position = first_cell.to_vec();
-        while let Some(part) = parts.part(&position)? {
-            self.spend(part.cells.len());
-            if !part.cells.is_empty() {
-                let mut piece = owned_row(&part.cells)?;
+        self.add(partition, update_of(row.head()));
+        let liveness = row.liveness()?;
+        let next = row.visit(first_cell, |cells| {
+            self.spend(cells.len());
+            if !cells.is_empty() {
+                let mut piece = owned_row(cells)?;
                 if let Some(liveness) = &liveness {
                     piece = piece.merged(liveness);
                 }
                 self.add(partition, update_of(piece));
             }
-            let Some(end) = part.end else { break };
-            position = end.into();
-            if self.bytes_left == 0 {
-                return Ok(Some(position));
-            }
-        }
-        Ok(None)
+            Ok(match self.bytes_left {
+                0 => ControlFlow::Break(()),
+                _ => ControlFlow::Continue(()),
+            })
+        })?;
+        Ok(next.map(Vec::from))
     }
 
-    fn add_rows(&mut self, partition: &mut Partition) {
-        let rows = std::mem::take(&mut partition.rows);
-        self.add(
-            partition,
-            PartitionUpdate {
+    fn add_decoded_rows(&mut self) {
+        if let Some((partition, rows)) = self.decoded.take() {
+            let update = PartitionUpdate {
                 rows,
                 ..PartitionUpdate::default()
-            },
-        );
+            };
+            self.add(&partition, update);
+        }
     }
 
-    fn add(&mut self, partition: &Partition, update: PartitionUpdate) {
+    fn add(&mut self, partition: &StoredPartition, update: PartitionUpdate) {
         if !update.is_empty() {
             self.mutations.push(Mutation {
                 table: self.table,

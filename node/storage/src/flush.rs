@@ -23,21 +23,19 @@ mod copy;
 mod dictionaries;
 mod erase;
 mod index_build;
+mod index_host;
 mod large_row;
 mod lost_postings;
 mod memtable;
 mod metadata;
 mod partition;
-mod postings;
 mod shadow;
 mod sink;
 mod tombstone_gc;
-mod vectors;
 mod worker;
 
 pub(crate) use copy::CopiedRows;
 pub(crate) use metadata::MetadataChange;
-pub(crate) use partition::decode_header;
 use tombstone_gc::GcCursors;
 pub(crate) use worker::{FlushLoop, FlushWorker};
 

@@ -20,7 +20,6 @@ mod bare_row;
 mod cached_rows;
 mod copy;
 mod cursor;
-mod range_tombstones;
 mod raw_rows;
 mod row_lookups;
 mod scan;

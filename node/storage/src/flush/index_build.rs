@@ -292,7 +292,7 @@ impl Slice {
         else {
             return Ok(false);
         };
-        let mut has_it = |key: &RowKey<'_>, value: &[u8]| {
+        let has_it = |key: &RowKey<'_>, value: &[u8]| {
             let Some(row) = key.with_value(value) else {
                 return false;
             };
@@ -307,28 +307,7 @@ impl Slice {
                 .iter()
                 .any(|posting| (posting.term, posting.path) == (wanted.term, wanted.path))
         };
-        let Some(value) = self.sink.reader.get(&row.entry_key(id.space))? else {
-            return Ok(false);
-        };
-        if has_it(&row, &value) {
-            return Ok(true);
-        }
-        if !row
-            .with_value(&value)
-            .is_some_and(|found| found.row.is_head())
-        {
-            return Ok(false);
-        }
-        let (start, end) = row.parts(id.space);
-        let mut parts = self.sink.reader.scan(start, end, Direction::Forward)?;
-        for _ in 0..PARTS_MAX {
-            let Some((key, value)) = parts.next()? else {
-                return Ok(false);
-            };
-            if RowKey::of_entry(table, &key).is_some_and(|part| has_it(&part, &value)) {
-                break;
-            }
-        }
-        Ok(true)
+        let found = row.find(&self.sink.reader, table, id.space, PARTS_MAX, has_it)?;
+        Ok(found.unwrap_or(true))
     }
 }

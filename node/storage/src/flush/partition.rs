@@ -21,6 +21,7 @@ use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, STATIC_ROW, SpaceToken};
 use crate::layout::long_keys::Reader;
 use crate::layout::value::CHUNK_BYTES;
+use crate::layout::value::decode_header;
 use crate::memtable::{Partition, Row};
 
 /// The older and the newer value of a chunk.
@@ -91,7 +92,7 @@ impl StoredHead {
     pub(super) fn header(&self) -> Result<PartitionHeader<'_>, StorageError> {
         self.header
             .as_ref()
-            .map_or(Ok(PartitionHeader::default()), decode_header)
+            .map_or(Ok(PartitionHeader::default()), |bytes| decode_header(bytes))
     }
 
     /// Writes what the partition has from now on, touching only what changes.
@@ -130,11 +131,6 @@ impl StoredHead {
         }
         Ok(())
     }
-}
-
-pub(crate) fn decode_header(bytes: &Bytes) -> Result<PartitionHeader<'_>, StorageError> {
-    PartitionHeader::decode(bytes)
-        .map_err(|why| StorageError::undecodable("a partition header", why))
 }
 
 /// A partition with more than small rows, being flushed.

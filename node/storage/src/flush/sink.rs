@@ -16,9 +16,9 @@ use cql_types::{Space, WriteTime};
 use node_env::injected_bug;
 
 use super::FlushContext;
-use super::postings::PostingsBuffer;
 use crate::cpu_priority::{TimeSlice, Urgency};
 use crate::error::StorageError;
+use crate::index::flush::PostingsBuffer;
 use crate::layout::VALUE_MAX;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{Reader, Writer};
@@ -375,7 +375,7 @@ impl Sink {
         }
         self.install(context)?;
         self.observer.submit();
-        postings.installed(&context.counters);
+        postings.installed(context);
         std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())
     }

@@ -11,8 +11,8 @@ use cql_schema::ColumnNumber;
 use cql_types::{Seconds, Space, Token, WriteTime};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::layout::key::{SpaceToken, first_key};
 use crate::space::SpaceRange;
+pub(crate) use crate::space::key_bounds;
 
 /// A read that began this many seconds ago still sees what had not expired then.
 pub(crate) const OLDEST_READ_S: u32 = 60;
@@ -302,18 +302,6 @@ impl Drop for TombstoneHold {
             holds.swap_remove(index);
         }
     }
-}
-
-/// The keys of the engine that lie in a range: the first, and the first after it.
-pub(crate) fn key_bounds(range: SpaceRange) -> (Vec<u8>, Vec<u8>) {
-    let end = match range.last.next() {
-        Some(next) => SpaceToken::new(range.space, next),
-        None => SpaceToken::after(range.space),
-    };
-    (
-        first_key(SpaceToken::new(range.space, range.first)),
-        first_key(end),
-    )
 }
 
 #[cfg(test)]

@@ -7,10 +7,10 @@ use cql_mutation::{
 use cql_types::{PartitionKey, Space, Token};
 use smallvec::SmallVec;
 
-use super::range_tombstones::{add_header, stored_deletion};
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
+use crate::layout::range_tombstones::{add_header, stored_deletion};
 use crate::memtable::{Memtable, Partition, Row};
 
 /// `None` if a row is large.

@@ -16,7 +16,6 @@ use cql_types::{PartitionKey, Token};
 use super::RowKeys;
 use super::copy::{Copied, CopiedPartition, CopiedRows, Extent, hull, is_whole};
 use super::cursor::Cursor;
-use super::range_tombstones::{StoredRanges, add_header};
 use super::row_lookups::{RowLookups, StoredRow};
 use super::source::{EngineRows, Source};
 use crate::error::StorageError;
@@ -25,6 +24,7 @@ use crate::layout::key::{
 };
 use crate::layout::long_keys::Reader;
 use crate::layout::parts::StoredParts;
+use crate::layout::range_tombstones::{StoredRanges, add_header};
 
 /// A read's budget for one turn of its shard: this many rows, or equivalent work.
 const WORK_PER_POLL: u64 = 128;

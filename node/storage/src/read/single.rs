@@ -12,12 +12,12 @@ use cql_types::PartitionKey;
 use smallvec::SmallVec;
 
 use super::cached_rows::{CacheAccess, stored_row};
-use super::range_tombstones::{add_header, stored_deletion};
 use super::{ReadOutput, space_of};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
+use crate::layout::range_tombstones::{add_header, stored_deletion};
 use crate::memtable::{Memtable, Partition, Row};
 use crate::row_cache::StoredRow;
 use crate::space::SpaceRange;

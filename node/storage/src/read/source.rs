@@ -7,10 +7,10 @@ use cql_mutation::{
 };
 
 use super::cursor::Cursor;
-use super::range_tombstones::StoredRanges;
 use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::parts::StoredParts;
+use crate::layout::range_tombstones::StoredRanges;
 
 /// The rows of one partition, at a cursor that may go on to others.
 pub(super) struct EngineRows {

@@ -8,8 +8,9 @@ use cql_types::{Partitioner, Space, TableId};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key, owned_row};
+use crate::export::{ExportCursor, entry_key};
 use crate::layout::key::{Kind, parse_front};
+use crate::layout::value::owned_row;
 
 /// The positions of fragments under one key. A cell's is [`CELL`] followed by its position in its row.
 pub(super) const TOMBSTONE: &[u8] = &[];

@@ -5,12 +5,9 @@
 
 use std::ops::ControlFlow;
 
-use backend::Direction;
-use bytes::Bytes;
 use cql_mutation::{
-    Deletion, PART_BYTES, PartitionUpdate, PurgePolicy, Purged, RangeChunks, RangeTombstone,
-    RowBuf, RowRef, Shadowed, WHOLE_ROW_PARTS_MAX, liveness_of_parts, purge, purge_dropped,
-    row_of_head, shadow, single_cells,
+    Deletion, PART_BYTES, PartitionUpdate, PurgePolicy, Purged, RangeTombstone, RowBuf, RowRef,
+    Shadowed, WHOLE_ROW_PARTS_MAX, purge, purge_dropped, row_of_head, shadow, single_cells,
 };
 use cql_schema::ColumnNumber;
 use cql_types::{TableId, WriteTime};
@@ -19,15 +16,13 @@ use node_env::spawn::yield_cpu;
 use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
 use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
-use crate::export::{ExportCursor, entry_key, owned_row};
-use crate::flush::decode_header;
-use crate::layout::key::{
-    FRONT, Kind, PartitionPrefix, STATIC_ROW, parse_front, parse_space_token, prefix_len,
-};
+use crate::export::{ExportCursor, entry_key};
+use crate::layout::key::{FRONT, PartitionPrefix, parse_space_token};
+use crate::layout::large_row::LargeRow;
 use crate::layout::long_keys::Reader;
-use crate::layout::parts::StoredParts;
-use crate::purge::rules::key_bounds;
-use crate::space::SpaceRange;
+use crate::layout::range_scan::{Content, Header, Item, RangeScan, StaticRow};
+use crate::layout::range_tombstones;
+use crate::space::{SpaceRange, key_bounds};
 
 /// A longer row is compared cell by cell.
 const WHOLE_ROW_BYTES_MAX: usize = PART_BYTES * WHOLE_ROW_PARTS_MAX;
@@ -76,47 +71,17 @@ pub(super) fn read_chunk(
         deletions: None,
         chunk: RepairChunk::new(read.table, read.range.space, read.seed),
     };
-    if let Some((.., prefix)) = parse_front(&start)
-        && prefix.header()[..] < start[..]
-        && let Some(header) = reader.get(&prefix.header())?
-    {
-        scan.add_header(prefix, &header)?;
+    if let Some(header) = Item::header_before(reader, &start)? {
+        scan.add_item(&header)?;
     }
-    let mut entries = reader.scan(start, end.clone(), Direction::Forward)?;
-    while !scan.is_full() {
-        // An entry that takes further reads.
-        let mut other = None;
-        entries.visit(|key, value| {
-            let (kind, row) = (
-                prefix_len(key).and_then(|at| key.get(at)),
-                RowRef::trusted(value),
-            );
-            if kind == Some(&Kind::Row.byte()) && !row.is_head() {
-                scan.add_row(key, row);
-            } else {
-                other = Some((key.to_vec(), Bytes::copy_from_slice(value)));
-            }
-            if other.is_some() || scan.is_full() {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        })?;
-        let Some((key, value)) = other else { break };
-        let (.., prefix) = parse_front(&key).ok_or(StorageError::corrupt("a key"))?;
-        match prefix.split(&key).ok_or(StorageError::corrupt("a key"))? {
-            (Kind::Header, _) => scan.add_header(prefix, &value)?,
-            (Kind::Row, clustering) => scan.add_large_row(
-                &key,
-                RowRef::trusted(&value),
-                StoredParts::new(reader, &prefix, clustering),
-            )?,
-            // These were read with their header or head.
-            (Kind::Chunk, _) => {}
-            (Kind::Part, _) => {
-                entries = reader.scan(prefix.end(), end.clone(), Direction::Forward)?
-            }
-        }
+    let mut items = RangeScan::new(reader, start, end)?;
+    while !scan.is_full()
+        && let Some(item) = items.next_item(|key, row| {
+            scan.add_row(key, row);
+            Ok(scan.flow())
+        })?
+    {
+        scan.add_item(&item)?;
     }
     Ok(scan.chunk)
 }
@@ -124,6 +89,14 @@ pub(super) fn read_chunk(
 impl ChunkScan<'_> {
     const fn is_full(&self) -> bool {
         self.chunk.next.is_some()
+    }
+
+    const fn flow(&self) -> ControlFlow<()> {
+        if self.is_full() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
     }
 
     /// Whether a fragment lies in the chunk. The first one beyond its size ends it.
@@ -151,8 +124,21 @@ impl ChunkScan<'_> {
         true
     }
 
-    fn add_header(&mut self, prefix: PartitionPrefix, value: &Bytes) -> Result<(), StorageError> {
-        let (header, key) = (decode_header(value)?, prefix.header());
+    fn add_item(&mut self, item: &Item) -> Result<(), StorageError> {
+        match item.content(self.reader)? {
+            Content::Header(header) => self.add_header(item.partition.prefix.clone(), header),
+            Content::LargeRow(_, row) => self.add_large_row(&item.key, row),
+            // They were read with their header.
+            Content::Tombstones(_) => Ok(()),
+        }
+    }
+
+    fn add_header(
+        &mut self,
+        prefix: PartitionPrefix,
+        header: Header<'_>,
+    ) -> Result<(), StorageError> {
+        let key = prefix.header();
         let mut deletions = PartitionUpdate {
             deletion: header.deletion,
             ..PartitionUpdate::default()
@@ -162,23 +148,14 @@ impl ChunkScan<'_> {
         }
         self.deletions = Some((prefix.clone(), deletions.clone()));
         match header.static_row.filter(|_| key[..] >= self.start[..]) {
-            Some(head) if head.is_head() => self.add_large_row(
-                &key,
-                head,
-                StoredParts::new(self.reader, &prefix, STATIC_ROW),
-            )?,
-            Some(row) => self.add_row(&key, row),
+            Some(StaticRow::Large(row)) => self.add_large_row(&key, row)?,
+            Some(StaticRow::Small(row)) => self.add_row(&key, row),
             None => {}
         }
-        if header.ranges == RangeChunks::Absent {
+        if !header.has_range_tombstones {
             return Ok(());
         }
-        let (start, end) = prefix.chunks();
-        let mut chunks = self.reader.scan(start, end, Direction::Forward)?;
-        while let Some((_, chunk)) = chunks.next()? {
-            let added = deletions.tombstones.add_chunk(&chunk);
-            added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
-        }
+        deletions.tombstones = range_tombstones::read_all(self.reader, &prefix)?;
         if let Some(deletion) = header.deletion {
             deletions.tombstones.shadow(deletion);
         }
@@ -224,12 +201,7 @@ impl ChunkScan<'_> {
     }
 
     /// A row that has shrunk stays in parts on one replica, and is one entry on another.
-    fn add_large_row(
-        &mut self,
-        key: &[u8],
-        head: RowRef<'_>,
-        mut parts: StoredParts,
-    ) -> Result<(), StorageError> {
+    fn add_large_row(&mut self, key: &[u8], mut row: LargeRow<'_>) -> Result<(), StorageError> {
         let resumed = self
             .read
             .from
@@ -237,19 +209,18 @@ impl ChunkScan<'_> {
             .strip_prefix(CELL)
             .filter(|_| key == self.start);
         if resumed.is_none()
-            && let Some(row) = assemble(head, &mut parts)?
+            && let Some(row) = row.whole(WHOLE_ROW_BYTES_MAX)?
         {
             self.add_row(key, row.as_ref());
             return Ok(());
         }
-        self.add_fragment(key, CELL, row_of_head(head).as_ref());
-        let liveness = liveness_of_parts(|position| parts.part(position))?;
-        let mut next = Some(Box::<[u8]>::from(resumed.unwrap_or_default()));
-        while let Some(position) = next.filter(|_| !self.is_full())
-            && let Some(part) = parts.part(&position)?
-        {
-            self.add_cells(key, RowRef::trusted(&part.cells), liveness.as_ref());
-            next = part.end;
+        self.add_fragment(key, CELL, row.head().as_ref());
+        let liveness = row.liveness()?;
+        if !self.is_full() {
+            row.visit(resumed.unwrap_or_default(), |cells| {
+                self.add_cells(key, RowRef::trusted(cells), liveness.as_ref());
+                Ok(self.flow())
+            })?;
         }
         Ok(())
     }
@@ -294,21 +265,4 @@ impl ChunkScan<'_> {
             self.bytes_left,
         );
     }
-}
-
-/// A row that is stored in parts, unless it is too long to be one fragment.
-fn assemble(head: RowRef<'_>, parts: &mut StoredParts) -> Result<Option<RowBuf>, StorageError> {
-    let (mut row, mut next) = (row_of_head(head), Some(Box::<[u8]>::default()));
-    while let Some(position) = next
-        && let Some(part) = parts.part(&position)?
-    {
-        if row.as_bytes().len().max(part.cells.len()) > WHOLE_ROW_BYTES_MAX {
-            return Ok(None);
-        }
-        if !part.cells.is_empty() {
-            row = row.merged(&owned_row(&part.cells)?);
-        }
-        next = part.end;
-    }
-    Ok(Some(row))
 }

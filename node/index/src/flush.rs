@@ -4,7 +4,12 @@
 //! those that only the older one has. A cell that moves to another part of its row is both put and deleted, and the put wins.
 //!
 //! Memory is bounded. A merge without room for a put moves the mark back to that entry, and one without room for a delete
-//! asks for a sweep; [`index_build`](super::index_build) then does what was left out.
+//! asks for a sweep; an index build then does what was left out.
+
+mod host;
+mod vectors;
+
+pub use host::FlushHost;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -14,20 +19,20 @@ use cql_mutation::{Posting, Postings, VECTOR_TERM};
 use cql_schema::{Index, Table};
 use cql_types::{Space, length_u32};
 use node_env::{InjectedBugs, injected_bug};
+use node_layout::error::StorageError;
+use node_layout::key::parse_space_token;
+use node_layout::long_keys::Reader;
 
-use super::FlushContext;
-use super::vectors::{Entries, VectorChanges};
-use crate::cpu_priority::CpuPriority;
-use crate::error::StorageError;
-use crate::index::catalog::{IndexCatalog, Indexes, attached};
-use crate::index::layout::{
+use crate::catalog::{IndexCatalog, Indexes, attached};
+use crate::layout::{
     ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey, StoredPosting,
 };
-use crate::index::mark::Mark;
-use crate::index::vector::layout::{Member, header_key};
-use crate::layout::key::parse_space_token;
-use crate::layout::long_keys::Reader;
-use crate::stats::NodeCounters;
+use crate::mark::Mark;
+use crate::vector::layout::{Member, header_key};
+use vectors::{Entries, VectorChanges};
+
+/// Operators set the level of these lines by this name.
+const LOGGER: &str = "node_storage::flush::postings";
 
 /// About a quarter of a millisecond of sorting.
 const COMPARISONS_PER_YIELD: u64 = 1 << 14;
@@ -74,7 +79,7 @@ impl Changes {
     fn write(
         mut self,
         id: IndexId,
-        priority: &CpuPriority,
+        host: &impl FlushHost,
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
         let key_of = |change: &Change| {
@@ -86,7 +91,7 @@ impl Changes {
         self.changes.sort_unstable_by(|a, b| {
             comparisons += 1;
             if comparisons.is_multiple_of(COMPARISONS_PER_YIELD) {
-                priority.yield_unless_behind();
+                host.yield_cpu();
             }
             let by_key = a.front.cmp(&b.front).then_with(|| key_of(a).cmp(key_of(b)));
             by_key.then_with(|| a.value.is_none().cmp(&b.value.is_none()))
@@ -109,17 +114,17 @@ impl Changes {
 }
 
 /// Puts a value or deletes a key; keys ascend.
-type WriteEntry<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), StorageError> + 'a;
+pub type WriteEntry<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), StorageError> + 'a;
 
 /// The changes to postings and marks in one merge.
-pub(super) struct PostingsBuffer {
+pub struct PostingsBuffer {
     catalog: Arc<IndexCatalog>,
     /// As of the beginning of the merge.
-    pub(super) indexes: Arc<Indexes>,
+    pub indexes: Arc<Indexes>,
     /// The marks that change; `None` removes one.
     marks: BTreeMap<IndexId, Option<Mark>>,
     /// The requested rebuilds that begin with this merge.
-    pub(super) restarted: Vec<IndexId>,
+    pub restarted: Vec<IndexId>,
     changes: BTreeMap<IndexId, Changes>,
     /// The space of the last entry, and its table if it has postings.
     space: (Space, Option<Arc<Table>>),
@@ -133,7 +138,8 @@ pub(super) struct PostingsBuffer {
 }
 
 impl PostingsBuffer {
-    pub(super) fn new(catalog: &Arc<IndexCatalog>, bugs: InjectedBugs) -> Self {
+    /// Begins a merge, which then shows it each entry that it [replaces](Self::replace).
+    pub fn new(catalog: &Arc<IndexCatalog>, bugs: InjectedBugs) -> Self {
         Self {
             indexes: catalog.load(),
             catalog: Arc::clone(catalog),
@@ -151,27 +157,29 @@ impl PostingsBuffer {
     }
 
     /// The mark as this merge leaves it.
-    pub(super) fn mark(&self, id: IndexId) -> Option<&Mark> {
+    pub fn mark(&self, id: IndexId) -> Option<&Mark> {
         match self.marks.get(&id) {
             Some(changed) => changed.as_ref(),
             None => self.indexes.marks().get(&id),
         }
     }
 
-    pub(super) fn set_mark(&mut self, id: IndexId, mark: Option<Mark>) {
+    /// Replaces the mark with this merge; `None` removes it.
+    pub fn set_mark(&mut self, id: IndexId, mark: Option<Mark>) {
         if self.mark(id) != mark.as_ref() {
             self.marks.insert(id, mark);
         }
     }
 
     /// Stores that no entry of an index can be trusted. The merge must change nothing else of it.
-    pub(super) fn start_over(&mut self, id: IndexId) {
+    pub fn start_over(&mut self, id: IndexId) {
         self.marks.insert(id, Some(Mark::stale()));
         self.changes.entry(id).or_default().drops_header = true;
     }
 
     /// Whether a build has gathered enough for one ingest.
-    pub(super) fn is_half_full(&self) -> bool {
+    #[inline]
+    pub fn is_half_full(&self) -> bool {
         self.put_bytes + self.deleted_bytes >= self.catalog.buffer_bytes / 2
             || self
                 .changes
@@ -181,7 +189,7 @@ impl PostingsBuffer {
 
     /// An entry of a table gets another value.
     #[inline]
-    pub(super) fn replace(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
+    pub fn replace(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
         if !self.indexes.marks().is_empty() {
             self.replace_indexed(key, older, newer);
         }
@@ -234,7 +242,7 @@ impl PostingsBuffer {
     }
 
     /// Adds the difference between the postings of two values of an entry.
-    pub(super) fn add(
+    pub fn add(
         &mut self,
         id: IndexId,
         (table, index): (&Table, &Index),
@@ -303,7 +311,7 @@ impl PostingsBuffer {
     }
 
     /// Deletes a posting by its key.
-    pub(super) fn delete(&mut self, id: IndexId, key: &[u8]) {
+    pub fn delete(&mut self, id: IndexId, key: &[u8]) {
         let rest = key.get(PREFIX_BYTES..).unwrap_or_default();
         let is_vector = self
             .indexes
@@ -320,7 +328,7 @@ impl PostingsBuffer {
     /// The entries of the vector indexes. One that is damaged begins anew, as rows must not wait for it.
     fn vector_entries(
         &mut self,
-        context: &FlushContext,
+        context: &impl FlushHost,
         reader: &Reader,
     ) -> Result<BTreeMap<IndexId, Entries>, StorageError> {
         let mut entries = BTreeMap::new();
@@ -337,19 +345,24 @@ impl PostingsBuffer {
             };
             // Only a rebuild may overlook lost entries, since it writes them all again, and only if the engine cannot end the loss.
             // Any other merge would take a lost header for an empty index, and searches would then miss rows without an error.
-            let strict = Reader::new(&*context.engine);
+            let strict = Reader::new(context.engine());
             let is_rebuilding = self.indexes.was_damaged(id)
                 && !self.indexes.marks().get(&id).is_some_and(Mark::is_built);
-            let lists = if is_rebuilding && context.engine.damage().lost.is_empty() {
+            let lists = if is_rebuilding && context.engine().damage().lost.is_empty() {
                 reader
             } else {
                 &strict
             };
-            let changed = match vectors.apply(id, (table, index, options), context, [reader, lists])
-            {
+            let changed = match vectors.apply(
+                id,
+                (table, index, options),
+                context,
+                &self.catalog.vectors,
+                [reader, lists],
+            ) {
                 Err(error) if error.is_damage_or_loss() => {
                     self.catalog.report_damage(id);
-                    tracing::error!(keyspace = %table.keyspace, index = %index.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
+                    tracing::error!(target: LOGGER, keyspace = %table.keyspace, index = %index.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
                     self.marks.insert(id, Some(Mark::stale()));
                     Entries::from([(header_key(id), None)])
                 }
@@ -361,9 +374,9 @@ impl PostingsBuffer {
     }
 
     /// Writes everything, in key order.
-    pub(super) fn write(
+    pub fn write(
         &mut self,
-        context: &FlushContext,
+        context: &impl FlushHost,
         reader: &Reader,
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
@@ -380,7 +393,7 @@ impl PostingsBuffer {
                 } += 1;
                 write(key, value)
             };
-            changes.write(id, &context.cpu_priority, &mut counted)?;
+            changes.write(id, context, &mut counted)?;
             for (key, value) in vectors.remove(&id).unwrap_or_default() {
                 counted(&key, value.as_deref())?;
             }
@@ -389,9 +402,8 @@ impl PostingsBuffer {
     }
 
     /// What was written is in the engine.
-    pub(super) fn installed(self, counters: &NodeCounters) {
-        counters.postings_written.add(self.counts.0);
-        counters.postings_deleted.add(self.counts.1);
+    pub fn installed(self, context: &impl FlushHost) {
+        context.count_postings(self.counts.0, self.counts.1);
         self.catalog.installed(self.marks, &self.restarted);
     }
 }

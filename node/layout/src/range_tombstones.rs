@@ -4,25 +4,46 @@ use std::ops::Range;
 
 use backend::Direction;
 use cql_mutation::{
-    Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead, PartitionHeader,
-    RangeTombstones, Slice,
+    Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead, RangeTombstones,
+    Slice,
 };
 
 use crate::error::StorageError;
-use crate::layout::key::{Kind, PartitionPrefix};
-use crate::layout::long_keys::Reader;
+use crate::key::{Kind, PartitionPrefix};
+use crate::long_keys::Reader;
+use crate::value::decode_header;
 
 /// Adds a stored header to what memtables know.
-pub(super) fn add_header(stored: &[u8], head: &mut PartitionHead) -> Result<(), StorageError> {
-    let header = PartitionHeader::decode(stored)
-        .map_err(|why| StorageError::undecodable("a partition header", why))?;
+#[inline]
+pub fn add_header(stored: &[u8], head: &mut PartitionHead) -> Result<(), StorageError> {
+    let header = decode_header(stored)?;
     head.add(header.deletion, header.static_row);
     head.stored_ranges = header.ranges;
     Ok(())
 }
 
+/// Decodes a stored chunk into `ranges`.
+pub fn add_chunk(chunk: &[u8], ranges: &mut RangeTombstones) -> Result<(), StorageError> {
+    let added = ranges.add_chunk(chunk);
+    added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))
+}
+
+/// All stored range tombstones of a partition.
+pub fn read_all(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+) -> Result<RangeTombstones, StorageError> {
+    let (start, end) = prefix.chunks();
+    let mut chunks = reader.scan(start, end, Direction::Forward)?;
+    let mut ranges = RangeTombstones::new();
+    while let Some((_, chunk)) = chunks.next()? {
+        add_chunk(&chunk, &mut ranges)?;
+    }
+    Ok(ranges)
+}
+
 /// The deletion of a stored range at one position.
-pub(super) fn stored_deletion(
+pub fn stored_deletion(
     reader: &Reader,
     prefix: &PartitionPrefix,
     position: &[u8],
@@ -44,9 +65,7 @@ fn chunk_at(
         return Ok(None);
     };
     let mut ranges = RangeTombstones::new();
-    ranges
-        .add_chunk(&chunk)
-        .map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
+    add_chunk(&chunk, &mut ranges)?;
     Ok(Some((start_of(prefix, &key)?, ranges)))
 }
 
@@ -60,7 +79,7 @@ fn start_of(prefix: &PartitionPrefix, key: &[u8]) -> Result<Vec<u8>, StorageErro
 }
 
 /// The stored range tombstones of one partition, read where a walk finds rows, one chunk at a time.
-pub(super) struct StoredRanges {
+pub struct StoredRanges {
     reader: Reader,
     prefix: PartitionPrefix,
     chunk: RangeTombstones,
@@ -69,7 +88,8 @@ pub(super) struct StoredRanges {
 }
 
 impl StoredRanges {
-    pub(super) fn new(reader: Reader, prefix: PartitionPrefix) -> Self {
+    /// Reads nothing yet.
+    pub fn new(reader: Reader, prefix: PartitionPrefix) -> Self {
         Self {
             reader,
             prefix,
@@ -79,7 +99,8 @@ impl StoredRanges {
     }
 
     /// The deletion at a position. Positions near the one before cost no look-up.
-    pub(super) fn covering(&mut self, position: &[u8]) -> Result<Option<Deletion>, StorageError> {
+    #[inline]
+    pub fn covering(&mut self, position: &[u8]) -> Result<Option<Deletion>, StorageError> {
         if position < &self.known.start[..] || &self.known.end[..] <= position {
             self.find(position)?;
         }
@@ -87,7 +108,7 @@ impl StoredRanges {
     }
 
     /// The ranges of a slice that come first in reading order, about so many bytes of them.
-    pub(super) fn first(
+    pub fn first(
         &self,
         slice: &Slice,
         order: Order,
@@ -122,8 +143,7 @@ impl StoredRanges {
                 is_whole = false;
                 break;
             }
-            let added = ranges.add_chunk(&chunk);
-            added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
+            add_chunk(&chunk, &mut ranges)?;
             if order == Order::Reverse && &chunk_start[..] <= start {
                 break;
             }

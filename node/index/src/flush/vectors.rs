@@ -4,20 +4,19 @@
 
 use std::collections::BTreeMap;
 
-use backend::Direction;
 use cql_mutation::Postings;
 use cql_schema::{Index, Table, VectorIndex};
-use cql_types::{Seconds, decode_token};
+use cql_types::{Seconds, Space, Token, decode_token};
 use cql_vector::{Code, Directory, Growth, Store, padded, rotate};
+use node_layout::error::StorageError;
+use node_layout::long_keys::Reader;
 
-use super::FlushContext;
-use crate::error::StorageError;
-use crate::index::layout::{IndexId, RowKey};
-use crate::index::vector::layout::{
+use super::FlushHost;
+use crate::layout::{IndexId, RowKey};
+use crate::vector::cache::VectorCache;
+use crate::vector::layout::{
     Member, centroid_key, encode_centroid, encode_header, header_key, visit_members,
 };
-use crate::layout::long_keys::Reader;
-use crate::purge::rules::{OLDEST_READ_S, SpaceRules};
 
 /// About what a change takes beside its position and its vector.
 const CHANGE_BYTES: usize = 128;
@@ -63,15 +62,16 @@ impl VectorChanges {
         &self,
         id: IndexId,
         (table, index, options): (&Table, &Index, VectorIndex),
-        context: &FlushContext,
+        context: &impl FlushHost,
+        cache: &VectorCache,
         [reader, lists]: [&Reader; 2],
     ) -> Result<Entries, StorageError> {
         let dimension = padded(options.dimension.into());
-        let header = context.indexes.vectors.header(lists, id, dimension)?;
+        let header = cache.header(lists, id, dimension)?;
         let before = header.as_ref().map(|header| header.directory.clone());
         let before = before.unwrap_or_else(|| Directory::new(Vec::new(), dimension));
         // Ids follow the clock, so that they do not return after a header is lost.
-        let now = context.clock.request_time().0.max(0).cast_unsigned();
+        let now = context.request_time().0.max(0).cast_unsigned();
         let last_id = header
             .as_ref()
             .map_or(now, |header| header.last_id.max(now));
@@ -81,8 +81,8 @@ impl VectorChanges {
             changes: self,
             reader,
             lists,
-            purged_until: context.clock.purge_seconds().before(OLDEST_READ_S),
-            rules: &context.spaces.rules(),
+            purged_until: context.purged_until(),
+            is_dead: &context.dead_tokens(),
             postings: Postings::default(),
         };
         let mut growth = Growth::new(&mut store, before, last_id);
@@ -98,10 +98,10 @@ impl VectorChanges {
         for (number, (member, value)) in self.postings.values().flatten().enumerate() {
             match options.decode(value) {
                 Ok(vector) => growth.insert(member.clone(), &rotate(&vector))?,
-                Err(_) => context.counters.vectors_skipped.add(1),
+                Err(_) => context.count_skipped_vector(),
             }
             if number % VECTORS_PER_YIELD == 0 {
-                context.cpu_priority.yield_unless_behind();
+                context.yield_cpu();
             }
         }
         let (after, changes, last_id) = growth.finish()?;
@@ -153,7 +153,7 @@ struct StoredVectors<'a> {
     lists: &'a Reader,
     /// Compactions may have removed the postings that expired by then, and their rows may have been written again.
     purged_until: Seconds,
-    rules: &'a SpaceRules,
+    is_dead: &'a dyn Fn(Space, Token) -> bool,
     postings: Postings,
 }
 
@@ -172,31 +172,15 @@ impl StoredVectors<'_> {
     /// Whether the stored row of a member has its vector, which is then in `postings`.
     fn find(&mut self, member: &Member) -> Result<bool, StorageError> {
         let token = member.position.first_chunk().copied().map(decode_token);
-        let is_alive = token.is_some_and(|token| !self.rules.is_dead(self.id.space, token));
+        let is_alive = token.is_some_and(|token| !(self.is_dead)(self.id.space, token));
         let Some(row) = RowKey::of_position(&member.position).filter(|_| is_alive) else {
             return Ok(false);
         };
-        let Some(value) = self.reader.get(&row.entry_key(self.id.space))? else {
-            return Ok(false);
-        };
-        if self.has_vector(&row, &value, member) {
-            return Ok(true);
-        }
-        if row
-            .with_value(&value)
-            .is_some_and(|found| found.row.is_head())
-        {
-            let (start, end) = row.parts(self.id.space);
-            let mut parts = self.reader.scan(start, end, Direction::Forward)?;
-            while let Some((key, value)) = parts.next()? {
-                if RowKey::of_entry(self.definition.0, &key)
-                    .is_some_and(|part| self.has_vector(&part, &value, member))
-                {
-                    return Ok(true);
-                }
-            }
-        }
-        Ok(false)
+        let (reader, table) = (self.reader, self.definition.0);
+        let found = row.find(reader, table, self.id.space, usize::MAX, |key, value| {
+            self.has_vector(key, value, member)
+        })?;
+        Ok(found == Some(true))
     }
 }
 

@@ -1,0 +1,28 @@
+//! What the indexes need of the flush that they observe.
+
+use backend::Engine;
+use cql_types::{Seconds, Space, Token, WriteTime};
+
+/// The flush worker, as the indexes see it.
+pub trait FlushHost {
+    /// The engine that the flush writes to.
+    fn engine(&self) -> &dyn Engine;
+
+    /// The node's clock, from which vector lists take their ids.
+    fn request_time(&self) -> WriteTime;
+
+    /// Compactions may have removed the postings that expired by this second.
+    fn purged_until(&self) -> Seconds;
+
+    /// Tells whether a token of a space was dropped, as of this call.
+    fn dead_tokens(&self) -> impl Fn(Space, Token) -> bool;
+
+    /// Offers the CPU to requests, unless flushes are behind.
+    fn yield_cpu(&self);
+
+    /// Counts the postings of an installed flush.
+    fn count_postings(&self, written: u64, deleted: u64);
+
+    /// Counts a vector that cannot be ranked.
+    fn count_skipped_vector(&self);
+}
