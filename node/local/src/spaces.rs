@@ -57,7 +57,7 @@ impl SpaceAllocator {
         self.storage.is_dead(space, token)
     }
 
-    /// Tells storage which indexes some tables have, how long their tombstones are kept, and which columns they have dropped.
+    /// Tells storage which indexes and tablets some tables have, how long their tombstones are kept, and which columns they have dropped.
     ///
     /// Of a pending space it learns only the indexes, so it purges nothing there: the stream may yet bring what a tombstone covers.
     pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>, bugs: InjectedBugs) {
@@ -69,6 +69,17 @@ impl SpaceAllocator {
             places.iter().map(|place| (place.space, Arc::clone(table)))
         });
         self.storage.set_indexes(indexed);
+        let tablets = tables.clone().flat_map(|(places, table)| {
+            let map = state.tablets.get(table.id);
+            let last_tokens = map.map(|map| {
+                let tablets = map.overlapping(Token::MIN, Token::MAX);
+                Arc::from_iter(tablets.map(|tablet| tablet.last_token))
+            });
+            places
+                .iter()
+                .filter_map(move |place| Some((place.space, last_tokens.clone()?)))
+        });
+        self.storage.set_tablets(tablets);
         let options = tables.flat_map(|(places, table)| space_options(state, table, places, bugs));
         self.storage.set_space_options(options);
     }

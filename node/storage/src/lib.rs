@@ -79,6 +79,7 @@ mod storage;
 mod store;
 mod stored_rows;
 mod table_activity;
+mod tablets;
 
 use node_commitlog as commitlog;
 use node_index as index;

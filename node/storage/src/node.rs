@@ -44,6 +44,7 @@ use crate::statistics::shared::Statistics;
 use crate::statistics::worker::StatisticsWorker;
 use crate::stats::NodeCounters;
 use crate::table_activity::TableActivity;
+use crate::tablets::TabletBoundaries;
 
 /// Numbers of spaces are made durable in blocks of this many.
 const SPACE_BLOCK: u32 = 64;
@@ -59,6 +60,7 @@ pub(crate) struct Node {
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) tablets: Arc<TabletBoundaries>,
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
@@ -139,7 +141,11 @@ impl Node {
         let compactor = start_compactions(env, &hooks, &engine, &disk, filter);
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
-        let row_cache = Arc::new(RowCache::new(options.memtable_bytes, rng.next_u64()));
+        let row_cache = Arc::new(RowCache::new(
+            options.memtable_bytes,
+            rng.next_u64(),
+            env.bugs,
+        ));
         let context = FlushContext {
             row_cache: Arc::clone(&row_cache),
             cpu_priority: Arc::clone(&cpu_priority),
@@ -177,6 +183,7 @@ impl Node {
             watermarks,
             spaces,
             indexes,
+            tablets: Arc::clone(&hooks.tablets),
             compression,
             counters,
             flush_worker,
@@ -311,6 +318,11 @@ impl Node {
             }
         };
         self.flush_worker.store(change.then(mark)).await?;
+        let whole = ranges
+            .iter()
+            .filter(|range| **range == SpaceRange::whole(range.space));
+        self.tablets
+            .forget(&Vec::from_iter(whole.map(|range| range.space)));
         let engine = Arc::clone(&self.engine);
         offload(&self.env.spawn, "discard a dead range", move || {
             ranges

@@ -162,6 +162,11 @@ impl Storage {
         self.node.spaces.set_options(options);
     }
 
+    /// Says where the tablets of some spaces end: their last tokens, ascending, up to the largest token.
+    pub fn set_tablets(&self, spaces: impl IntoIterator<Item = (Space, Arc<[Token]>)>) {
+        self.node.tablets.set(spaces);
+    }
+
     /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.
     /// These tables also give the level of compression, and the names and key types in records of large data.
     ///

@@ -37,12 +37,14 @@ use crate::purge::watermark::PurgeWatermarks;
 use crate::statistics::observer::Observer;
 use crate::statistics::shared::Statistics;
 use crate::stats::NodeCounters;
+use crate::tablets::TabletBoundaries;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
 #[derive(Default)]
 pub(crate) struct CompactionFilter {
     pub(crate) log: Arc<CompactionLog>,
     pub(crate) compression: Arc<CompressionCatalog>,
+    pub(crate) tablets: Arc<TabletBoundaries>,
     parts: OnceLock<FilterContext>,
 }
 

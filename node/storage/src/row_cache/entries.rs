@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasherDefault, Hasher};
 
+use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
@@ -24,7 +25,12 @@ const CAPACITY_UNIT: u64 = 8;
 
 type Part = Cache<u64, CachedRow, ByBytes, BuildHasherDefault<Prehashed>>;
 
-pub(super) struct Entries(Box<[Part]>);
+pub(super) struct Entries(Box<[Part]>, Box<[FillLock]>);
+
+/// It is held while an entry of its part is checked and added. Each lies in cache lines of its own.
+#[derive(Default)]
+#[repr(align(128))]
+struct FillLock(Mutex<()>);
 
 /// How far the parts have followed the capacity.
 #[derive(Default)]
@@ -67,6 +73,15 @@ fn part_capacity(bytes: u64) -> u64 {
         .next_multiple_of(CAPACITY_UNIT)
 }
 
+/// Chooses a part by bits that its hash table does not use.
+#[inline]
+fn of_hash<T>(parts: &[T], hash: u64) -> &T {
+    match parts.get(usize::from(hash.to_le_bytes()[5]) % PARTS) {
+        Some(part) => part,
+        None => unreachable!("the row cache has {PARTS} parts"),
+    }
+}
+
 impl Entries {
     pub(super) fn new(bytes: u64) -> Self {
         let part = |_| {
@@ -83,16 +98,22 @@ impl Entries {
             let (hasher, lifecycle) = (BuildHasherDefault::new(), DefaultLifecycle::default());
             Cache::with_options(options, ByBytes, hasher, lifecycle)
         };
-        Self((0..PARTS).map(part).collect())
+        let locks = (0..PARTS).map(|_| FillLock::default());
+        Self((0..PARTS).map(part).collect(), locks.collect())
     }
 
-    /// Chosen by bits that its hash table does not use.
     #[inline]
     pub(super) fn part(&self, hash: u64) -> &Part {
-        match self.0.get(usize::from(hash.to_le_bytes()[5]) % PARTS) {
-            Some(part) => part,
-            None => unreachable!("the row cache has {PARTS} parts"),
-        }
+        of_hash(&self.0, hash)
+    }
+
+    pub(super) fn fill_lock(&self, hash: u64) -> &Mutex<()> {
+        &of_hash(&self.1, hash).0
+    }
+
+    /// Returns when all fills have ended that began before this call.
+    pub(super) fn wait_for_fills(&self) {
+        self.1.iter().for_each(|lock| drop(lock.0.lock()));
     }
 
     /// Their bytes and their capacity.
