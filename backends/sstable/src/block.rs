@@ -1,0 +1,9 @@
+//! The blocks of an SSTable as bytes. Nothing here touches a file.
+
+pub(crate) mod data;
+pub(crate) mod encoder;
+pub(crate) mod filter;
+pub(crate) mod frame;
+pub(crate) mod index;
+pub(crate) mod input;
+pub(crate) mod split;

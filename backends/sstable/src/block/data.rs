@@ -1,0 +1,335 @@
+//! Data blocks in the plain encoding, which is also how the cache holds them: prefix-compressed entries and restart points.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use backend::{Bytes, MAX_KEY_BYTES};
+
+use crate::block::input::{Malformed, common_prefix, narrow, put_length, take, take_length};
+
+/// Every so many entries, one has its whole key.
+const RESTART_INTERVAL: usize = 16;
+
+/// What an entry is: a number below [`Kind::COUNT`]. An SSTable stores a value with any kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Kind(pub(crate) u8);
+
+impl Kind {
+    pub(crate) const PUT: Self = Self(0);
+    pub(crate) const DELETE: Self = Self(1);
+    pub(crate) const OPERAND: Self = Self(2);
+    /// The format has room for this many kinds.
+    pub(crate) const COUNT: usize = 8;
+}
+
+/// Builds one block after another.
+#[derive(Default)]
+pub(crate) struct DataBuilder {
+    bytes: Vec<u8>,
+    restarts: Vec<u32>,
+    entries: usize,
+}
+
+impl DataBuilder {
+    pub(crate) fn with_capacity(bytes: usize) -> Self {
+        Self {
+            bytes: Vec::with_capacity(bytes),
+            ..Self::default()
+        }
+    }
+
+    /// Adds an entry whose key has exactly `common` leading bytes in common with the one before.
+    #[inline]
+    pub(crate) fn add(&mut self, key: &[u8], common: usize, kind: Kind, value: &[u8]) {
+        let mut shared = common;
+        if self.entries.is_multiple_of(RESTART_INTERVAL) {
+            self.restarts.push(narrow(self.bytes.len()));
+            shared = 0;
+        }
+        let suffix = key.split_at(shared).1;
+        put_length(&mut self.bytes, shared);
+        put_length(
+            &mut self.bytes,
+            suffix.len() * Kind::COUNT + usize::from(kind.0),
+        );
+        put_length(&mut self.bytes, value.len());
+        self.bytes.extend_from_slice(suffix);
+        self.bytes.extend_from_slice(value);
+        self.entries += 1;
+    }
+
+    pub(crate) fn entries(&self) -> usize {
+        self.entries
+    }
+
+    /// The length of the block if it ended now.
+    pub(crate) fn len(&self) -> usize {
+        self.bytes.len() + 4 * self.restarts.len() + 4
+    }
+
+    /// Ends the block. The builder is then empty, and builds the next one in `spare`.
+    pub(crate) fn finish(&mut self, mut spare: Vec<u8>) -> Vec<u8> {
+        let count = narrow(self.restarts.len());
+        for number in self.restarts.drain(..).chain([count]) {
+            self.bytes.extend_from_slice(&number.to_le_bytes());
+        }
+        self.entries = 0;
+        spare.clear();
+        std::mem::replace(&mut self.bytes, spare)
+    }
+}
+
+/// An entry as it is stored.
+pub(crate) struct StoredEntry<'a> {
+    shared: usize,
+    suffix: &'a [u8],
+    pub(crate) kind: Kind,
+    /// Where the value is in the block. The next entry follows it.
+    pub(crate) value: Range<usize>,
+}
+
+impl StoredEntry<'_> {
+    /// Turns the key before it into its own.
+    #[inline]
+    pub(crate) fn complete(&self, key: &mut Vec<u8>) -> Result<(), Malformed> {
+        if self.shared > key.len() || self.shared + self.suffix.len() > MAX_KEY_BYTES {
+            return Err(Malformed);
+        }
+        key.truncate(self.shared);
+        key.extend_from_slice(self.suffix);
+        Ok(())
+    }
+}
+
+/// A block with at least one entry.
+#[derive(Clone, Copy)]
+pub(crate) struct DataBlock<'a> {
+    entries: &'a [u8],
+    restarts: &'a [[u8; 4]],
+}
+
+impl<'a> DataBlock<'a> {
+    #[inline]
+    pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, Malformed> {
+        let (rest, count) = bytes.split_last_chunk().ok_or(Malformed)?;
+        let end = rest
+            .len()
+            .checked_sub(4 * u32::from_le_bytes(*count) as usize);
+        let (entries, restarts) = rest.split_at(end.ok_or(Malformed)?);
+        let restarts = restarts.as_chunks().0;
+        if entries.is_empty() || restarts.first() != Some(&[0; 4]) {
+            return Err(Malformed);
+        }
+        Ok(Self { entries, restarts })
+    }
+
+    #[inline]
+    #[expect(clippy::cast_possible_truncation, reason = "a kind is below 8")]
+    fn entry_at(entries: &'a [u8], offset: usize) -> Result<StoredEntry<'a>, Malformed> {
+        let input = &mut entries.get(offset..).ok_or(Malformed)?;
+        let shared = take_length(input)?;
+        let suffix_and_kind = take_length(input)?;
+        let value_bytes = take_length(input)?;
+        let suffix = take(input, suffix_and_kind / Kind::COUNT)?;
+        let start = entries.len() - input.len();
+        take(input, value_bytes)?;
+        Ok(StoredEntry {
+            shared,
+            suffix,
+            kind: Kind((suffix_and_kind % Kind::COUNT) as u8),
+            value: start..start + value_bytes,
+        })
+    }
+
+    /// The offset of the last restart point that is `is_before`, or else of the first.
+    #[inline]
+    fn restart(&self, is_before: impl Fn(usize) -> bool) -> usize {
+        let offset = |restart: &[u8; 4]| u32::from_le_bytes(*restart) as usize;
+        let later = self.restarts.get(1..).unwrap_or_default();
+        let before = later.partition_point(|restart| is_before(offset(restart)));
+        self.restarts.get(before).map_or(0, offset)
+    }
+
+    #[inline]
+    fn restart_for(&self, key: &[u8]) -> usize {
+        self.restart(|at| Self::entry_at(self.entries, at).is_ok_and(|entry| entry.suffix <= key))
+    }
+
+    /// Finds a key without putting any key together.
+    #[inline]
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<StoredEntry<'a>>, Malformed> {
+        let mut offset = self.restart_for(key);
+        // The entry before is below `key`, and has this many leading bytes in common with it.
+        let mut matched = 0;
+        while offset < self.entries.len() {
+            let entry = Self::entry_at(self.entries, offset)?;
+            offset = entry.value.end;
+            // An entry that shares more repeats the byte that made the one before too low.
+            if entry.shared <= matched {
+                let rest = key.get(entry.shared..).ok_or(Malformed)?;
+                let common = common_prefix(entry.suffix, rest);
+                match entry.suffix.get(common).cmp(&rest.get(common)) {
+                    Ordering::Less => matched = entry.shared + common,
+                    Ordering::Equal => return Ok(Some(entry)),
+                    Ordering::Greater => break,
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Visits the entries in their stored order.
+    #[inline]
+    pub(crate) fn for_each(
+        &self,
+        key: &mut Vec<u8>,
+        mut visit: impl FnMut(&[u8], Kind, &'a [u8]),
+    ) -> Result<(), Malformed> {
+        key.clear();
+        let mut offset = 0;
+        while offset < self.entries.len() {
+            let entry = Self::entry_at(self.entries, offset)?;
+            entry.complete(key)?;
+            offset = entry.value.end;
+            visit(
+                key,
+                entry.kind,
+                self.entries.get(entry.value).ok_or(Malformed)?,
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks all that reads rely on, and returns the first and the last key.
+    pub(crate) fn check(&self) -> Result<(Vec<u8>, Vec<u8>), Malformed> {
+        let offsets = self
+            .restarts
+            .iter()
+            .map(|at| u32::from_le_bytes(*at) as usize);
+        let mut restarts = offsets.peekable();
+        let (mut offset, mut key) = (0, Vec::new());
+        while offset < self.entries.len() {
+            let entry = Self::entry_at(self.entries, offset)?;
+            let is_restart = restarts.next_if_eq(&offset).is_some();
+            let ascends = key
+                .get(entry.shared..)
+                .is_some_and(|rest| entry.suffix > rest);
+            if !ascends || (is_restart && entry.shared != 0) {
+                return Err(Malformed);
+            }
+            entry.complete(&mut key)?;
+            offset = entry.value.end;
+        }
+        if restarts.next().is_some() {
+            return Err(Malformed);
+        }
+        Ok((Self::entry_at(self.entries, 0)?.suffix.to_vec(), key))
+    }
+}
+
+/// A position in a block that it holds. Each move returns whether it found an entry, and else stays on one.
+#[derive(Default)]
+pub(crate) struct DataCursor {
+    block: Bytes,
+    entries_end: usize,
+    /// Where the current entry begins.
+    offset: usize,
+    key: Vec<u8>,
+    kind: Kind,
+    value: Range<usize>,
+}
+
+impl DataCursor {
+    /// Goes to the first entry of another block.
+    pub(crate) fn load(&mut self, block: Bytes) -> Result<(), Malformed> {
+        self.entries_end = DataBlock::parse(&block)?.entries.len();
+        self.block = block;
+        self.restart_at(0)
+    }
+
+    fn restart_at(&mut self, offset: usize) -> Result<(), Malformed> {
+        self.key.clear();
+        self.read_at(offset)
+    }
+
+    #[inline]
+    fn read_at(&mut self, offset: usize) -> Result<(), Malformed> {
+        let entries = self.block.get(..self.entries_end).ok_or(Malformed)?;
+        let entry = DataBlock::entry_at(entries, offset)?;
+        entry.complete(&mut self.key)?;
+        (self.offset, self.kind, self.value) = (offset, entry.kind, entry.value);
+        Ok(())
+    }
+
+    #[inline]
+    pub(crate) fn next(&mut self) -> Result<bool, Malformed> {
+        if self.value.end >= self.entries_end {
+            return Ok(false);
+        }
+        self.read_at(self.value.end)?;
+        Ok(true)
+    }
+
+    pub(crate) fn prev(&mut self) -> Result<bool, Malformed> {
+        if self.offset == 0 {
+            return Ok(false);
+        }
+        self.seek_to_entry_before(self.offset)?;
+        Ok(true)
+    }
+
+    pub(crate) fn seek_to_last(&mut self) -> Result<(), Malformed> {
+        self.seek_to_entry_before(self.entries_end)
+    }
+
+    fn seek_to_entry_before(&mut self, end: usize) -> Result<(), Malformed> {
+        self.restart_at(DataBlock::parse(&self.block)?.restart(|offset| offset < end))?;
+        while self.value.end < end {
+            self.read_at(self.value.end)?;
+        }
+        if self.value.end == end {
+            Ok(())
+        } else {
+            Err(Malformed)
+        }
+    }
+
+    /// Goes to the first key at or above `key`, or else to the last.
+    pub(crate) fn seek(&mut self, key: &[u8]) -> Result<bool, Malformed> {
+        self.restart_at(DataBlock::parse(&self.block)?.restart_for(key))?;
+        while self.key.as_slice() < key {
+            if !self.next()? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Lets go of its block.
+    pub(crate) fn release(&mut self) {
+        self.block = Bytes::new();
+    }
+
+    pub(crate) fn block(&self) -> &Bytes {
+        &self.block
+    }
+
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        &self.key
+    }
+
+    #[inline]
+    pub(crate) fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    #[inline]
+    pub(crate) fn value(&self) -> &[u8] {
+        self.block.get(self.value.clone()).unwrap_or_default()
+    }
+
+    pub(crate) fn value_bytes(&self) -> Bytes {
+        self.block.slice_ref(self.value())
+    }
+}

@@ -1,0 +1,194 @@
+//! Chooses the encoding, compression and size of data blocks.
+//!
+//! It tries every way on a sample block, and repeats the best on the blocks that follow. Samples become rare while they agree,
+//! so data that does not compress costs almost nothing.
+
+use backend::Compression;
+use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_output_size};
+use zstd_safe::CCtx;
+
+use crate::block::frame::{Codec, Encoding, Payload};
+use crate::block::split::Splitter;
+
+/// The size of blocks for point reads.
+pub(crate) const SMALL_BLOCK_BYTES: usize = 4 << 10;
+
+/// The size of blocks for scans, and for data that needs it to compress.
+pub(crate) const LARGE_BLOCK_BYTES: usize = 16 << 10;
+
+/// The most blocks between two samples.
+const INTERVAL_MAX: u32 = 64;
+
+/// A buffer that a long value has grown beyond this is given back.
+pub(crate) const BUFFER_BYTES_KEPT: usize = 1 << 20;
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Method {
+    #[default]
+    Uncompressed,
+    Compressed,
+    Split,
+}
+
+#[derive(Default)]
+struct Compressor {
+    lz4: Option<CompressTable>,
+    zstd: Option<CCtx<'static>>,
+}
+
+impl Compressor {
+    /// Compresses into the front of `out`, and returns the length; `usize::MAX` if it fails.
+    fn compress(&mut self, compression: Compression, input: &[u8], out: &mut Vec<u8>) -> usize {
+        let room = get_maximum_output_size(input.len()).max(zstd_safe::compress_bound(input.len()));
+        if out.len() < room || out.len() > room.max(BUFFER_BYTES_KEPT) {
+            *out = vec![0; room];
+        }
+        let length = match compression {
+            Compression::None => None,
+            Compression::Lz4 if input.len() >= usize::from(u16::MAX) => {
+                lz4_flex::block::compress_into(input, out).ok()
+            }
+            Compression::Lz4 => {
+                let table = self.lz4.get_or_insert_with(CompressTable::small);
+                compress_into_with_table(input, out, table).ok()
+            }
+            Compression::Zstd { level } => {
+                let context = self.zstd.get_or_insert_with(CCtx::create);
+                context
+                    .compress(out.as_mut_slice(), input, level.into())
+                    .ok()
+            }
+        };
+        length.unwrap_or(usize::MAX)
+    }
+}
+
+/// Encodes the data blocks of one writer.
+#[derive(Default)]
+pub(crate) struct Encoder {
+    compressor: Compressor,
+    splitter: Splitter,
+    split: Vec<u8>,
+    compressed: Vec<u8>,
+    compressed_split: Vec<u8>,
+    method: Method,
+    /// What the last sample was stored in, in 1/256 of its plain length.
+    sample_ratio: usize,
+    interval: u32,
+    blocks_until_sample: u32,
+    wants_large_blocks: bool,
+}
+
+impl Encoder {
+    /// Makes the next block a sample, because other data begins.
+    pub(crate) fn resample(&mut self) {
+        (self.interval, self.blocks_until_sample) = (0, 0);
+    }
+
+    /// Whether large blocks compress much better, or the next one should show whether they do.
+    pub(crate) fn wants_large_blocks(&self) -> bool {
+        self.wants_large_blocks
+    }
+
+    /// Gives the stored form of a plain block. With `chooses_size` it also finds out which size is best.
+    pub(crate) fn encode<'a>(
+        &'a mut self,
+        plain: &'a [u8],
+        compression: Compression,
+        chooses_size: bool,
+    ) -> Payload<'a> {
+        let codec = match compression {
+            Compression::None => {
+                self.wants_large_blocks = false;
+                return Payload::plain(plain);
+            }
+            Compression::Lz4 => Codec::Lz4,
+            Compression::Zstd { .. } => Codec::Zstd,
+        };
+        let repeated = self.repeat(plain, compression);
+        let length = repeated.unwrap_or_else(|| self.sample(plain, compression, chooses_size));
+        let (stored, encoding, uncompressed_bytes) = match self.method {
+            Method::Uncompressed => return Payload::plain(plain),
+            Method::Compressed => (&self.compressed, Encoding::Plain, plain.len()),
+            Method::Split => (&self.compressed_split, Encoding::Split, self.split.len()),
+        };
+        Payload {
+            bytes: stored.split_at(length).0,
+            encoding,
+            codec,
+            uncompressed_bytes,
+        }
+    }
+
+    /// The stored length with the method of the last sample; `None` if a sample is due, or this block is unlike it.
+    fn repeat(&mut self, plain: &[u8], compression: Compression) -> Option<usize> {
+        self.blocks_until_sample = self.blocks_until_sample.checked_sub(1)?;
+        let length = match self.method {
+            // A block with a long value is worth a sample of its own.
+            Method::Uncompressed => {
+                return Some(plain.len()).filter(|length| *length < BUFFER_BYTES_KEPT);
+            }
+            Method::Compressed => {
+                self.compressor
+                    .compress(compression, plain, &mut self.compressed)
+            }
+            Method::Split => self.compress_split(plain, compression),
+        };
+        let is_alike =
+            length < plain.len() && length * 256 / plain.len() <= 2 * self.sample_ratio + 8;
+        is_alike.then_some(length)
+    }
+
+    fn compress_split(&mut self, plain: &[u8], compression: Compression) -> usize {
+        if !self.splitter.encode(plain, &mut self.split) {
+            return usize::MAX;
+        }
+        self.compressor
+            .compress(compression, &self.split, &mut self.compressed_split)
+    }
+
+    /// Tries each method, keeps the best, and returns the stored length.
+    fn sample(&mut self, plain: &[u8], compression: Compression, chooses_size: bool) -> usize {
+        // Each step costs every uncached read time, so it must save enough. Zstandard is chosen for space.
+        let least_gain = plain.len()
+            / if compression == Compression::Lz4 {
+                8
+            } else {
+                32
+            };
+        let (mut method, mut length) = (Method::Uncompressed, plain.len());
+        let compressed = self
+            .compressor
+            .compress(compression, plain, &mut self.compressed);
+        if compressed < length - least_gain {
+            (method, length) = (Method::Compressed, compressed);
+        }
+        let split = self.compress_split(plain, compression);
+        if split < length - length / 4 {
+            (method, length) = (Method::Split, split);
+        }
+        let interval = if method == self.method {
+            2 * self.interval
+        } else {
+            0
+        };
+        self.interval = interval.clamp(1, INTERVAL_MAX);
+        self.blocks_until_sample = self.interval;
+        (self.method, self.sample_ratio) = (method, length * 256 / plain.len());
+        let was_large = std::mem::take(&mut self.wants_large_blocks);
+        if chooses_size && method == Method::Compressed && plain.len() <= LARGE_BLOCK_BYTES {
+            if was_large && plain.len() > 2 * SMALL_BLOCK_BYTES {
+                let small = plain.split_at(SMALL_BLOCK_BYTES).0;
+                let small =
+                    self.compressor
+                        .compress(compression, small, &mut self.compressed_split);
+                // Large blocks must save a tenth.
+                self.wants_large_blocks =
+                    10 * length * SMALL_BLOCK_BYTES < small.saturating_mul(9 * plain.len());
+            } else {
+                (self.wants_large_blocks, self.blocks_until_sample) = (true, 0);
+            }
+        }
+        length
+    }
+}

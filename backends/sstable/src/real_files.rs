@@ -1,0 +1,192 @@
+//! The [`FileSystem`] of the operating system.
+
+use std::any::Any;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::Path;
+use std::sync::Arc;
+
+use backend::Error;
+use backend::directory::{DatabaseDirectory, sync_directory};
+
+use crate::file_system::{FileSystem, ReadFile, WriteFile};
+
+/// The file with which [`DatabaseDirectory`] locks a directory.
+const LOCK_FILE: &str = "lock";
+
+/// Writeback starts after this many bytes. One sync of a whole large file would make the commit log's syncs wait behind it.
+const WRITEBACK_BYTES: u64 = 4 << 20;
+
+/// The files of the operating system.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RealFileSystem;
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "an engine owns the files of its directory"
+)]
+impl FileSystem for RealFileSystem {
+    fn lock_directory(&self, directory: &Path) -> Result<Box<dyn Any + Send + Sync>, Error> {
+        Ok(Box::new(DatabaseDirectory::open(directory)?))
+    }
+
+    fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
+        let names = fs::read_dir(directory)?
+            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        let mut names = names.collect::<io::Result<Vec<_>>>()?;
+        names.retain(|name| name != LOCK_FILE);
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
+        Ok(RealWriteFile::boxed(File::create_new(path)?))
+    }
+
+    fn open_for_writing(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
+        Ok(RealWriteFile::boxed(
+            File::options().write(true).open(path)?,
+        ))
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
+        Ok(Arc::new(RealReadFile(File::open(path)?)))
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        fs::rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        fs::remove_file(path)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        match fs::hard_link(from, to) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                let (mut original, mut copy) = (File::open(from)?, File::create_new(to)?);
+                io::copy(&mut original, &mut copy)?;
+                copy.sync_all()
+            }
+            linked => linked,
+        }
+    }
+
+    fn is_linked(&self, path: &Path) -> io::Result<bool> {
+        Ok(fs::metadata(path)?.nlink() > 1)
+    }
+
+    fn sync_directory(&self, directory: &Path) -> io::Result<()> {
+        sync_directory(directory)
+    }
+}
+
+#[derive(Debug)]
+struct RealWriteFile {
+    file: File,
+    /// Where the bytes begin whose writeback has not been started.
+    dirty_from: Option<u64>,
+}
+
+impl RealWriteFile {
+    fn boxed(file: File) -> Box<dyn WriteFile> {
+        Box::new(Self {
+            file,
+            dirty_from: None,
+        })
+    }
+
+    /// Writes zeros behind the end of the file, up to `bytes`.
+    fn extend_with_zeros(&mut self, bytes: u64) -> io::Result<()> {
+        let zeros = vec![0; 64 << 10];
+        for offset in (self.file.metadata()?.len()..bytes).step_by(zeros.len()) {
+            let left = usize::try_from(bytes - offset).unwrap_or(usize::MAX);
+            self.file
+                .write_all_at(zeros.get(..left).unwrap_or(&zeros), offset)?;
+        }
+        Ok(())
+    }
+}
+
+impl WriteFile for RealWriteFile {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all_at(bytes, offset)?;
+        let (from, end) = (
+            *self.dirty_from.get_or_insert(offset),
+            offset + bytes.len() as u64,
+        );
+        if end.saturating_sub(from) >= WRITEBACK_BYTES {
+            start_writeback(&self.file, from, end - from);
+            self.dirty_from = None;
+        }
+        Ok(())
+    }
+
+    fn allocate(&mut self, bytes: u64) -> io::Result<()> {
+        if bytes == 0 {
+            return Ok(());
+        }
+        match rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, bytes) {
+            Err(rustix::io::Errno::OPNOTSUPP) => self.extend_with_zeros(bytes),
+            allocated => Ok(allocated?),
+        }
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.dirty_from = None;
+        self.file.sync_data()
+    }
+}
+
+/// Linux starts to write the dirty pages of this range and does not wait. It drops only clean pages, so these stay cached.
+#[cfg(target_os = "linux")]
+fn start_writeback(file: &File, offset: u64, bytes: u64) {
+    // This is only advice, and the sync reports a failed write.
+    let _ = rustix::fs::fadvise(
+        file,
+        offset,
+        std::num::NonZeroU64::new(bytes),
+        rustix::fs::Advice::DontNeed,
+    );
+}
+
+#[cfg(not(target_os = "linux"))]
+fn start_writeback(_: &File, _: u64, _: u64) {}
+
+#[derive(Debug)]
+struct RealReadFile(File);
+
+impl ReadFile for RealReadFile {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.0.read_exact_at(out, offset)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        use rustix::io::{Errno, ReadWriteFlags, preadv2};
+        let length = out.len();
+        match preadv2(
+            &self.0,
+            &mut [io::IoSliceMut::new(out)],
+            offset,
+            ReadWriteFlags::NOWAIT,
+        ) {
+            Ok(read) if read == length => Ok(()),
+            // The blocking read then finds out whether the file is too short.
+            Ok(_) | Err(Errno::INTR) => Err(io::ErrorKind::WouldBlock.into()),
+            // The file system cannot tell what is cached. Sending all its reads to other threads would cost more.
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.read_at(offset, out),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    #[cfg(not(target_os = "linux"))]
+    fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.read_at(offset, out)
+    }
+}

@@ -1,0 +1,230 @@
+//! Point reads of an SSTable, and estimates from its index.
+
+use std::sync::{Arc, OnceLock};
+
+use backend::{Bytes, Error, ReadOptions};
+
+use crate::block::data::{DataBlock, Kind};
+use crate::block::filter::Filter;
+use crate::block::frame::{HEADER_BYTES, Handle, Part};
+use crate::cache::filter_memory::{Filters, Rank};
+use crate::table::descriptor::Descriptor;
+use crate::table::file::TableFile;
+use crate::table::indexes::{Access, Indexes, parse_index, parse_top};
+use crate::table::lookup::Lookup;
+use crate::table::source::{Source, unless_damaged};
+
+/// Reads one SSTable. Virtual SSTables share it, and apply their bounds themselves.
+///
+/// Damage gives [`Error::Corrupt`], which names file, offset and part. Reads get past a damaged filter or index.
+pub(crate) struct Table {
+    pub(super) source: Source,
+    pub(super) indexes: Indexes,
+    filters: Arc<Filters>,
+}
+
+fn rank(source: &Source) -> Rank {
+    Rank {
+        is_last_run: source.descriptor.is_last_run,
+        bytes: source.descriptor.filter_bytes,
+        table: source.id,
+    }
+}
+
+impl Table {
+    /// It reads nothing.
+    pub(crate) fn new(file: Arc<TableFile>, descriptor: Descriptor) -> Arc<Self> {
+        let source = Source::new(file, descriptor);
+        let filters = source.cache().filters.add(rank(&source));
+        Arc::new(Self {
+            source,
+            indexes: Indexes::default(),
+            filters,
+        })
+    }
+
+    #[inline]
+    pub(crate) fn descriptor(&self) -> &Descriptor {
+        &self.source.descriptor
+    }
+
+    pub(crate) fn file(&self) -> &Arc<TableFile> {
+        &self.source.file
+    }
+
+    /// The first damage that any read has met, also if it got past it. The SSTable should then be rewritten.
+    pub(crate) fn damage(&self) -> Option<&str> {
+        self.source.damage()
+    }
+
+    /// The entry of a key. It checks the bounds and the filter itself. The value shares its block.
+    pub(crate) fn get(
+        &self,
+        lookup: &Lookup<'_>,
+        options: ReadOptions,
+    ) -> Result<Option<(Kind, Bytes)>, Error> {
+        if !self.may_contain(lookup, options)? {
+            return Ok(None);
+        }
+        let handle = self.block_of(lookup.key, Access::caching(options.nonblocking))?;
+        let read = || self.source.read(Part::Data, handle, options.nonblocking);
+        let mut block = self.cached_block(handle, lookup.key, options, read)?;
+        let entry = DataBlock::parse(&block).and_then(|block| block.get(lookup.key));
+        let entry = entry.map_err(|fault| self.source.fault(Part::Data, handle.offset, fault))?;
+        let Some((kind, value)) = entry.map(|entry| (entry.kind, entry.value)) else {
+            return Ok(None);
+        };
+        // Narrowing the block spares a slice's two writes to the shared count of references.
+        block.truncate(value.end);
+        bytes::Buf::advance(&mut block, value.start);
+        Ok(Some((kind, block)))
+    }
+
+    /// The only data block that can have a key.
+    #[inline]
+    fn block_of(&self, key: &[u8], access: Access) -> Result<Handle, Error> {
+        let top = self.indexes.top(&self.source, access)?;
+        let partitions = parse_top(&top).partitions;
+        let index =
+            self.indexes
+                .partition(&self.source, &partitions, partitions.find(key), access)?;
+        let index = parse_index(&index);
+        Ok(index.handle(index.find(key)))
+    }
+
+    /// A data block from the cache, or else from `read`. The lookup is counted for `key`.
+    #[inline]
+    pub(super) fn cached_block(
+        &self,
+        handle: Handle,
+        key: &[u8],
+        options: ReadOptions,
+        read: impl FnOnce() -> Result<Bytes, Error>,
+    ) -> Result<Bytes, Error> {
+        let cache = self.source.cache();
+        // A rebuilt index has one empty block for a stretch of damage. A cached block at its offset has only some of its keys.
+        if handle.length > HEADER_BYTES as u64
+            && let Some(block) = cache.blocks.get(self.source.id, handle.offset)
+        {
+            cache.lookups.count(key, true);
+            return Ok(block);
+        }
+        let block = read()?;
+        cache.lookups.count(key, false);
+        if !options.bypass_cache {
+            cache
+                .blocks
+                .insert(self.source.id, handle.offset, block.clone());
+        }
+        Ok(block)
+    }
+
+    /// False if the bounds or the filter rule out the key.
+    #[inline]
+    pub(crate) fn may_contain(
+        &self,
+        lookup: &Lookup<'_>,
+        options: ReadOptions,
+    ) -> Result<bool, Error> {
+        let table = self.descriptor();
+        if lookup.key < &*table.first_key || lookup.key > &*table.last_key {
+            return Ok(false);
+        }
+        lookup.hash_in(table).map_or(Ok(true), |hash| {
+            self.passes_filter(lookup.key, hash, options)
+        })
+    }
+
+    /// False if no key has the prefix of the lookup's key; true if that has none.
+    pub(crate) fn may_contain_prefix(
+        &self,
+        lookup: &Lookup<'_>,
+        options: ReadOptions,
+    ) -> Result<bool, Error> {
+        let table = self.descriptor();
+        let Some((prefix, hash)) = lookup.prefix_in(table) else {
+            return Ok(true);
+        };
+        if prefix > &*table.last_key
+            || (prefix < &*table.first_key && !table.first_key.starts_with(prefix))
+        {
+            return Ok(false);
+        }
+        // A shortest separator before the first key of a prefix is not above that prefix, so both find the same partition.
+        hash.map_or(Ok(true), |hash| self.passes_filter(prefix, hash, options))
+    }
+
+    /// Asks the filter partition that covers `key`.
+    fn passes_filter(&self, key: &[u8], hash: u64, options: ReadOptions) -> Result<bool, Error> {
+        let filters = self.filters.load();
+        let Some(loaded) = filters.as_ref() else {
+            return Ok(true);
+        };
+        let top = self
+            .indexes
+            .top(&self.source, Access::caching(options.nonblocking))?;
+        let partitions = parse_top(&top).filters;
+        let number = partitions.find(key);
+        let handle = partitions.handle(number);
+        if handle.length == 0 {
+            return Ok(true);
+        }
+        let slots = loaded.get_or_init(|| vec![OnceLock::new(); partitions.blocks()].into());
+        let Some(slot) = slots.get(number) else {
+            return Ok(true);
+        };
+        if slot.get().is_none() {
+            let filter =
+                unless_damaged(self.source.read(Part::Filter, handle, options.nonblocking))?;
+            slot.get_or_init(|| filter);
+        }
+        let filter = slot
+            .get()
+            .and_then(|filter| Filter::parse(filter.as_ref()?).ok());
+        Ok(filter.is_none_or(|filter| filter.may_contain(hash)))
+    }
+
+    /// About how many of the `length` bytes hold keys below `key`: 0 up to the first key, all behind the last.
+    pub(crate) fn approximate_offset(&self, key: &[u8]) -> Result<u64, Error> {
+        let table = self.descriptor();
+        if key <= &*table.first_key {
+            return Ok(0);
+        }
+        if key > &*table.last_key {
+            return Ok(table.length);
+        }
+        Ok(self
+            .block_of(key, Access::caching(false))?
+            .offset
+            .min(table.length))
+    }
+
+    /// A key, not always a stored one, between the first and the last, with about `offset` bytes below it.
+    pub(crate) fn key_at_offset(&self, offset: u64) -> Result<Vec<u8>, Error> {
+        let (table, access) = (self.descriptor(), Access::caching(false));
+        let top = self.indexes.top(&self.source, access)?;
+        let partitions = parse_top(&top).partitions;
+        let number = partitions.last_where(|number| partitions.handle(number - 1).end() <= offset);
+        let index = self
+            .indexes
+            .partition(&self.source, &partitions, number, access)?;
+        let index = parse_index(&index);
+        let block = index.last_where(|block| index.handle(block).offset <= offset);
+        let key = index
+            .separator(block)
+            .or_else(|| partitions.separator(number))
+            .unwrap_or_default();
+        Ok(key
+            .as_slice()
+            .max(&table.first_key)
+            .min(&table.last_key)
+            .to_vec())
+    }
+}
+
+impl Drop for Table {
+    fn drop(&mut self) {
+        self.source.cache().filters.remove(rank(&self.source));
+        self.indexes.release(&self.source);
+    }
+}

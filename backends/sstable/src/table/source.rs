@@ -1,0 +1,177 @@
+//! Reads the blocks of one SSTable from its file, and names what is damaged.
+
+use std::borrow::Cow;
+use std::io;
+use std::sync::{Arc, OnceLock};
+
+use backend::{Bytes, Error};
+
+use crate::block::filter::Filter;
+use crate::block::frame::{self, BLOCK_BYTES_MAX, Fault, HEADER_BYTES, Handle, Part, Seed};
+use crate::block::index::{Index, TopIndex};
+use crate::block::input::Malformed;
+use crate::cache::TableCache;
+use crate::table::descriptor::Descriptor;
+use crate::table::file::TableFile;
+
+/// The stored bytes of an SSTable.
+pub(super) struct Source {
+    /// No other SSTable of the engine has had it.
+    pub(super) id: u64,
+    pub(super) file: Arc<TableFile>,
+    pub(super) descriptor: Descriptor,
+    damage: OnceLock<String>,
+}
+
+impl Source {
+    pub(super) fn new(file: Arc<TableFile>, descriptor: Descriptor) -> Self {
+        Self {
+            id: file.cache.new_id(),
+            file,
+            descriptor,
+            damage: OnceLock::new(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn cache(&self) -> &TableCache {
+        &self.file.cache
+    }
+
+    pub(super) fn damage(&self) -> Option<&str> {
+        self.damage.get().map(String::as_str)
+    }
+
+    pub(super) fn seed(&self, offset: u64) -> Seed {
+        Seed::new(self.descriptor.salt, offset)
+    }
+
+    fn name(&self, part: Part, offset: u64) -> String {
+        let offset = self.descriptor.offset.saturating_add(offset);
+        format!(
+            "the {part} at offset {offset} of {}",
+            self.file.path().display()
+        )
+    }
+
+    /// The error for a block, which also marks the SSTable if it is damaged.
+    #[cold]
+    pub(super) fn fault(&self, part: Part, offset: u64, fault: impl Into<Fault>) -> Error {
+        let name = self.name(part, offset);
+        match fault.into() {
+            Fault::Damaged(how) => {
+                let what = format!("{name} {how}");
+                if self.damage.set(what.clone()).is_ok() {
+                    let place = (self.file.number(), self.descriptor.offset);
+                    self.cache().damaged.lock().insert(self.id, place);
+                }
+                Error::Corrupt { what }
+            }
+            Fault::Unsupported(how) => Error::Format {
+                what: format!(
+                    "{name} {how}, which this release cannot read; use the release that wrote it"
+                ),
+            },
+        }
+    }
+
+    /// Fills `out` from an offset in the SSTable, where `part` is expected.
+    pub(super) fn read_bytes(
+        &self,
+        part: Part,
+        offset: u64,
+        out: &mut [u8],
+        nonblocking: bool,
+    ) -> Result<(), Error> {
+        let read = self
+            .file
+            .read_at(self.descriptor.offset + offset, out, nonblocking);
+        read.map_err(|error| {
+            if error.kind() == io::ErrorKind::WouldBlock {
+                Error::would_block()
+            } else if error.kind() == io::ErrorKind::UnexpectedEof {
+                self.fault(
+                    part,
+                    offset,
+                    Fault::Damaged("reaches beyond the end of the file"),
+                )
+            } else if is_out_of_descriptors(&error) {
+                // The message gives the remedy only if the error keeps its number.
+                Error::io("open an SSTable", error)
+            } else {
+                let named = format!("{}: {error}", self.name(part, offset));
+                Error::io("read an SSTable", io::Error::new(error.kind(), named))
+            }
+        })
+    }
+
+    /// The length of a block, if it can be one of this SSTable.
+    pub(super) fn checked_length(&self, part: Part, handle: Handle) -> Result<usize, Error> {
+        let length = usize::try_from(handle.length).ok().filter(|length| {
+            (HEADER_BYTES..=HEADER_BYTES + BLOCK_BYTES_MAX).contains(length)
+                && handle.end() <= self.descriptor.length
+        });
+        length.ok_or_else(|| {
+            self.fault(
+                part,
+                handle.offset,
+                Fault::Damaged("has an impossible length"),
+            )
+        })
+    }
+
+    /// Reads and decodes a block. Indexes and filters parse afterwards.
+    pub(super) fn read(
+        &self,
+        part: Part,
+        handle: Handle,
+        nonblocking: bool,
+    ) -> Result<Bytes, Error> {
+        let mut frame = vec![0; self.checked_length(part, handle)?];
+        self.read_bytes(part, handle.offset, &mut frame, nonblocking)?;
+        self.decode(part, handle.offset, Cow::Owned(frame))
+    }
+
+    pub(super) fn decode(
+        &self,
+        part: Part,
+        offset: u64,
+        frame: Cow<'_, [u8]>,
+    ) -> Result<Bytes, Error> {
+        let block = frame::decode(frame, part, self.seed(offset));
+        let block = block.map_err(|fault| self.fault(part, offset, fault))?;
+        let parsed: Result<(), Malformed> = match part {
+            Part::Index => Index::parse(&block).map(drop),
+            Part::TopIndex => TopIndex::parse(&block).map(drop),
+            Part::Filter => Filter::parse(&block).map(drop),
+            Part::Data | Part::Footer => Ok(()),
+        };
+        parsed.map_err(|fault| self.fault(part, offset, fault))?;
+        Ok(block)
+    }
+}
+
+impl Drop for Source {
+    fn drop(&mut self) {
+        if self.damage.get().is_some() {
+            self.cache().damaged.lock().remove(&self.id);
+        }
+    }
+}
+
+fn is_out_of_descriptors(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
+}
+
+/// Takes damage, which the SSTable has noted, for the absence of a result.
+pub(super) fn unless_damaged<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(Error::Corrupt { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
