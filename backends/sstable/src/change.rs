@@ -135,6 +135,12 @@ impl<'a> Change<'a> {
         self.touched.groups.insert(start.clone());
     }
 
+    /// As [`Self::touch`], for each group that overlaps `start..end`.
+    pub(crate) fn touch_range(&mut self, start: &[u8], end: &[u8]) {
+        let groups = self.version.groups_in(start, Some(end));
+        self.touched.groups.extend(groups.map(|group| group.range.start.clone()));
+    }
+
     /// Rates the groups that have changed, and returns the new version and the way to it.
     pub(crate) fn finish(mut self, rate: impl Fn(&Group) -> Rating) -> (Version, Vec<Edit>, Touched) {
         for key in &self.touched.groups {

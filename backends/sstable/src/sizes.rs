@@ -1,5 +1,11 @@
 //! The sizes at which the engine splits groups and cuts files.
 
+/// From this many runs in a group on, an ingest does a compaction step first.
+///
+/// The node delays writes from half of it. That is above the 15 runs that lazy leveling keeps at most,
+/// together with a flush of each of 32 shards.
+pub(crate) const RUNS_LIMIT: u64 = 128;
+
 /// The sizes that shape a database. Tests and benchmarks shrink them, so that little data behaves like much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -18,9 +18,10 @@ use crate::data_files::DataFiles;
 use crate::hooks::Hooks;
 use crate::manifest::{self, Manifest};
 use crate::sizes::Sizes;
-use crate::snapshot::{ThreadSnapshots, View};
+use crate::snapshot::ThreadSnapshots;
 use crate::strategy;
 use crate::version::{Version, VirtualSstable};
+use crate::view::{Context, View};
 
 /// The shared state of an open engine.
 pub(crate) struct State {
@@ -70,9 +71,9 @@ impl State {
         sizes: Sizes,
         files: DataFiles,
         manifest: Manifest,
-        view: &View,
+        view: View,
     ) -> Self {
-        let mut version = Version::clone(&view.version);
+        let mut version = Arc::unwrap_or_clone(view.version);
         let starts = version.groups().map(|group| group.range.start.clone());
         let partly_dead = version.files().filter(|used| used.dead_bytes() > 0);
         let changed = Changed {
@@ -86,7 +87,8 @@ impl State {
             hooks,
             sizes,
             files,
-            published: Published::new(Some(view.with_version(version.clone()))),
+            published: Published::new(Some(View {
+ version: Arc::new(version.clone()), context: view.context })),
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
             queue: Mutex::new(Queue {
@@ -106,6 +108,11 @@ impl State {
     /// As [`Self::version`], and it also keeps the directory locked.
     pub(crate) fn view(&self) -> Result<View, Error> {
         self.published.load().ok_or(Error::Closed)
+    }
+
+    /// Keeps the directory locked, and pins no file.
+    pub(crate) fn context(&self) -> Result<Arc<Context>, Error> {
+        self.view().map(|view| view.context)
     }
 
     /// Shows `read` this thread's snapshots of the current version. It must not block.
@@ -209,8 +216,20 @@ impl State {
         Ok(())
     }
 
+    /// Checks the manifest, and returns a line for each damaged place.
+    pub(crate) fn verify_manifest(&self) -> Result<Vec<String>, Error> {
+        let mut manifest = self.manifest.lock();
+        let findings = manifest.verify(&*self.version()?);
+        self.is_manifest_settled.store(manifest.is_settled(), Ordering::SeqCst);
+        findings
+    }
+
     /// Removes the files that no version, snapshot or scan has any more. Only writers call it.
     pub(crate) fn remove_unused_files(&self) {
+        // After a close, another engine may have made files with the same names.
+        let Ok(_context) = self.context() else {
+            return;
+        };
         let unused = self.files.take_unused();
         if unused.is_empty() {
             return;
@@ -225,9 +244,8 @@ impl State {
     }
 
     /// Notes how a write or a compaction step has ended (C29).
-    pub(crate) fn note<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
-        *self.failure.lock() = result.as_ref().err().map(Error::to_string);
-        result
+    pub(crate) fn note(&self, failure: Option<&Error>) {
+        *self.failure.lock() = failure.map(Error::to_string);
     }
 
     pub(crate) fn health(&self) -> Health {

@@ -1,0 +1,250 @@
+//! The engine: the storage trait over the shared [`State`].
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use backend::{
+    Backlog, CacheLookups, CompactionGoal, Damage, DiskBudget, Engine, Error, FilterMemory, Health,
+    Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
+};
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::compaction::Compactor;
+use crate::ingest::{IngestCounts, SstableIngest};
+use crate::sizes::RUNS_LIMIT;
+use crate::state::{State, estimate};
+use crate::version::{Loss, Version, VirtualSstable};
+use crate::view::OnLoss;
+use crate::{checkpoint, verify};
+
+/// An open database.
+pub(crate) struct SstableEngine {
+    state: Arc<State>,
+    compactor: Compactor,
+    ingests: Arc<Mutex<IngestCounts>>,
+    compactions: AtomicU64,
+    compaction_written_bytes: AtomicU64,
+}
+
+impl SstableEngine {
+    pub(crate) fn new(state: State) -> Self {
+        Self {
+            state: Arc::new(state),
+            compactor: Compactor::default(),
+            ingests: Arc::default(),
+            compactions: AtomicU64::new(0),
+            compaction_written_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// Does a compaction step, and keeps account of it.
+    fn step(&self, step: impl FnOnce() -> Result<Progress, Error>) -> Result<Progress, Error> {
+        // The directory stays locked while the step writes to it, also after a close.
+        let _context = self.state.context()?;
+        self.state.remove_unused_files();
+        let progress = step();
+        self.state.remove_unused_files();
+        match &progress {
+            // A step without work says nothing about a disk that has refused a flush.
+            Ok(Progress::Idle) => {}
+            Ok(Progress::Worked { written_bytes, .. }) => {
+                self.compactions.fetch_add(1, Ordering::Relaxed);
+                self.compaction_written_bytes.fetch_add(*written_bytes, Ordering::Relaxed);
+                self.state.note(None);
+            }
+            Err(error) => self.state.note(Some(error)),
+        }
+        progress
+    }
+
+    fn snapshot_of(&self, on_loss: OnLoss, options: ReadOptions) -> Arc<dyn Snapshot> {
+        self.state.with_snapshots(|snapshots| snapshots.get(on_loss, options))
+    }
+}
+
+/// The rated runs of the group that has the most.
+fn most_runs(version: &Version) -> u64 {
+    version.groups_by_runs().next().map_or(0, |group| group.rating.runs)
+}
+
+impl Engine for SstableEngine {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.state.with_snapshots(|snapshots| Arc::clone(&snapshots.blocking)).get(key)
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        self.snapshot_of(OnLoss::Fail, ReadOptions::default())
+    }
+
+    fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
+        self.snapshot_of(OnLoss::Fail, options)
+    }
+
+    fn survivors(&self) -> Arc<dyn Snapshot> {
+        self.snapshot_of(OnLoss::Skip, ReadOptions::default())
+    }
+
+    fn damage(&self) -> Damage {
+        let Ok(version) = self.state.version() else {
+            return Damage::default();
+        };
+        // A snapshot may keep a damaged SSTable alive that has been replaced.
+        let is_live = |(file, offset): (u64, u64)| {
+            let mut sstables = version.sstables_of_file(file);
+            sstables.any(|(_, _, it)| it.physical.table.descriptor().offset == offset)
+        };
+        let ranges = version.losses().iter().map(|loss| loss.start.to_vec()..loss.end.to_vec());
+        Damage {
+            awaits_compaction: self.state.files.cache.damaged().into_iter().any(is_live),
+            lost: ranges.collect(),
+        }
+    }
+
+    fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
+        let rest = |loss: &Loss| {
+            if loss.start != lost.start || loss.end != lost.end || restored.is_empty() {
+                return vec![loss.clone()];
+            }
+            let below = (&lost.start, (&lost.end).min(&restored.start));
+            let above = ((&lost.start).max(&restored.end), &lost.end);
+            let parts = [below, above].into_iter().filter(|(start, end)| start < end);
+            let parts = parts.map(|(start, end)| Loss {
+                start: Bytes::copy_from_slice(start),
+                end: Bytes::copy_from_slice(end),
+                ..*loss
+            });
+            parts.collect()
+        };
+        self.state.install(|change| {
+            change.set_losses(change.version().losses().iter().flat_map(rest).collect());
+            change.touch_range(&lost.start, &lost.end);
+            Ok(())
+        })
+    }
+
+    fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
+        if most_runs(&*self.state.version()?) >= RUNS_LIMIT {
+            // What keeps compactions from working must not keep writes from coming in.
+            self.compact(CompactionGoal::Due).ok();
+        }
+        self.state.remove_unused_files();
+        Ok(Box::new(SstableIngest::begin(&self.state, &self.ingests)?))
+    }
+
+    fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
+        let _context = self.state.context()?;
+        let reclaimed = self.compactor.discard_range(&self.state, start, end);
+        self.state.remove_unused_files();
+        reclaimed
+    }
+
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        self.step(|| self.compactor.compact(&self.state, goal))
+    }
+
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.step(|| self.compactor.compact_within(&self.state, budget))
+    }
+
+    fn schedule_rewrite(&self) {
+        self.compactor.schedule_rewrite(&self.state);
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        self.compactor.rewrite_backlog_bytes(&self.state)
+    }
+
+    fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        checkpoint::checkpoint(&self.state, directory)
+    }
+
+    fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
+        verify::verify(&self.state, cancel)
+    }
+
+    fn stats(&self) -> Stats {
+        let Ok(version) = self.state.version() else {
+            return Stats::default();
+        };
+        let cache = &self.state.files.cache;
+        let ingests = self.ingests.lock().finished;
+        Stats {
+            disk_bytes: version.totals().disk_bytes,
+            files: version.files().len() as u64,
+            entries: version.totals().entries,
+            runs: most_runs(&version),
+            runs_limit: Some(RUNS_LIMIT),
+            cache_bytes: cache.cache_bytes(),
+            pinned_bytes: cache.filter_memory().used_bytes,
+            pending_discards: self.compactor.pending_discards(&self.state),
+            ingests,
+            compactions: self.compactions.load(Ordering::Relaxed),
+            compaction_written_bytes: self.compaction_written_bytes.load(Ordering::Relaxed),
+        }
+    }
+
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        let version = self.state.version().ok()?;
+        let part = |sstable: &VirtualSstable| {
+            if *start <= *sstable.start && *sstable.end <= *end {
+                return sstable.bytes;
+            }
+            estimate(sstable, start.max(&sstable.start), end.min(&sstable.end))
+        };
+        let runs = version.groups_in(start, Some(end)).flat_map(|group| &group.runs);
+        Some(runs.flat_map(|run| run.overlapping(start, Some(end))).map(part).sum())
+    }
+
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        Some(self.state.files.cache.take_lookups())
+    }
+
+    fn cache_bytes(&self) -> Option<u64> {
+        Some(self.state.files.cache.cache_bytes())
+    }
+
+    fn compaction_backlog_bytes(&self) -> u64 {
+        self.state.version().map_or(0, |version| version.totals().backlog_bytes)
+    }
+
+    fn backlog_above(&self, runs: u64) -> Option<Vec<Backlog>> {
+        let version = self.state.version().ok()?;
+        let groups = version.groups_by_runs().take_while(|group| group.rating.runs > runs);
+        let backlog = groups.map(|group| Backlog {
+            start: group.range.start.to_vec(),
+            end: group.range.end.as_deref().map(<[u8]>::to_vec),
+            runs: group.rating.runs,
+        });
+        let mut backlog: Vec<_> = backlog.collect();
+        backlog.sort_unstable_by(|left, right| left.start.cmp(&right.start));
+        Some(backlog)
+    }
+
+    fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        self.compactor.minimize_space_amplification(&self.state, is_enabled)
+    }
+
+    fn limit_filter_memory(&self, bytes: u64) {
+        self.state.files.cache.limit_filter_memory(bytes);
+    }
+
+    fn filter_memory(&self) -> FilterMemory {
+        self.state.files.cache.filter_memory()
+    }
+
+    fn health(&self) -> Health {
+        self.state.health()
+    }
+
+    fn close(&self) -> Result<(), Error> {
+        let ingests = self.ingests.lock();
+        if ingests.living > 0 {
+            return Err(Error::IngestInProgress);
+        }
+        self.state.close();
+        Ok(())
+    }
+}

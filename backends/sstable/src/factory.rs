@@ -1,0 +1,64 @@
+//! The factory, which says what the engine can do and on which disk it works.
+
+use std::sync::Arc;
+
+use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+
+use crate::engine::SstableEngine;
+use crate::file_system::FileSystem;
+use crate::hooks::Hooks;
+use crate::open::open;
+use crate::real_files::RealFileSystem;
+use crate::sizes::Sizes;
+
+/// Opens databases of the engine `sstable`. The default uses real files.
+#[derive(Clone, Debug)]
+pub struct SstableFactory {
+    file_system: Arc<dyn FileSystem>,
+    sizes: Sizes,
+}
+
+impl SstableFactory {
+    /// A factory whose engines use `file_system`. A database may be opened with any sizes.
+    #[must_use]
+    pub fn new(file_system: Arc<dyn FileSystem>, sizes: Sizes) -> Self {
+        Self { file_system, sizes }
+    }
+}
+
+impl Default for SstableFactory {
+    fn default() -> Self {
+        Self::new(Arc::new(RealFileSystem), Sizes::default())
+    }
+}
+
+impl Factory for SstableFactory {
+    fn name(&self) -> &'static str {
+        "sstable"
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        Capability::ALL
+    }
+
+    fn limits_filter_memory(&self) -> bool {
+        true
+    }
+
+    fn supports_concurrency(&self) -> bool {
+        true
+    }
+
+    fn supports_merge(&self) -> bool {
+        true
+    }
+
+    fn supports_range_options(&self) -> bool {
+        true
+    }
+
+    fn open(&self, options: &OpenOptions, hooks: Arc<dyn GcHooks>) -> Result<Arc<dyn Engine>, Error> {
+        let state = open(&self.file_system, self.sizes, options, Hooks::new(hooks))?;
+        Ok(Arc::new(SstableEngine::new(state)))
+    }
+}

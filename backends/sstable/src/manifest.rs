@@ -1,0 +1,369 @@
+//! The manifest: the file that says what a database consists of.
+//!
+//! It begins with a snapshot, and each commit appends a record of edits. Its room is allocated when
+//! it is made, so that a discard works on a full disk. A log that has outgrown its snapshot is
+//! replaced by a new file.
+
+mod edits;
+mod log;
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use backend::Error;
+
+pub(crate) use self::edits::encode_edit;
+use self::edits::{Replay, encode_snapshot};
+use self::log::{FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, Repair};
+use crate::data_files::DataFiles;
+use crate::file_names::{MANIFEST, NEW_MANIFEST};
+use crate::file_system::{FileSystem, WriteFile};
+use crate::version::Version;
+
+/// The log may grow by the size of its snapshot and this much. As much again is kept in reserve for
+/// the time when no new file can be made.
+const ROOM_BYTES: usize = 30 << 10;
+
+/// The writer of a directory's manifest.
+pub(crate) struct Manifest {
+    file_system: Arc<dyn FileSystem>,
+    directory: PathBuf,
+    /// `None` if there is no manifest, or if it is not known which file has that name.
+    current: Option<Current>,
+    /// Whether this process has made the names of the manifest and of its directory durable.
+    is_name_durable: bool,
+    is_directory_durable: bool,
+    /// The damage that was found at open, until a verification reports it.
+    findings: Vec<String>,
+}
+
+struct Current {
+    /// It is opened for the first write.
+    file: Option<Box<dyn WriteFile>>,
+    half_bytes: usize,
+    end: usize,
+    /// A new file is made when the log would grow beyond this.
+    rollover_at: usize,
+    repairs: VecDeque<Repair>,
+}
+
+impl Manifest {
+    /// The writer for a directory that has no manifest. It makes one when it is first needed.
+    pub(crate) fn absent(file_system: &Arc<dyn FileSystem>, directory: &Path) -> Self {
+        Self {
+            file_system: Arc::clone(file_system),
+            directory: directory.to_owned(),
+            current: None,
+            is_name_durable: false,
+            is_directory_durable: false,
+            findings: Vec::new(),
+        }
+    }
+
+    /// Reads the manifest of a directory, and repairs what a crash or damage did to one of its copies.
+    pub(crate) fn open(files: &DataFiles) -> Result<(Self, Version), Error> {
+        let mut manifest = Self::absent(&files.file_system, &files.directory);
+        let path = manifest.path();
+        let (bytes, header) = manifest.read()?;
+        let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
+        let mut replay = Replay::new(files);
+        for (offset, record) in &log.records {
+            replay.apply(record).map_err(|misfit| Error::Corrupt {
+                what: format!("{}, record at offset {offset}: {misfit}", path.display()),
+            })?;
+        }
+        let findings = log.damaged.iter().map(|offset| damaged_once(&path, *offset));
+        manifest.findings = findings.collect();
+        let needs_repair = !log.repairs.is_empty();
+        let snapshot_bytes = log.records.first().map_or(0, |(_, record)| record.len());
+        manifest.current = Some(Current {
+            file: None,
+            half_bytes: bytes.len() / 2,
+            end: log.end,
+            rollover_at: (2 * snapshot_bytes + ROOM_BYTES).min(bytes.len() / 2),
+            repairs: log.repairs.into(),
+        });
+        // Nobody may read what a loss of power could still take back. Other repairs can wait.
+        if needs_repair
+            && let Err(error) = manifest.settle(&replay.version)
+            && log.is_tail_unsynced
+        {
+            return Err(error);
+        }
+        Ok((manifest, replay.version))
+    }
+
+    /// Whether the disk is known to hold just the last version that was appended.
+    pub(crate) fn is_settled(&self) -> bool {
+        let is_repaired = self.current.as_ref().is_some_and(|it| it.repairs.is_empty());
+        is_repaired && self.is_name_durable && self.is_directory_durable
+    }
+
+    /// Makes the disk hold just `version`, the last that was appended.
+    pub(crate) fn settle(&mut self, version: &Version) -> Result<(), Error> {
+        let settled = match self.repair() {
+            Ok(()) => self.sync_names(),
+            Err(_) => self.roll_over(version, Some(0)),
+        };
+        settled.map_err(writing)
+    }
+
+    /// Durably appends a record of edits to `version`, the last that was appended.
+    ///
+    /// # Errors
+    /// [`Error::Io`]. The record may be on the disk until the manifest [is settled](Self::is_settled).
+    pub(crate) fn append(&mut self, version: &Version, edits: &[u8]) -> Result<(), Error> {
+        self.settle(version)?;
+        let bytes = FRAME_BYTES + edits.len();
+        if self.current.as_ref().is_some_and(|it| it.end + bytes > it.rollover_at)
+            && let Err(error) = self.roll_over(version, Some(bytes))
+        {
+            let is_settled = self.is_settled();
+            match &mut self.current {
+                Some(current) if is_settled && current.end + bytes <= current.half_bytes => {
+                    current.rollover_at = current.end + (current.half_bytes - current.end) / 8;
+                }
+                Some(_) | None => return Err(writing(error)),
+            }
+        }
+        let path = self.path();
+        let Some(current) = &mut self.current else {
+            unreachable!("a settled manifest has a file");
+        };
+        let framed = log::frame(current.end, edits);
+        for offset in [current.end, current.half_bytes + current.end] {
+            if let Err(error) = current.write(&*self.file_system, &path, offset, &framed) {
+                // The second copy goes first, or a crash would leave what looks like damage.
+                let offsets = [current.half_bytes + current.end, current.end];
+                let written = offsets.into_iter().filter(|written| *written <= offset);
+                current.repairs.extend(written.map(|offset| Repair {
+                    offset,
+                    bytes: vec![0; bytes],
+                }));
+                // If this fails too, the next write or removal of a file tries again.
+                self.repair().ok();
+                return Err(writing(error));
+            }
+        }
+        current.end += bytes;
+        Ok(())
+    }
+
+    /// Durably writes the manifest of a checkpoint, which gets no room that it may never use.
+    pub(crate) fn write_checkpoint(mut self, version: &Version) -> Result<(), Error> {
+        self.roll_over(version, None).map_err(writing)
+    }
+
+    /// Checks the file, and returns a line for each damaged place. A damaged file is replaced.
+    pub(crate) fn verify(&mut self, version: &Version) -> Result<Vec<String>, Error> {
+        let Some(end) = self.current.as_ref().map(|current| current.end) else {
+            return Ok(Vec::new());
+        };
+        self.repair().map_err(writing)?;
+        let path = self.path();
+        let found = self.read().and_then(|(bytes, header)| {
+            let log = log::parse(&bytes, header).map_err(|offset| damaged_twice(&path, offset))?;
+            if log.end != end {
+                return Err(damaged_twice(&path, log.end));
+            }
+            // No write is under way, so an incomplete copy of the last record is damage too.
+            let last = log.records.last().filter(|_| log.is_tail_unsynced);
+            let last = last.map(|(offset, _)| bytes.len() / 2 + offset);
+            let offsets = log.damaged.into_iter().chain(last);
+            Ok(offsets.map(|offset| damaged_once(&path, offset)).collect())
+        });
+        let mut findings: Vec<String> = match found {
+            Ok(findings) => findings,
+            Err(Error::Corrupt { what } | Error::Format { what }) => vec![what],
+            Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+                vec![format!("{} is missing", path.display())]
+            }
+            Err(error) => return Err(error),
+        };
+        if !findings.is_empty()
+            && let Err(error) = self.roll_over(version, Some(0))
+        {
+            // Records must not go on into a file that the next open would refuse.
+            self.current = None;
+            findings.push(format!("{} could not be replaced: {error}", path.display()));
+        }
+        findings.append(&mut self.findings);
+        Ok(findings)
+    }
+
+    pub(crate) fn close(&mut self) {
+        if let Some(current) = &mut self.current {
+            current.file = None;
+        }
+    }
+
+    fn path(&self) -> PathBuf {
+        self.directory.join(MANIFEST)
+    }
+
+    /// Reads the file, once a header has vouched for its size.
+    fn read(&self) -> Result<(Vec<u8>, Header), Error> {
+        let path = self.path();
+        let reading = |error| Error::io("read the manifest", error);
+        let corrupt = |why: &str| Error::Corrupt {
+            what: format!("{} {why}", path.display()),
+        };
+        let file = self.file_system.open(&path).map_err(reading)?;
+        let size = file.size().map_err(reading)?;
+        let header_at = |offset| {
+            let mut bytes = [0; HEADER_BYTES];
+            match file.read_at(offset, &mut bytes) {
+                Ok(()) => Ok(Header::decode(&bytes)),
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
+                Err(error) => Err(reading(error)),
+            }
+        };
+        let header = match header_at(0) {
+            Ok(Some(header)) => Some(header),
+            Ok(None) | Err(_) => header_at(size / 2)?,
+        };
+        let header = header.ok_or_else(|| corrupt("has no valid header"))?;
+        if header.format_version != FORMAT_VERSION {
+            let what = format!(
+                "{} has format version {}, and this release reads version {FORMAT_VERSION}; \
+                 use the release that wrote it",
+                path.display(),
+                header.format_version
+            );
+            return Err(Error::Format { what });
+        }
+        let expected = header.half_bytes.saturating_mul(2);
+        if size != expected {
+            return Err(corrupt(&format!("has {size} bytes instead of {expected}")));
+        }
+        let mut bytes = vec![0; usize::try_from(size).map_err(|_| corrupt("is too large"))?];
+        if file.read_at(0, &mut bytes).is_err() {
+            read_around_bad_pages(|offset, out| file.read_at(offset, out), &mut bytes)
+                .map_err(reading)?;
+        }
+        Ok((bytes, header))
+    }
+
+    fn repair(&mut self) -> io::Result<()> {
+        let path = self.path();
+        let current = self.current.as_mut().ok_or(io::ErrorKind::NotFound)?;
+        while let Some(repair) = current.repairs.pop_front() {
+            let written = current.write(&*self.file_system, &path, repair.offset, &repair.bytes);
+            written.inspect_err(|_| current.repairs.push_front(repair))?;
+        }
+        Ok(())
+    }
+
+    fn sync_names(&mut self) -> io::Result<()> {
+        if !self.is_name_durable {
+            self.file_system.sync_directory(&self.directory)?;
+            self.is_name_durable = true;
+        }
+        if let Some(parent) = self.directory.parent().filter(|_| !self.is_directory_durable) {
+            self.file_system.sync_directory(parent)?;
+        }
+        self.is_directory_durable = true;
+        Ok(())
+    }
+
+    /// Replaces the file by one that has a snapshot of `version`. With `next_bytes`, it has room for
+    /// a record of that size and a log behind it.
+    fn roll_over(&mut self, version: &Version, next_bytes: Option<usize>) -> io::Result<()> {
+        let snapshot = encode_snapshot(version);
+        let end = HEADER_BYTES + FRAME_BYTES + snapshot.len();
+        let room = next_bytes.map_or(0, |next| snapshot.len() + next + ROOM_BYTES);
+        let half_bytes = (end + 2 * room).next_multiple_of(PAGE_BYTES);
+        let header = Header {
+            format_version: FORMAT_VERSION,
+            half_bytes: half_bytes as u64,
+        };
+        let half = [header.encode(), log::frame(HEADER_BYTES, &snapshot)].concat();
+        let new = self.directory.join(NEW_MANIFEST);
+        let created = self.file_system.create(&new).or_else(|error| {
+            self.file_system.remove(&new).map_err(|_| error)?;
+            self.file_system.create(&new)
+        });
+        let mut file = created?;
+        let written = file.allocate(2 * header.half_bytes).and_then(|()| {
+            file.write_at(0, &half)?;
+            file.write_at(header.half_bytes, &half)?;
+            file.sync()
+        });
+        written.inspect_err(|_| drop(self.file_system.remove(&new)))?;
+        (self.current, self.is_name_durable) = (None, false);
+        self.file_system.rename(&new, &self.path())?;
+        self.current = Some(Current {
+            file: Some(file),
+            half_bytes,
+            end,
+            rollover_at: end + room,
+            repairs: VecDeque::new(),
+        });
+        self.sync_names()
+    }
+}
+
+impl Current {
+    /// Writes and syncs bytes.
+    fn write(
+        &mut self,
+        file_system: &dyn FileSystem,
+        path: &Path,
+        offset: usize,
+        bytes: &[u8],
+    ) -> io::Result<()> {
+        let file = match &mut self.file {
+            Some(file) => file,
+            None => self.file.insert(file_system.open_for_writing(path)?),
+        };
+        file.write_at(offset as u64, bytes)?;
+        file.sync()
+    }
+}
+
+/// Reads both halves page by page, and takes the other half's page for one that the disk refuses.
+fn read_around_bad_pages(
+    read: impl Fn(u64, &mut [u8]) -> io::Result<()>,
+    bytes: &mut [u8],
+) -> io::Result<()> {
+    let (size, half_bytes) = (bytes.len() as u64, bytes.len() as u64 / 2);
+    for (offset, page) in (0..).step_by(PAGE_BYTES).zip(bytes.chunks_mut(PAGE_BYTES)) {
+        read(offset, page).or_else(|_| read((offset + half_bytes) % size, page))?;
+    }
+    Ok(())
+}
+
+fn writing(error: io::Error) -> Error {
+    Error::io("write the manifest", error)
+}
+
+fn damaged_twice(path: &Path, offset: usize) -> Error {
+    Error::Corrupt {
+        what: format!("both copies of the record at offset {offset} of {}", path.display()),
+    }
+}
+
+fn damaged_once(path: &Path, offset: usize) -> String {
+    let path = path.display();
+    format!("{path}: the copy at offset {offset} was damaged; the other is whole, so nothing is lost")
+}
+
+/// Decodes `bytes` as a manifest and as a record of edits, for the fuzzer.
+pub(crate) fn fuzz(files: &DataFiles, bytes: &[u8]) {
+    let header = Header {
+        format_version: FORMAT_VERSION,
+        half_bytes: bytes.len() as u64 / 2,
+    };
+    if let Ok(log) = log::parse(bytes, header) {
+        assert!(log.end <= bytes.len().div_ceil(2));
+    }
+    let mut replay = Replay::new(files);
+    if replay.apply(bytes).is_ok() {
+        let snapshot = encode_snapshot(&replay.version);
+        let mut again = Replay::new(files);
+        assert_eq!(again.apply(&snapshot), Ok(()));
+        assert_eq!(encode_snapshot(&again.version), snapshot);
+    }
+}

@@ -1,0 +1,190 @@
+//! The encoding of edits, of which the records of a manifest consist.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use backend::MAX_PROPERTIES_BYTES;
+use bytes::Bytes;
+
+use crate::data_files::DataFiles;
+use crate::table::{Descriptor, Table};
+use crate::version::{DataFile, Edit, Loss, Misfit, PhysicalSstable, Version, VirtualSstable};
+
+const ADD_WHOLE: u8 = 1;
+const ADD_PART: u8 = 2;
+const REMOVE: u8 = 3;
+const SPLIT: u8 = 4;
+const JOIN: u8 = 5;
+const LOSSES: u8 = 6;
+
+/// Appends an edit to a record.
+pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
+    match edit {
+        Edit::Add { run, sstable } => {
+            let physical = &sstable.physical;
+            let descriptor = physical.table.descriptor();
+            let is_whole = sstable.start == descriptor.first_key
+                && sstable.end.strip_suffix(&[0]) == Some(&descriptor.last_key)
+                && sstable.bytes == descriptor.length;
+            out.push(if is_whole { ADD_WHOLE } else { ADD_PART });
+            for number in [*run, physical.file.number, physical.file.bytes] {
+                put_number(out, number);
+            }
+            descriptor.encode(out);
+            put_bytes(out, &physical.properties);
+            if !is_whole {
+                put_bytes(out, &sstable.start);
+                put_bytes(out, &sstable.end);
+                put_number(out, sstable.bytes);
+            }
+        }
+        Edit::Remove { run, start } => {
+            out.push(REMOVE);
+            put_number(out, *run);
+            put_bytes(out, start);
+        }
+        Edit::Split { key } => {
+            out.push(SPLIT);
+            put_bytes(out, key);
+        }
+        Edit::Join { key } => {
+            out.push(JOIN);
+            put_bytes(out, key);
+        }
+        Edit::Losses(losses) => {
+            out.push(LOSSES);
+            put_number(out, losses.len() as u64);
+            for loss in &**losses {
+                put_bytes(out, &loss.start);
+                put_bytes(out, &loss.end);
+                put_number(out, loss.run);
+                put_number(out, loss.file);
+            }
+        }
+    }
+}
+
+/// The record that makes `version` out of an empty one. It is never empty.
+pub(super) fn encode_snapshot(version: &Version) -> Vec<u8> {
+    let mut out = Vec::new();
+    version.edits().for_each(|edit| encode_edit(&edit, &mut out));
+    out
+}
+
+/// Builds a version from records, without touching the disk.
+pub(super) struct Replay<'a> {
+    data_files: &'a DataFiles,
+    /// Each edit describes its file and SSTable in full; these make the edits share them.
+    files: BTreeMap<u64, Arc<DataFile>>,
+    sstables: BTreeMap<(u64, u64), Arc<PhysicalSstable>>,
+    pub(super) version: Version,
+}
+
+impl<'a> Replay<'a> {
+    pub(super) fn new(data_files: &'a DataFiles) -> Self {
+        Self {
+            data_files,
+            files: BTreeMap::new(),
+            sstables: BTreeMap::new(),
+            version: Version::default(),
+        }
+    }
+
+    pub(super) fn apply(&mut self, mut record: &[u8]) -> Result<(), Misfit> {
+        while let Some(&tag) = record.split_off_first() {
+            let edit = self.decode(tag, &mut record);
+            self.version.apply(edit.ok_or("an edit is malformed")?)?;
+        }
+        Ok(())
+    }
+
+    fn decode(&mut self, tag: u8, input: &mut &[u8]) -> Option<Edit> {
+        Some(match tag {
+            ADD_WHOLE => Edit::Add {
+                run: take_number(input)?,
+                sstable: VirtualSstable::whole(self.decode_physical(input)?),
+            },
+            ADD_PART => Edit::Add {
+                run: take_number(input)?,
+                sstable: VirtualSstable {
+                    physical: self.decode_physical(input)?,
+                    start: take_key(input)?,
+                    end: take_key(input)?,
+                    bytes: take_number(input)?,
+                },
+            },
+            REMOVE => Edit::Remove {
+                run: take_number(input)?,
+                start: take_key(input)?,
+            },
+            SPLIT => Edit::Split { key: take_key(input)? },
+            JOIN => Edit::Join { key: take_key(input)? },
+            LOSSES => {
+                let mut losses = Vec::new();
+                for _ in 0..take_number(input)? {
+                    losses.push(Loss {
+                        start: take_key(input)?,
+                        end: take_key(input)?,
+                        run: take_number(input)?,
+                        file: take_number(input)?,
+                    });
+                }
+                Edit::Losses(losses.into())
+            }
+            _ => return None,
+        })
+    }
+
+    fn decode_physical(&mut self, input: &mut &[u8]) -> Option<Arc<PhysicalSstable>> {
+        let (number, bytes) = (take_number(input)?, take_number(input)?);
+        let descriptor = Descriptor::decode(input)?;
+        let properties = take_bytes(input).filter(|it| it.len() <= MAX_PROPERTIES_BYTES)?;
+        let physical = self.sstables.entry((number, descriptor.offset));
+        let physical = physical.or_insert_with(|| {
+            let file = self.files.entry(number).or_insert_with(|| {
+                let handle = self.data_files.handle(number);
+                Arc::new(DataFile { number, bytes, handle })
+            });
+            Arc::new(PhysicalSstable {
+                file: Arc::clone(file),
+                table: Table::new(Arc::clone(&file.handle), descriptor),
+                properties: Bytes::copy_from_slice(properties),
+            })
+        });
+        Some(Arc::clone(physical))
+    }
+}
+
+fn put_number(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    out.push(number.to_le_bytes()[0]);
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_number(out, bytes.len() as u64);
+    out.extend_from_slice(bytes);
+}
+
+fn take_number(input: &mut &[u8]) -> Option<u64> {
+    let mut number = 0;
+    for shift in (0..64).step_by(7) {
+        let byte = *input.split_off_first()?;
+        number |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some(number);
+        }
+    }
+    None
+}
+
+fn take_bytes<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = usize::try_from(take_number(input)?).ok()?;
+    input.split_off(..length)
+}
+
+fn take_key(input: &mut &[u8]) -> Option<Bytes> {
+    take_bytes(input).map(Bytes::copy_from_slice)
+}

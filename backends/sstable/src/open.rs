@@ -1,0 +1,95 @@
+//! Opening a directory: its manifest, and the files that the manifest lacks or that lack it.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use backend::{Error, OpenOptions};
+
+use crate::data_files::DataFiles;
+use crate::file_names::{self, MANIFEST, NEW_MANIFEST};
+use crate::file_system::FileSystem;
+use crate::hooks::Hooks;
+use crate::manifest::Manifest;
+use crate::sizes::Sizes;
+use crate::state::State;
+use crate::table::TableCache;
+use crate::version::Version;
+use crate::view::{Context, View};
+
+/// Reads the manifest and the names in the directory, and no other file.
+pub(crate) fn open(
+    file_system: &Arc<dyn FileSystem>,
+    sizes: Sizes,
+    options: &OpenOptions,
+    hooks: Hooks,
+) -> Result<State, Error> {
+    let directory = absolute(&options.directory)?;
+    let lock = file_system.lock_directory(&directory)?;
+    let names = file_system.list(&directory);
+    let names = names.map_err(|error| Error::io("read the database directory", error))?;
+    let cache = TableCache::new(Arc::clone(file_system), options.cache_bytes, hooks.extractor);
+    let files = DataFiles::new(Arc::clone(file_system), &directory, cache);
+    let (manifest, version) = if names.iter().any(|name| name == MANIFEST) {
+        Manifest::open(&files)?
+    } else {
+        refuse_files_without_manifest(&directory, &names)?;
+        (Manifest::absent(file_system, &directory), Version::default())
+    };
+
+    let numbers = names.iter().filter_map(|name| file_names::parse_data(name));
+    let present: BTreeSet<u64> = numbers.collect();
+    refuse_missing_files(&version, &present)?;
+    for orphan in present.into_iter().filter(|number| version.file(*number).is_none()) {
+        files.retire(files.handle(orphan));
+    }
+    if names.iter().any(|name| name == NEW_MANIFEST) {
+        // It only takes room, and the next new manifest replaces it.
+        file_system.remove(&directory.join(NEW_MANIFEST)).ok();
+    }
+    let view = View {
+        version: Arc::new(version),
+        context: Context::new(hooks.clone(), lock),
+    };
+    let state = State::new(hooks, sizes, files, manifest, view);
+    state.remove_unused_files();
+    Ok(state)
+}
+
+/// A path that has a parent, and that stays right when the working directory changes.
+pub(crate) fn absolute(directory: &Path) -> Result<std::path::PathBuf, Error> {
+    std::path::absolute(directory).map_err(|error| Error::io("resolve the database directory", error))
+}
+
+fn refuse_files_without_manifest(directory: &Path, names: &[String]) -> Result<(), Error> {
+    let shown = directory.display();
+    if let Some(name) = names.iter().find(|name| file_names::parse_data(name).is_some()) {
+        let what = format!("{shown} contains {name}, but its file {MANIFEST} is missing");
+        return Err(Error::Corrupt { what });
+    }
+    match names.iter().find(|name| *name != NEW_MANIFEST) {
+        Some(name) => Err(Error::Format {
+            what: format!("{shown} contains {name} but no database of this engine"),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// A missing file may only have been moved, so its keys are not given up without being asked.
+fn refuse_missing_files(version: &Version, present: &BTreeSet<u64>) -> Result<(), Error> {
+    let files = version.files().map(|used| &used.file);
+    let mut missing = files.filter(|file| !present.contains(&file.number));
+    let Some(first) = missing.next() else {
+        return Ok(());
+    };
+    let others = match missing.count() {
+        0 => String::new(),
+        count => format!(", and so are {count} more"),
+    };
+    Err(Error::Corrupt {
+        what: format!(
+            "the data file {} is missing{others} (an empty file of that name marks its keys as lost)",
+            first.handle.path().display()
+        ),
+    })
+}

@@ -1,0 +1,131 @@
+//! Snapshots, of which each thread keeps its own, so that readers share no reference count.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use backend::{Direction, Error, ReadOptions, Scan, Snapshot, SstableVisitor};
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::point_read::{self, Cursors};
+use crate::scan::{Bounds, MergingScan};
+use crate::view::{OnLoss, ThreadView, View};
+
+/// From this many keys on, a batch keeps a cursor in each run.
+const BATCH_KEYS_MIN: usize = 4;
+
+/// One thread's snapshots of the current version. The two usual ones cost no allocation.
+pub(crate) struct ThreadSnapshots {
+    pub(crate) blocking: Arc<ViewSnapshot>,
+    nonblocking: Arc<ViewSnapshot>,
+}
+
+impl ThreadSnapshots {
+    /// Without a view, the engine is closed.
+    pub(crate) fn new(view: Option<View>) -> Self {
+        let view = view.map(|view| Arc::new(ThreadView(view)));
+        let snapshot = |nonblocking| {
+            let options = ReadOptions {
+                nonblocking,
+                bypass_cache: false,
+            };
+            ViewSnapshot::new(view.clone(), OnLoss::Fail, options)
+        };
+        Self {
+            blocking: snapshot(false),
+            nonblocking: snapshot(true),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn get(&self, on_loss: OnLoss, options: ReadOptions) -> Arc<ViewSnapshot> {
+        match (on_loss, options.bypass_cache, options.nonblocking) {
+            (OnLoss::Fail, false, false) => Arc::clone(&self.blocking),
+            (OnLoss::Fail, false, true) => Arc::clone(&self.nonblocking),
+            _ => ViewSnapshot::new(self.blocking.view.clone(), on_loss, options),
+        }
+    }
+}
+
+/// A view that somebody reads.
+pub(crate) struct ViewSnapshot {
+    /// It is `None` if the engine was closed already.
+    view: Option<Arc<ThreadView>>,
+    on_loss: OnLoss,
+    options: ReadOptions,
+    /// Reads that bypass the cache would otherwise read a block again for each of its keys.
+    cursors: Mutex<Cursors>,
+}
+
+impl ViewSnapshot {
+    fn new(view: Option<Arc<ThreadView>>, on_loss: OnLoss, options: ReadOptions) -> Arc<Self> {
+        Arc::new(Self {
+            view,
+            on_loss,
+            options,
+            cursors: Mutex::default(),
+        })
+    }
+
+    #[inline]
+    fn view(&self) -> Result<&Arc<ThreadView>, Error> {
+        match &self.view {
+            Some(view) => Ok(view),
+            None => Err(Error::Closed),
+        }
+    }
+
+    #[inline]
+    fn read(&self, key: &[u8], on_loss: OnLoss) -> Result<Option<Bytes>, Error> {
+        let mut cursors = self.options.bypass_cache.then(|| self.cursors.try_lock()).flatten();
+        point_read::get(&self.view()?.0, key, on_loss, self.options, cursors.as_deref_mut())
+    }
+}
+
+impl Snapshot for ViewSnapshot {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.read(key, self.on_loss)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]], out: &mut Vec<Option<Bytes>>) -> Result<(), Error> {
+        let view = &self.view()?.0;
+        let has_own_cursors = keys.len() >= BATCH_KEYS_MIN && !self.options.bypass_cache;
+        let mut cursors = has_own_cursors.then(Cursors::default);
+        out.reserve(keys.len());
+        for key in keys {
+            out.push(match &mut cursors {
+                Some(cursors) => point_read::get(view, key, self.on_loss, self.options, Some(cursors))?,
+                None => self.get(key)?,
+            });
+        }
+        Ok(())
+    }
+
+    fn scan(
+        &self,
+        start: Bound<&[u8]>,
+        end: Bound<&[u8]>,
+        direction: Direction,
+    ) -> Result<Box<dyn Scan>, Error> {
+        let (view, bounds) = (Arc::clone(self.view()?), Bounds::new(start, end, direction));
+        Ok(Box::new(MergingScan::new(view, bounds, self.on_loss, self.options)))
+    }
+
+    fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.read(key, OnLoss::Stop)
+    }
+
+    fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
+        let Ok(view) = self.view() else {
+            return false;
+        };
+        for group in view.0.version.groups_in(start, Some(end)) {
+            for (number, run) in group.runs.iter().enumerate() {
+                for sstable in run.overlapping(start, Some(end)) {
+                    visitor(number, sstable.summary());
+                }
+            }
+        }
+        true
+    }
+}
