@@ -1,0 +1,147 @@
+//! Real files whose calls are counted, and can fail or be held. Their syncs do nothing, for speed.
+
+use std::any::Any;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use backend::Error;
+use backend_sstable::{FileSystem, ReadFile, RealFileSystem, WriteFile};
+use parking_lot::{Mutex, RwLock};
+
+/// Decides by the name of a call and of its file whether it fails.
+type Rule = Box<dyn FnMut(&str, &str) -> Option<io::ErrorKind> + Send>;
+
+#[derive(Default)]
+struct Shared {
+    calls: Mutex<Vec<String>>,
+    rule: Mutex<Option<Rule>>,
+    /// Syncs of the manifest wait while this is locked for writing.
+    gate: RwLock<()>,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct FaultyFiles(Arc<Shared>);
+
+impl std::fmt::Debug for FaultyFiles {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("FaultyFiles")
+    }
+}
+
+impl FaultyFiles {
+    pub(crate) fn fail(&self, rule: impl FnMut(&str, &str) -> Option<io::ErrorKind> + Send + 'static) {
+        *self.0.rule.lock() = Some(Box::new(rule));
+    }
+
+    pub(crate) fn heal(&self) {
+        *self.0.rule.lock() = None;
+    }
+
+    /// The calls since the last time, such as `sync manifest`. Reads of open files are left out.
+    pub(crate) fn take_calls(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.calls.lock())
+    }
+
+    /// Waits until `count` calls since the last [`Self::take_calls`] begin with `prefix`.
+    pub(crate) fn wait_for(&self, count: usize, prefix: &str) {
+        while self.0.calls.lock().iter().filter(|it| it.starts_with(prefix)).count() < count {
+            std::thread::yield_now();
+        }
+    }
+
+    pub(crate) fn hold_manifest_syncs(&self) -> impl Drop {
+        self.0.gate.write()
+    }
+
+    fn call(&self, call: &str, path: &Path) -> io::Result<()> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        self.0.calls.lock().push(format!("{call} {name}"));
+        if call == "sync" && name.starts_with("manifest") {
+            drop(self.0.gate.read());
+        }
+        let failure = self.0.rule.lock().as_mut().and_then(|rule| rule(call, &name));
+        failure.map_or(Ok(()), |kind| Err(kind.into()))
+    }
+
+    fn wrap(&self, file: Box<dyn WriteFile>, path: &Path) -> Box<dyn WriteFile> {
+        Box::new(FaultyFile {
+            files: self.clone(),
+            file,
+            path: path.to_owned(),
+        })
+    }
+}
+
+impl FileSystem for FaultyFiles {
+    fn lock_directory(&self, directory: &Path) -> Result<Box<dyn Any + Send + Sync>, Error> {
+        RealFileSystem.lock_directory(directory)
+    }
+
+    fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
+        RealFileSystem.list(directory)
+    }
+
+    fn create(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
+        self.call("create", path)?;
+        Ok(self.wrap(RealFileSystem.create(path)?, path))
+    }
+
+    fn open_for_writing(&self, path: &Path) -> io::Result<Box<dyn WriteFile>> {
+        self.call("reopen", path)?;
+        Ok(self.wrap(RealFileSystem.open_for_writing(path)?, path))
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
+        self.call("open", path)?;
+        RealFileSystem.open(path)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.call("rename", from)?;
+        RealFileSystem.rename(from, to)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        self.call("remove", path)?;
+        RealFileSystem.remove(path)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.call("link", from)?;
+        RealFileSystem.link(from, to)
+    }
+
+    fn is_linked(&self, path: &Path) -> io::Result<bool> {
+        RealFileSystem.is_linked(path)
+    }
+
+    fn sync_directory(&self, _directory: &Path) -> io::Result<()> {
+        self.call("sync", Path::new("directory"))
+    }
+}
+
+#[derive(Debug)]
+struct FaultyFile {
+    files: FaultyFiles,
+    file: Box<dyn WriteFile>,
+    path: std::path::PathBuf,
+}
+
+impl WriteFile for FaultyFile {
+    fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let allowed = self.files.call("write", &self.path);
+        let length = if allowed.is_ok() { bytes.len() } else { bytes.len() / 2 };
+        self.file.write_at(offset, bytes.split_at(length).0)?;
+        allowed
+    }
+
+    fn allocate(&mut self, bytes: u64) -> io::Result<()> {
+        self.files.call("allocate", &self.path)?;
+        self.file.allocate(bytes)
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.files.call("sync", &self.path)
+    }
+}

@@ -1,0 +1,11 @@
+//! The integration tests of this crate, as one program, so that they are linked once.
+#![expect(clippy::disallowed_methods, reason = "the tests damage their own files")]
+
+mod conformance;
+mod costs;
+mod damaged_files;
+mod failed_writes;
+mod faulty_files;
+mod golden;
+mod model;
+mod support;
