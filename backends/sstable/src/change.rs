@@ -51,7 +51,9 @@ impl<'a> Change<'a> {
     /// the groups that it crosses, and the run is made where it is missing.
     pub(crate) fn add(&mut self, run: RunId, sstable: &VirtualSstable) {
         let groups = self.version.groups_in(&sstable.start, Some(&sstable.end));
-        let parts: Vec<_> = groups.filter_map(|group| self.narrow(sstable, &group.range)).collect();
+        let parts: Vec<_> = groups
+            .filter_map(|group| self.narrow(sstable, &group.range))
+            .collect();
         for sstable in parts {
             self.push(Edit::Add { run, sstable });
         }
@@ -138,11 +140,16 @@ impl<'a> Change<'a> {
     /// As [`Self::touch`], for each group that overlaps `start..end`.
     pub(crate) fn touch_range(&mut self, start: &[u8], end: &[u8]) {
         let groups = self.version.groups_in(start, Some(end));
-        self.touched.groups.extend(groups.map(|group| group.range.start.clone()));
+        self.touched
+            .groups
+            .extend(groups.map(|group| group.range.start.clone()));
     }
 
     /// Rates the groups that have changed, and returns the new version and the way to it.
-    pub(crate) fn finish(mut self, rate: impl Fn(&Group) -> Rating) -> (Version, Vec<Edit>, Touched) {
+    pub(crate) fn finish(
+        mut self,
+        rate: impl Fn(&Group) -> Rating,
+    ) -> (Version, Vec<Edit>, Touched) {
         for key in &self.touched.groups {
             let rating = rate(self.version.group_of(key));
             self.version.rate(key, rating);
@@ -164,7 +171,10 @@ impl<'a> Change<'a> {
     /// The part of an SSTable that lies in `range`, unless it has no key there.
     fn narrow(&self, sstable: &VirtualSstable, range: &KeyRange) -> Option<VirtualSstable> {
         let start = (&sstable.start).max(&range.start);
-        let end = range.end.as_ref().map_or(&sstable.end, |end| end.min(&sstable.end));
+        let end = range
+            .end
+            .as_ref()
+            .map_or(&sstable.end, |end| end.min(&sstable.end));
         if start >= end {
             return None;
         }

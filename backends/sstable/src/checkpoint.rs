@@ -33,7 +33,9 @@ pub(crate) fn checkpoint(state: &State, directory: &Path) -> Result<(), Error> {
     let linking = |error| Error::io("link a data file into a checkpoint", error);
     for file in view.version.files().map(|used| &used.file) {
         let name = target.join(file_names::data(file.number));
-        file_system.link(file.handle.path(), &name).map_err(linking)?;
+        file_system
+            .link(file.handle.path(), &name)
+            .map_err(linking)?;
     }
     // The manifest comes last, so that a part of a checkpoint never opens.
     file_system.sync_directory(&target).map_err(linking)?;

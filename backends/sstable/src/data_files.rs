@@ -40,8 +40,13 @@ impl DataFiles {
 
     /// Makes the one handle of a file, and keeps new files from getting its number.
     pub(crate) fn handle(&self, number: u64) -> Arc<TableFile> {
-        self.next_number.fetch_max(number.saturating_add(1), Ordering::Relaxed);
-        TableFile::new(&self.cache, number, self.directory.join(file_names::data(number)))
+        self.next_number
+            .fetch_max(number.saturating_add(1), Ordering::Relaxed);
+        TableFile::new(
+            &self.cache,
+            number,
+            self.directory.join(file_names::data(number)),
+        )
     }
 
     /// The handle of a file that does not exist yet.

@@ -52,7 +52,8 @@ impl SstableEngine {
             Ok(Progress::Idle) => {}
             Ok(Progress::Worked { written_bytes, .. }) => {
                 self.compactions.fetch_add(1, Ordering::Relaxed);
-                self.compaction_written_bytes.fetch_add(*written_bytes, Ordering::Relaxed);
+                self.compaction_written_bytes
+                    .fetch_add(*written_bytes, Ordering::Relaxed);
                 self.state.note(None);
             }
             Err(error) => self.state.note(Some(error)),
@@ -61,18 +62,24 @@ impl SstableEngine {
     }
 
     fn snapshot_of(&self, on_loss: OnLoss, options: ReadOptions) -> Arc<dyn Snapshot> {
-        self.state.with_snapshots(|snapshots| snapshots.get(on_loss, options))
+        self.state
+            .with_snapshots(|snapshots| snapshots.get(on_loss, options))
     }
 }
 
 /// The rated runs of the group that has the most.
 fn most_runs(version: &Version) -> u64 {
-    version.groups_by_runs().next().map_or(0, |group| group.rating.runs)
+    version
+        .groups_by_runs()
+        .next()
+        .map_or(0, |group| group.rating.runs)
 }
 
 impl Engine for SstableEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.state.with_snapshots(|snapshots| Arc::clone(&snapshots.blocking)).get(key)
+        self.state
+            .with_snapshots(|snapshots| Arc::clone(&snapshots.blocking))
+            .get(key)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
@@ -96,7 +103,10 @@ impl Engine for SstableEngine {
             let mut sstables = version.sstables_of_file(file);
             sstables.any(|(_, _, it)| it.physical.table.descriptor().offset == offset)
         };
-        let ranges = version.losses().iter().map(|loss| loss.start.to_vec()..loss.end.to_vec());
+        let ranges = version
+            .losses()
+            .iter()
+            .map(|loss| loss.start.to_vec()..loss.end.to_vec());
         Damage {
             awaits_compaction: self.state.files.cache.damaged().into_iter().any(is_live),
             lost: ranges.collect(),
@@ -110,7 +120,9 @@ impl Engine for SstableEngine {
             }
             let below = (&lost.start, (&lost.end).min(&restored.start));
             let above = ((&lost.start).max(&restored.end), &lost.end);
-            let parts = [below, above].into_iter().filter(|(start, end)| start < end);
+            let parts = [below, above]
+                .into_iter()
+                .filter(|(start, end)| start < end);
             let parts = parts.map(|(start, end)| Loss {
                 start: Bytes::copy_from_slice(start),
                 end: Bytes::copy_from_slice(end),
@@ -194,8 +206,14 @@ impl Engine for SstableEngine {
             }
             estimate(sstable, start.max(&sstable.start), end.min(&sstable.end))
         };
-        let runs = version.groups_in(start, Some(end)).flat_map(|group| &group.runs);
-        Some(runs.flat_map(|run| run.overlapping(start, Some(end))).map(part).sum())
+        let runs = version
+            .groups_in(start, Some(end))
+            .flat_map(|group| &group.runs);
+        Some(
+            runs.flat_map(|run| run.overlapping(start, Some(end)))
+                .map(part)
+                .sum(),
+        )
     }
 
     fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
@@ -207,12 +225,16 @@ impl Engine for SstableEngine {
     }
 
     fn compaction_backlog_bytes(&self) -> u64 {
-        self.state.version().map_or(0, |version| version.totals().backlog_bytes)
+        self.state
+            .version()
+            .map_or(0, |version| version.totals().backlog_bytes)
     }
 
     fn backlog_above(&self, runs: u64) -> Option<Vec<Backlog>> {
         let version = self.state.version().ok()?;
-        let groups = version.groups_by_runs().take_while(|group| group.rating.runs > runs);
+        let groups = version
+            .groups_by_runs()
+            .take_while(|group| group.rating.runs > runs);
         let backlog = groups.map(|group| Backlog {
             start: group.range.start.to_vec(),
             end: group.range.end.as_deref().map(<[u8]>::to_vec),
@@ -224,7 +246,8 @@ impl Engine for SstableEngine {
     }
 
     fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
-        self.compactor.minimize_space_amplification(&self.state, is_enabled)
+        self.compactor
+            .minimize_space_amplification(&self.state, is_enabled)
     }
 
     fn limit_filter_memory(&self, bytes: u64) {

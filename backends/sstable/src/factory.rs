@@ -57,7 +57,11 @@ impl Factory for SstableFactory {
         true
     }
 
-    fn open(&self, options: &OpenOptions, hooks: Arc<dyn GcHooks>) -> Result<Arc<dyn Engine>, Error> {
+    fn open(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+    ) -> Result<Arc<dyn Engine>, Error> {
         let state = open(&self.file_system, self.sizes, options, Hooks::new(hooks))?;
         Ok(Arc::new(SstableEngine::new(state)))
     }

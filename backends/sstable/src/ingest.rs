@@ -30,7 +30,10 @@ pub(crate) struct SstableIngest {
 }
 
 impl SstableIngest {
-    pub(crate) fn begin(state: &Arc<State>, counts: &Arc<Mutex<IngestCounts>>) -> Result<Self, Error> {
+    pub(crate) fn begin(
+        state: &Arc<State>,
+        counts: &Arc<Mutex<IngestCounts>>,
+    ) -> Result<Self, Error> {
         // A close holds this lock, and so never finds an ingest that has just begun.
         let mut locked = counts.lock();
         state.context()?;
@@ -46,7 +49,8 @@ impl SstableIngest {
 
     #[inline]
     fn add(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), Error> {
-        self.write(key, kind, value).map_err(|error| self.fail(error))?;
+        self.write(key, kind, value)
+            .map_err(|error| self.fail(error))?;
         self.taken.bytes += (key.len() + value.len()) as u64;
         self.taken.deletes += u64::from(kind == Kind::DELETE);
         self.taken.puts += u64::from(kind != Kind::DELETE);
@@ -88,7 +92,8 @@ impl SstableIngest {
     #[cold]
     fn fail(&mut self, error: Error) -> Error {
         // A caller's mistake says nothing about the disk.
-        if matches!(&error, Error::Io { source, .. } if source.kind() != std::io::ErrorKind::Unsupported) {
+        if matches!(&error, Error::Io { source, .. } if source.kind() != std::io::ErrorKind::Unsupported)
+        {
             self.state.note(Some(&error));
         }
         self.output = None;

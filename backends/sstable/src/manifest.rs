@@ -20,6 +20,8 @@ use self::log::{FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, R
 use crate::data_files::DataFiles;
 use crate::file_names::{MANIFEST, NEW_MANIFEST};
 use crate::file_system::{FileSystem, WriteFile};
+use crate::real_files::RealFileSystem;
+use crate::table::TableCache;
 use crate::version::Version;
 
 /// The log may grow by the size of its snapshot and this much. As much again is kept in reserve for
@@ -74,7 +76,10 @@ impl Manifest {
                 what: format!("{}, record at offset {offset}: {misfit}", path.display()),
             })?;
         }
-        let findings = log.damaged.iter().map(|offset| damaged_once(&path, *offset));
+        let findings = log
+            .damaged
+            .iter()
+            .map(|offset| damaged_once(&path, *offset));
         manifest.findings = findings.collect();
         let needs_repair = !log.repairs.is_empty();
         let snapshot_bytes = log.records.first().map_or(0, |(_, record)| record.len());
@@ -97,7 +102,10 @@ impl Manifest {
 
     /// Whether the disk is known to hold just the last version that was appended.
     pub(crate) fn is_settled(&self) -> bool {
-        let is_repaired = self.current.as_ref().is_some_and(|it| it.repairs.is_empty());
+        let is_repaired = self
+            .current
+            .as_ref()
+            .is_some_and(|it| it.repairs.is_empty());
         is_repaired && self.is_name_durable && self.is_directory_durable
     }
 
@@ -117,7 +125,10 @@ impl Manifest {
     pub(crate) fn append(&mut self, version: &Version, edits: &[u8]) -> Result<(), Error> {
         self.settle(version)?;
         let bytes = FRAME_BYTES + edits.len();
-        if self.current.as_ref().is_some_and(|it| it.end + bytes > it.rollover_at)
+        if self
+            .current
+            .as_ref()
+            .is_some_and(|it| it.end + bytes > it.rollover_at)
             && let Err(error) = self.roll_over(version, Some(bytes))
         {
             let is_settled = self.is_settled();
@@ -261,7 +272,11 @@ impl Manifest {
             self.file_system.sync_directory(&self.directory)?;
             self.is_name_durable = true;
         }
-        if let Some(parent) = self.directory.parent().filter(|_| !self.is_directory_durable) {
+        if let Some(parent) = self
+            .directory
+            .parent()
+            .filter(|_| !self.is_directory_durable)
+        {
             self.file_system.sync_directory(parent)?;
         }
         self.is_directory_durable = true;
@@ -341,17 +356,29 @@ fn writing(error: io::Error) -> Error {
 
 fn damaged_twice(path: &Path, offset: usize) -> Error {
     Error::Corrupt {
-        what: format!("both copies of the record at offset {offset} of {}", path.display()),
+        what: format!(
+            "both copies of the record at offset {offset} of {}",
+            path.display()
+        ),
     }
 }
 
 fn damaged_once(path: &Path, offset: usize) -> String {
     let path = path.display();
-    format!("{path}: the copy at offset {offset} was damaged; the other is whole, so nothing is lost")
+    format!(
+        "{path}: the copy at offset {offset} was damaged; the other is whole, so nothing is lost"
+    )
 }
 
 /// Decodes `bytes` as a manifest and as a record of edits, for the fuzzer.
-pub(crate) fn fuzz(files: &DataFiles, bytes: &[u8]) {
+///
+/// # Panics
+/// A decoder has a fault.
+pub fn fuzz(bytes: &[u8]) {
+    // A replay opens no file.
+    let file_system: Arc<dyn FileSystem> = Arc::new(RealFileSystem);
+    let cache = TableCache::new(Arc::clone(&file_system), 0, None);
+    let files = &DataFiles::new(file_system, Path::new(""), cache);
     let header = Header {
         format_version: FORMAT_VERSION,
         half_bytes: bytes.len() as u64 / 2,

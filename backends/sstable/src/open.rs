@@ -28,19 +28,29 @@ pub(crate) fn open(
     let lock = file_system.lock_directory(&directory)?;
     let names = file_system.list(&directory);
     let names = names.map_err(|error| Error::io("read the database directory", error))?;
-    let cache = TableCache::new(Arc::clone(file_system), options.cache_bytes, hooks.extractor);
+    let cache = TableCache::new(
+        Arc::clone(file_system),
+        options.cache_bytes,
+        hooks.extractor,
+    );
     let files = DataFiles::new(Arc::clone(file_system), &directory, cache);
     let (manifest, version) = if names.iter().any(|name| name == MANIFEST) {
         Manifest::open(&files)?
     } else {
         refuse_files_without_manifest(&directory, &names)?;
-        (Manifest::absent(file_system, &directory), Version::default())
+        (
+            Manifest::absent(file_system, &directory),
+            Version::default(),
+        )
     };
 
     let numbers = names.iter().filter_map(|name| file_names::parse_data(name));
     let present: BTreeSet<u64> = numbers.collect();
     refuse_missing_files(&version, &present)?;
-    for orphan in present.into_iter().filter(|number| version.file(*number).is_none()) {
+    for orphan in present
+        .into_iter()
+        .filter(|number| version.file(*number).is_none())
+    {
         files.retire(files.handle(orphan));
     }
     if names.iter().any(|name| name == NEW_MANIFEST) {
@@ -58,12 +68,16 @@ pub(crate) fn open(
 
 /// A path that has a parent, and that stays right when the working directory changes.
 pub(crate) fn absolute(directory: &Path) -> Result<std::path::PathBuf, Error> {
-    std::path::absolute(directory).map_err(|error| Error::io("resolve the database directory", error))
+    std::path::absolute(directory)
+        .map_err(|error| Error::io("resolve the database directory", error))
 }
 
 fn refuse_files_without_manifest(directory: &Path, names: &[String]) -> Result<(), Error> {
     let shown = directory.display();
-    if let Some(name) = names.iter().find(|name| file_names::parse_data(name).is_some()) {
+    if let Some(name) = names
+        .iter()
+        .find(|name| file_names::parse_data(name).is_some())
+    {
         let what = format!("{shown} contains {name}, but its file {MANIFEST} is missing");
         return Err(Error::Corrupt { what });
     }

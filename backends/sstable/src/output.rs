@@ -64,7 +64,11 @@ impl Output {
             }
         };
         let is_in_range = |end: &Option<Vec<u8>>| end.as_deref().is_none_or(|end| key < end);
-        if !self.options.as_ref().is_some_and(|(_, end)| is_in_range(end)) {
+        if !self
+            .options
+            .as_ref()
+            .is_some_and(|(_, end)| is_in_range(end))
+        {
             let (options, _) = self.options.insert(self.state.hooks.options(key));
             open.writer.set_options(options);
         }
@@ -83,7 +87,9 @@ impl Output {
 
     /// About how long the open file is.
     pub(crate) fn file_bytes(&self) -> u64 {
-        self.open.as_ref().map_or(0, |open| open.writer.file_bytes())
+        self.open
+            .as_ref()
+            .map_or(0, |open| open.writer.file_bytes())
     }
 
     /// Ends the open SSTable, if there is one. The next goes into the same file.
@@ -119,7 +125,8 @@ impl Output {
                 file: Arc::clone(&file),
                 properties,
             };
-            self.sstables.push(VirtualSstable::whole(Arc::new(physical)));
+            self.sstables
+                .push(VirtualSstable::whole(Arc::new(physical)));
         }
         Ok(())
     }

@@ -33,7 +33,9 @@ impl Cursors {
         slot.take_if(|(known, _)| !Arc::ptr_eq(known, table));
         let (_, cursor) = slot.get_or_insert_with(|| (Arc::clone(table), table.cursor(options)));
         match cursor.seek(lookup.key) {
-            Ok(true) if cursor.key() == lookup.key => Ok(Some((cursor.kind(), cursor.value_bytes()))),
+            Ok(true) if cursor.key() == lookup.key => {
+                Ok(Some((cursor.kind(), cursor.value_bytes())))
+            }
             Ok(_) => Ok(None),
             // A seek may have gone on into a block that cannot have the key.
             Err(Error::Corrupt { .. }) => table.get(lookup, options),
@@ -92,7 +94,11 @@ pub(crate) fn get(
             None => older,
             Some(newer) => {
                 let mut out = Vec::new();
-                match view.context.merge_operator()?.merge(key, &older, &newer, &mut out) {
+                match view
+                    .context
+                    .merge_operator()?
+                    .merge(key, &older, &newer, &mut out)
+                {
                     Merged::Newer => newer,
                     Merged::Written => out.into(),
                 }

@@ -115,7 +115,8 @@ impl MergingScan {
                 self.advance(0)?;
             } else {
                 let key = self.cursor(0).key();
-                let has_key = |at: &usize| self.source(*at).cursor().is_some_and(|it| it.key() == key);
+                let has_key =
+                    |at: &usize| self.source(*at).cursor().is_some_and(|it| it.key() == key);
                 self.taken = 1 + (1..self.order.len()).take_while(has_key).count();
                 return Ok(true);
             }
@@ -164,8 +165,14 @@ impl MergingScan {
 
     /// An SSTable that may begin with a key has to be opened before any version of it is taken.
     fn compare(&self, group: &Group, left: usize, right: usize) -> Ordering {
-        let rank = |index: usize| (self.sources.get(index).and_then(Source::cursor).is_some(), index);
-        self.compare_keys(group, left, right).then_with(|| rank(left).cmp(&rank(right)))
+        let rank = |index: usize| {
+            (
+                self.sources.get(index).and_then(Source::cursor).is_some(),
+                index,
+            )
+        };
+        self.compare_keys(group, left, right)
+            .then_with(|| rank(left).cmp(&rank(right)))
     }
 
     fn enter_next_group(&mut self) -> Result<bool, Error> {
@@ -201,7 +208,10 @@ impl MergingScan {
 
     /// Merges the taken versions, down to the first put or delete.
     fn merge_operands(&mut self) -> Result<(), Error> {
-        let (mut merged, mut spare) = (std::mem::take(&mut self.merged), std::mem::take(&mut self.spare));
+        let (mut merged, mut spare) = (
+            std::mem::take(&mut self.merged),
+            std::mem::take(&mut self.spare),
+        );
         let mut is_merged = false;
         let newest = self.cursor(0);
         for older in (1..self.taken).map(|position| self.cursor(position)) {
@@ -227,7 +237,11 @@ impl MergingScan {
 
     #[inline]
     fn source(&self, position: usize) -> &Source {
-        match self.order.get(position).and_then(|index| self.sources.get(*index)) {
+        match self
+            .order
+            .get(position)
+            .and_then(|index| self.sources.get(*index))
+        {
             Some(source) => source,
             None => unreachable!("the order lists sources"),
         }
@@ -258,7 +272,11 @@ impl Scan for MergingScan {
     fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
         while self.step()? {
             let cursor = self.cursor(0);
-            let value = if self.is_merged { &self.merged } else { cursor.value() };
+            let value = if self.is_merged {
+                &self.merged
+            } else {
+                cursor.value()
+            };
             if visitor(cursor.key(), value).is_break() {
                 break;
             }

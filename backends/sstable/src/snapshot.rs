@@ -77,8 +77,18 @@ impl ViewSnapshot {
 
     #[inline]
     fn read(&self, key: &[u8], on_loss: OnLoss) -> Result<Option<Bytes>, Error> {
-        let mut cursors = self.options.bypass_cache.then(|| self.cursors.try_lock()).flatten();
-        point_read::get(&self.view()?.0, key, on_loss, self.options, cursors.as_deref_mut())
+        let mut cursors = self
+            .options
+            .bypass_cache
+            .then(|| self.cursors.try_lock())
+            .flatten();
+        point_read::get(
+            &self.view()?.0,
+            key,
+            on_loss,
+            self.options,
+            cursors.as_deref_mut(),
+        )
     }
 }
 
@@ -94,7 +104,9 @@ impl Snapshot for ViewSnapshot {
         out.reserve(keys.len());
         for key in keys {
             out.push(match &mut cursors {
-                Some(cursors) => point_read::get(view, key, self.on_loss, self.options, Some(cursors))?,
+                Some(cursors) => {
+                    point_read::get(view, key, self.on_loss, self.options, Some(cursors))?
+                }
                 None => self.get(key)?,
             });
         }
@@ -108,7 +120,12 @@ impl Snapshot for ViewSnapshot {
         direction: Direction,
     ) -> Result<Box<dyn Scan>, Error> {
         let (view, bounds) = (Arc::clone(self.view()?), Bounds::new(start, end, direction));
-        Ok(Box::new(MergingScan::new(view, bounds, self.on_loss, self.options)))
+        Ok(Box::new(MergingScan::new(
+            view,
+            bounds,
+            self.on_loss,
+            self.options,
+        )))
     }
 
     fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {

@@ -88,7 +88,9 @@ impl State {
             sizes,
             files,
             published: Published::new(Some(View {
- version: Arc::new(version.clone()), context: view.context })),
+                version: Arc::new(version.clone()),
+                context: view.context,
+            })),
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
             queue: Mutex::new(Queue {
@@ -118,7 +120,8 @@ impl State {
     /// Shows `read` this thread's snapshots of the current version. It must not block.
     #[inline]
     pub(crate) fn with_snapshots<R>(&self, read: impl FnOnce(&ThreadSnapshots) -> R) -> R {
-        self.published.with(|view| ThreadSnapshots::new(view.clone()), read)
+        self.published
+            .with(|view| ThreadSnapshots::new(view.clone()), read)
     }
 
     /// Makes the operations of `build` atomic, durable and visible, and returns its result.
@@ -170,7 +173,8 @@ impl State {
         };
         if !batch.edits.is_empty() {
             let appended = manifest.append(&view.version, &batch.edits);
-            self.is_manifest_settled.store(manifest.is_settled(), Ordering::SeqCst);
+            self.is_manifest_settled
+                .store(manifest.is_settled(), Ordering::SeqCst);
             if let Err(error) = appended {
                 // What was queued meanwhile builds on the edits that have failed.
                 let mut queue = self.queue.lock();
@@ -220,7 +224,8 @@ impl State {
     pub(crate) fn verify_manifest(&self) -> Result<Vec<String>, Error> {
         let mut manifest = self.manifest.lock();
         let findings = manifest.verify(&*self.version()?);
-        self.is_manifest_settled.store(manifest.is_settled(), Ordering::SeqCst);
+        self.is_manifest_settled
+            .store(manifest.is_settled(), Ordering::SeqCst);
         findings
     }
 
@@ -283,7 +288,9 @@ pub(crate) fn estimate(sstable: &VirtualSstable, start: &[u8], end: &[u8]) -> u6
     }
     // The range lies within one block, and dropping an empty part may free a whole file.
     let mut cursor = table.cursor(ReadOptions::default());
-    let is_empty = cursor.seek(start).is_ok_and(|found| !found || cursor.key() >= end);
+    let is_empty = cursor
+        .seek(start)
+        .is_ok_and(|found| !found || cursor.key() >= end);
     u64::from(!is_empty)
 }
 

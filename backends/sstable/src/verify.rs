@@ -35,7 +35,9 @@ pub(crate) fn verify(state: &State, cancel: &AtomicBool) -> Result<VerifyReport,
     }
     let version = state.version()?;
     let losses = version.losses().iter();
-    report.damage.extend(losses.map(|loss| loss.error().to_string()));
+    report
+        .damage
+        .extend(losses.map(|loss| loss.error().to_string()));
     report.complete = is_complete && !cancel.load(Ordering::Relaxed);
     Ok(report)
 }

@@ -100,7 +100,8 @@ impl Version {
 
     /// The group that has the keys just below `end`; `None` is the end of the key space.
     pub(crate) fn group_before(&self, end: Option<&[u8]>) -> &Arc<Group> {
-        self.groups.last_where(|start| end.is_none_or(|end| start < end))
+        self.groups
+            .last_where(|start| end.is_none_or(|end| start < end))
     }
 
     /// All groups, in key order.
@@ -114,10 +115,13 @@ impl Version {
         start: &[u8],
         end: Option<&'a [u8]>,
     ) -> impl Iterator<Item = &'a Arc<Group>> + use<'a> {
-        let first = end.is_none_or(|end| start < end).then(|| self.group_of(start));
+        let first = end
+            .is_none_or(|end| start < end)
+            .then(|| self.group_of(start));
         std::iter::successors(first, move |group| {
             let next = group.range.end.as_deref()?;
-            end.is_none_or(|end| next < end).then(|| self.group_of(next))
+            end.is_none_or(|end| next < end)
+                .then(|| self.group_of(next))
         })
     }
 
@@ -226,7 +230,11 @@ impl Version {
         self.use_run(id)?;
         self.count_in(&sstable)?;
         let group = self.groups.get_mut(&sstable.start);
-        let fits = group.range.end.as_ref().is_none_or(|end| sstable.end <= end);
+        let fits = group
+            .range
+            .end
+            .as_ref()
+            .is_none_or(|end| sstable.end <= end);
         require(fits, "an SSTable crosses the end of its group")?;
         let position = group.runs.partition_point(|run| run.id > id);
         match group.runs.get_mut(position).filter(|run| run.id == id) {

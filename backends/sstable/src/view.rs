@@ -22,7 +22,10 @@ impl Context {
 
     #[inline]
     pub(crate) fn merge_operator(&self) -> Result<&dyn MergeOperator, Error> {
-        self.hooks.merge.as_deref().ok_or_else(Error::no_merge_operator)
+        self.hooks
+            .merge
+            .as_deref()
+            .ok_or_else(Error::no_merge_operator)
     }
 }
 
@@ -61,6 +64,9 @@ pub(crate) enum OnLoss {
 #[cold]
 pub(crate) fn unknown_kind(kind: Kind) -> Error {
     Error::Format {
-        what: format!("an SSTable has an entry of kind {}; use the release that wrote it", kind.0),
+        what: format!(
+            "an SSTable has an entry of kind {}; use the release that wrote it",
+            kind.0
+        ),
     }
 }

@@ -67,7 +67,9 @@ pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
 /// The record that makes `version` out of an empty one. It is never empty.
 pub(super) fn encode_snapshot(version: &Version) -> Vec<u8> {
     let mut out = Vec::new();
-    version.edits().for_each(|edit| encode_edit(&edit, &mut out));
+    version
+        .edits()
+        .for_each(|edit| encode_edit(&edit, &mut out));
     out
 }
 
@@ -117,8 +119,12 @@ impl<'a> Replay<'a> {
                 run: take_number(input)?,
                 start: take_key(input)?,
             },
-            SPLIT => Edit::Split { key: take_key(input)? },
-            JOIN => Edit::Join { key: take_key(input)? },
+            SPLIT => Edit::Split {
+                key: take_key(input)?,
+            },
+            JOIN => Edit::Join {
+                key: take_key(input)?,
+            },
             LOSSES => {
                 let mut losses = Vec::new();
                 for _ in 0..take_number(input)? {
@@ -143,7 +149,11 @@ impl<'a> Replay<'a> {
         let physical = physical.or_insert_with(|| {
             let file = self.files.entry(number).or_insert_with(|| {
                 let handle = self.data_files.handle(number);
-                Arc::new(DataFile { number, bytes, handle })
+                Arc::new(DataFile {
+                    number,
+                    bytes,
+                    handle,
+                })
             });
             Arc::new(PhysicalSstable {
                 file: Arc::clone(file),

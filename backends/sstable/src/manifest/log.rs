@@ -29,7 +29,11 @@ pub(super) struct Header {
 
 impl Header {
     pub(super) fn encode(self) -> Vec<u8> {
-        let words = [MAGIC, self.format_version.to_le_bytes(), self.half_bytes.to_le_bytes()];
+        let words = [
+            MAGIC,
+            self.format_version.to_le_bytes(),
+            self.half_bytes.to_le_bytes(),
+        ];
         let mut bytes = words.concat();
         bytes.extend(xxh3_64_with_seed(&bytes, 0).to_le_bytes());
         bytes
@@ -61,7 +65,9 @@ fn word(bytes: &[u8], offset: usize) -> Option<u64> {
 
 /// The checksum and the bytes that the frame at `offset` claims, if they lie within the half.
 fn claim(half: &[u8], offset: usize) -> Option<(u64, &[u8])> {
-    let length = usize::try_from(word(half, offset)?).ok().filter(|it| *it > 0)?;
+    let length = usize::try_from(word(half, offset)?)
+        .ok()
+        .filter(|it| *it > 0)?;
     let record = half.get(offset + FRAME_BYTES..)?.get(..length)?;
     Some((word(half, offset + 8)?, record))
 }
@@ -76,7 +82,9 @@ fn written_from(half: &[u8], offset: usize) -> Range<usize> {
     static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
     let mut pages = half.get(offset..).unwrap_or_default().chunks(PAGE_BYTES);
     let last = pages.rposition(|page| !ZEROS.starts_with(page));
-    offset..last.map_or(offset, |last| half.len().min(offset + (last + 1) * PAGE_BYTES))
+    offset..last.map_or(offset, |last| {
+        half.len().min(offset + (last + 1) * PAGE_BYTES)
+    })
 }
 
 /// A write that makes the halves agree. Each is synced before the next.
@@ -128,7 +136,9 @@ pub(super) fn parse(file: &[u8], header: Header) -> Result<Log<'_>, usize> {
             log.restore(offset, frame(offset, record));
         } else if first.get(offset..log.end) != second.get(offset..log.end) {
             let bytes = frame(offset, record);
-            let is_last = [first, second].iter().all(|it| record_at(it, log.end).is_none());
+            let is_last = [first, second]
+                .iter()
+                .all(|it| record_at(it, log.end).is_none());
             if is_last && !log.records.is_empty() {
                 // It is written again, since a sync that has failed is not repeated by another.
                 log.is_tail_unsynced = true;
@@ -145,8 +155,9 @@ pub(super) fn parse(file: &[u8], header: Header) -> Result<Log<'_>, usize> {
     let rests = [first, second].map(|half| written_from(half, log.end));
     let was_acknowledged = match rests.each_ref().map(Range::is_empty) {
         [true, true] => false,
-        [false, true] => claim(first, log.end)
-            .is_some_and(|(_, torn)| record_at(first, log.end + FRAME_BYTES + torn.len()).is_some()),
+        [false, true] => claim(first, log.end).is_some_and(|(_, torn)| {
+            record_at(first, log.end + FRAME_BYTES + torn.len()).is_some()
+        }),
         // Damage to unused room does not look like a frame.
         [true, false] => claim(second, log.end).is_some_and(|(sum, _)| sum != 0),
         [false, false] => true,
@@ -222,7 +233,10 @@ mod tests {
         for offset in HEADER_BYTES..half(3).len() {
             let mut damaged = half(3);
             damaged[offset] ^= 0x10;
-            assert!(repaired(file(damaged.clone(), damaged)).is_err(), "at {offset}");
+            assert!(
+                repaired(file(damaged.clone(), damaged)).is_err(),
+                "at {offset}"
+            );
         }
         for length in (half(2).len() + 1)..half(3).len() {
             let cut = half(3)[..length].to_vec();

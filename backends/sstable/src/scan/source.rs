@@ -90,7 +90,12 @@ impl Source {
         }
     }
 
-    fn open(&mut self, group: &Group, bounds: &Bounds, options: ReadOptions) -> Result<bool, Error> {
+    fn open(
+        &mut self,
+        group: &Group,
+        bounds: &Bounds,
+        options: ReadOptions,
+    ) -> Result<bool, Error> {
         let sstable = self.sstable(group, bounds.direction);
         let table = &sstable.physical.table;
         let (start, lower) = match bounds.start() {
@@ -120,7 +125,11 @@ impl Source {
             Direction::Forward => self.sstables.start,
             Direction::Reverse => self.sstables.end - 1,
         };
-        match group.runs.get(self.run).and_then(|run| run.sstables.get(position)) {
+        match group
+            .runs
+            .get(self.run)
+            .and_then(|run| run.sstables.get(position))
+        {
             Some(sstable) => sstable,
             None => unreachable!("a source that has not ended has an SSTable"),
         }

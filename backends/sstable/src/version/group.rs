@@ -83,7 +83,9 @@ impl VirtualSstable {
         let descriptor = self.physical.table.descriptor();
         let share = u128::from(descriptor.entries()) * u128::from(self.bytes)
             / u128::from(descriptor.length.max(1));
-        u64::try_from(share).map_or(descriptor.entries(), |share| share.min(descriptor.entries()))
+        u64::try_from(share).map_or(descriptor.entries(), |share| {
+            share.min(descriptor.entries())
+        })
     }
 
     /// Describes it to the hooks.

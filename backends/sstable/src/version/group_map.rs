@@ -32,7 +32,10 @@ fn last<T>(entries: &[(Bytes, T)], accepts: impl Fn(&[u8]) -> bool) -> usize {
     rest.partition_point(|(start, _)| accepts(start))
 }
 
-#[expect(clippy::indexing_slicing, reason = "no level is empty, so `last` finds an entry")]
+#[expect(
+    clippy::indexing_slicing,
+    reason = "no level is empty, so `last` finds an entry"
+)]
 impl GroupMap {
     /// The last group whose start `accepts` takes, or else the first.
     #[inline]
@@ -59,7 +62,8 @@ impl GroupMap {
         chunk.insert(inner + 1, (group.range.start.clone(), Arc::new(group)));
         if chunk.len() > CHUNK_GROUPS {
             let upper = chunk.split_off(CHUNK_GROUPS / 2);
-            self.0.insert(outer + 1, (upper[0].0.clone(), Arc::new(upper)));
+            self.0
+                .insert(outer + 1, (upper[0].0.clone(), Arc::new(upper)));
         }
     }
 

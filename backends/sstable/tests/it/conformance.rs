@@ -24,7 +24,11 @@ impl EngineUnderTest for Database {
 
 impl Faults for Database {
     fn supported(&self) -> &[FaultKind] {
-        &[FaultKind::RefuseWrites, FaultKind::FlipByte, FaultKind::HoldInstall]
+        &[
+            FaultKind::RefuseWrites,
+            FaultKind::FlipByte,
+            FaultKind::HoldInstall,
+        ]
     }
 
     fn refuse_writes(&self, fault: WriteFault) {
@@ -32,7 +36,8 @@ impl Faults for Database {
             WriteFault::NoSpace => ErrorKind::StorageFull,
             WriteFault::Io => ErrorKind::Other,
         };
-        self.files.fail(move |call, _| (call == "write").then_some(kind));
+        self.files
+            .fail(move |call, _| (call == "write").then_some(kind));
     }
 
     fn allow_writes(&self) {
@@ -55,7 +60,8 @@ impl Faults for Database {
             return false;
         };
         let mut bytes = std::fs::read(&file).expect("the file");
-        let at = usize::try_from(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 8).expect("64 bits") % bytes.len();
+        let at = usize::try_from(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 8).expect("64 bits")
+            % bytes.len();
         *bytes.get_mut(at).expect("a byte") ^= 0x10;
         std::fs::write(&file, bytes).expect("written");
         true
@@ -67,7 +73,9 @@ impl Faults for Database {
             let _held = self.files.hold_manifest_syncs();
             scope.spawn(|| {
                 let mut ingest = engine.ingest().expect("an ingest");
-                ingest.delete(b"\xffa key that no check uses").expect("a delete");
+                ingest
+                    .delete(b"\xffa key that no check uses")
+                    .expect("a delete");
                 ingest.finish().expect("an install");
             });
             self.files.wait_for(1, "sync manifest");

@@ -56,7 +56,11 @@ fn an_ingest_into_many_groups_is_one_file_and_four_syncs() {
     database.files.take_calls();
     merge(&*engine, (0..20_000).step_by(100), b"a").unwrap();
     let calls = database.files.take_calls();
-    assert_eq!((count(&calls, "create"), count(&calls, "sync")), (1, 4), "{calls:?}");
+    assert_eq!(
+        (count(&calls, "create"), count(&calls, "sync")),
+        (1, 4),
+        "{calls:?}"
+    );
 }
 
 #[test]
@@ -67,7 +71,10 @@ fn a_huge_ingest_is_one_run_of_several_files() {
     let engine = engine_database.open();
     merge(&*engine, 0..50_000, b"a").unwrap();
     let stats = engine.stats();
-    assert!(stats.files > 2 && stats.runs == 1 && stats.entries == 50_000, "{stats:?}");
+    assert!(
+        stats.files > 2 && stats.runs == 1 && stats.entries == 50_000,
+        "{stats:?}"
+    );
 }
 
 #[test]
@@ -94,11 +101,23 @@ fn a_scan_reads_only_the_sstables_that_it_needs() {
     merge(&*engine, [partition(20)], b"b").unwrap();
     blocks_read(&*engine);
     let first = |start: &[u8], end: &[u8], direction| {
-        let mut scan = engine.snapshot().scan(Included(start), Excluded(end), direction).unwrap();
-        (scan.next().unwrap().unwrap().0.to_vec(), blocks_read(&*engine))
+        let mut scan = engine
+            .snapshot()
+            .scan(Included(start), Excluded(end), direction)
+            .unwrap();
+        (
+            scan.next().unwrap().unwrap().0.to_vec(),
+            blocks_read(&*engine),
+        )
     };
-    assert_eq!(first(&[0, 5], &[0, 6], Direction::Forward), (key(partition(5)), 1));
-    assert_eq!(first(&[0], &[1], Direction::Reverse), (key(partition(20)), 1));
+    assert_eq!(
+        first(&[0, 5], &[0, 6], Direction::Forward),
+        (key(partition(5)), 1)
+    );
+    assert_eq!(
+        first(&[0], &[1], Direction::Reverse),
+        (key(partition(20)), 1)
+    );
 }
 
 #[test]
@@ -122,7 +141,10 @@ fn an_ingest_compacts_only_at_the_limit_of_runs() {
     let engine = database.open();
     let limit = engine.stats().runs_limit.unwrap();
     (0..limit).for_each(|_| merge(&*engine, [1], b"a").unwrap());
-    assert_eq!((engine.stats().runs, engine.stats().compactions), (limit, 0));
+    assert_eq!(
+        (engine.stats().runs, engine.stats().compactions),
+        (limit, 0)
+    );
     merge(&*engine, [1], b"a").unwrap();
     assert!(engine.stats().runs < limit);
 }

@@ -19,7 +19,10 @@ fn written() -> (Database, Map) {
 }
 
 fn findings(engine: &dyn Engine) -> Vec<String> {
-    engine.verify(&AtomicBool::new(false)).expect("a report").damage
+    engine
+        .verify(&AtomicBool::new(false))
+        .expect("a report")
+        .damage
 }
 
 /// The error of an open that must not remove anything.
@@ -35,7 +38,10 @@ fn refusal(database: &Database) -> String {
 /// The length of a half of a manifest, and that of its log.
 fn extent(manifest: &[u8]) -> (usize, usize) {
     let (half, _) = manifest.split_at(manifest.len() / 2);
-    (half.len(), half.iter().rposition(|byte| *byte != 0).expect("a log") + 1)
+    (
+        half.len(),
+        half.iter().rposition(|byte| *byte != 0).expect("a log") + 1,
+    )
 }
 
 #[test]
@@ -44,10 +50,14 @@ fn damage_to_one_copy_of_the_manifest_is_repaired() {
     let path = database.path().join("manifest");
     let good = fs::read(&path).unwrap();
     let (half, used) = extent(&good);
-    let flips = (0..used + 20).step_by(3).flat_map(|at| [at..at + 1, half + at..half + at + 1]);
+    let flips = (0..used + 20)
+        .step_by(3)
+        .flat_map(|at| [at..at + 1, half + at..half + at + 1]);
     for range in flips.chain([0..512, half..half + 512]) {
         let mut bytes = good.clone();
-        bytes[range.clone()].iter_mut().for_each(|byte| *byte ^= 0x55);
+        bytes[range.clone()]
+            .iter_mut()
+            .for_each(|byte| *byte ^= 0x55);
         fs::write(&path, bytes).unwrap();
         let engine = database.open();
         assert_eq!(contents(&*engine.snapshot()).unwrap(), content, "{range:?}");
@@ -106,7 +116,10 @@ fn orphans_are_removed_at_open() {
 fn a_directory_of_something_else_is_refused() {
     let database = Database::new();
     fs::create_dir_all(database.path().join("tables")).unwrap();
-    assert!(matches!(database.try_open(&database.path()), Err(Error::Format { .. })));
+    assert!(matches!(
+        database.try_open(&database.path()),
+        Err(Error::Format { .. })
+    ));
 }
 
 #[test]
@@ -124,7 +137,10 @@ fn each_byte_of_a_data_file_is_checked() {
             Err(error) => assert!(error.to_string().contains("00000002.sst"), "{at}: {error}"),
         }
         let found = findings(&*engine);
-        assert!(found.iter().any(|line| line.contains("00000002.sst")), "{at}: {found:?}");
+        assert!(
+            found.iter().any(|line| line.contains("00000002.sst")),
+            "{at}: {found:?}"
+        );
         assert!(engine.damage().awaits_compaction, "{at}");
     }
 }
@@ -150,11 +166,19 @@ fn a_missing_data_file_is_named_and_an_empty_one_becomes_a_loss() {
     assert!(!damage.awaits_compaction);
     assert_eq!(engine.get(&key(9)).unwrap().unwrap(), "a");
     assert!(matches!(engine.get(&key(16)), Err(Error::Lost { .. })));
-    assert!(matches!(contents(&*engine.snapshot()), Err(Error::Lost { .. })));
-    assert_eq!(engine.snapshot().get_since_loss(&key(15)).unwrap().unwrap(), "c");
+    assert!(matches!(
+        contents(&*engine.snapshot()),
+        Err(Error::Lost { .. })
+    ));
+    assert_eq!(
+        engine.snapshot().get_since_loss(&key(15)).unwrap().unwrap(),
+        "c"
+    );
     assert_eq!(engine.survivors().get(&key(15)).unwrap().unwrap(), "ac");
 
-    engine.mark_restored(&damage.lost[0], &(key(15)..key(16))).unwrap();
+    engine
+        .mark_restored(&damage.lost[0], &(key(15)..key(16)))
+        .unwrap();
     drop(engine);
     let engine = database.open();
     assert_eq!(engine.get(&key(15)).unwrap().unwrap(), "ac");

@@ -30,7 +30,10 @@ impl std::fmt::Debug for FaultyFiles {
 }
 
 impl FaultyFiles {
-    pub(crate) fn fail(&self, rule: impl FnMut(&str, &str) -> Option<io::ErrorKind> + Send + 'static) {
+    pub(crate) fn fail(
+        &self,
+        rule: impl FnMut(&str, &str) -> Option<io::ErrorKind> + Send + 'static,
+    ) {
         *self.0.rule.lock() = Some(Box::new(rule));
     }
 
@@ -45,7 +48,15 @@ impl FaultyFiles {
 
     /// Waits until `count` calls since the last [`Self::take_calls`] begin with `prefix`.
     pub(crate) fn wait_for(&self, count: usize, prefix: &str) {
-        while self.0.calls.lock().iter().filter(|it| it.starts_with(prefix)).count() < count {
+        while self
+            .0
+            .calls
+            .lock()
+            .iter()
+            .filter(|it| it.starts_with(prefix))
+            .count()
+            < count
+        {
             std::thread::yield_now();
         }
     }
@@ -60,7 +71,12 @@ impl FaultyFiles {
         if call == "sync" && name.starts_with("manifest") {
             drop(self.0.gate.read());
         }
-        let failure = self.0.rule.lock().as_mut().and_then(|rule| rule(call, &name));
+        let failure = self
+            .0
+            .rule
+            .lock()
+            .as_mut()
+            .and_then(|rule| rule(call, &name));
         failure.map_or(Ok(()), |kind| Err(kind.into()))
     }
 
@@ -131,7 +147,11 @@ struct FaultyFile {
 impl WriteFile for FaultyFile {
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let allowed = self.files.call("write", &self.path);
-        let length = if allowed.is_ok() { bytes.len() } else { bytes.len() / 2 };
+        let length = if allowed.is_ok() {
+            bytes.len()
+        } else {
+            bytes.len() / 2
+        };
         self.file.write_at(offset, bytes.split_at(length).0)?;
         allowed
     }

@@ -1,5 +1,8 @@
 //! The integration tests of this crate, as one program, so that they are linked once.
-#![expect(clippy::disallowed_methods, reason = "the tests damage their own files")]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests damage their own files"
+)]
 
 mod conformance;
 mod costs;

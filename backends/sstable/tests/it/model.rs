@@ -37,7 +37,11 @@ enum Write {
 struct Pending(Box<dyn Ingest>, Vec<(Vec<u8>, Write)>);
 
 impl Pending {
-    fn begin(engine: &dyn Engine, random: &mut Random, keys: impl Iterator<Item = Vec<u8>>) -> Self {
+    fn begin(
+        engine: &dyn Engine,
+        random: &mut Random,
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> Self {
         let mut ingest = engine.ingest().expect("an ingest");
         let mut writes = Vec::new();
         let rarity = 1 + random.below(8);
@@ -87,20 +91,31 @@ fn bound(random: &mut Random, number: u32) -> Bound<Vec<u8>> {
 fn check(snapshot: &dyn Snapshot, model: &Map, dead: &[Range<Vec<u8>>], random: &mut Random) {
     let is_live = |key: &Vec<u8>| !dead.iter().any(|range| range.contains(key));
     let first = random.below(KEYS);
-    let keys: Vec<_> = (first..first + 12).map(|it| key(it % KEYS)).filter(is_live).collect();
+    let keys: Vec<_> = (first..first + 12)
+        .map(|it| key(it % KEYS))
+        .filter(is_live)
+        .collect();
     let mut values = Vec::new();
     let borrowed: Vec<_> = keys.iter().map(Vec::as_slice).collect();
     snapshot.multi_get(&borrowed, &mut values).expect("a batch");
     for (key, value) in keys.iter().zip(values) {
-        assert_eq!(value.as_deref(), model.get(key).map(Vec::as_slice), "{key:?}");
+        assert_eq!(
+            value.as_deref(),
+            model.get(key).map(Vec::as_slice),
+            "{key:?}"
+        );
         assert_eq!(snapshot.get(key).expect("a read"), value, "{key:?}");
     }
     for width in [ROWS, ROWS, KEYS] {
         let start = random.below(KEYS);
         let end = (start + random.below(width)).min(KEYS);
         let range = (bound(random, start), bound(random, end));
-        let expected = model.iter().filter(|(key, _)| range.contains(*key) && is_live(key));
-        let mut expected: Vec<_> = expected.map(|(key, value)| (key.clone(), value.clone())).collect();
+        let expected = model
+            .iter()
+            .filter(|(key, _)| range.contains(*key) && is_live(key));
+        let mut expected: Vec<_> = expected
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
         for direction in [Direction::Forward, Direction::Reverse] {
             let [start, end] = [&range.0, &range.1].map(|it| it.as_ref().map(Vec::as_slice));
             let mut scan = snapshot.scan(start, end, direction).expect("a scan");
@@ -109,7 +124,11 @@ fn check(snapshot: &dyn Snapshot, model: &Map, dead: &[Range<Vec<u8>>], random: 
                 found.push((key.to_vec(), value.to_vec()));
                 let visited = scan.visit(&mut |key, value| {
                     found.push((key.to_vec(), value.to_vec()));
-                    if random.below(3) == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+                    if random.below(3) == 0 {
+                        ControlFlow::Break(())
+                    } else {
+                        ControlFlow::Continue(())
+                    }
                 });
                 visited.expect("entries");
             }
@@ -152,7 +171,9 @@ fn reads_agree_with_a_model(#[values(1, 2, 3, 4, 5, 6)] seed: u64) {
             27 if dead.len() < 4 => {
                 let first = random.below(KEYS);
                 let range = key(first)..key(first + random.below(40));
-                engine.discard_range(&range.start, Some(&range.end)).expect("a discard");
+                engine
+                    .discard_range(&range.start, Some(&range.end))
+                    .expect("a discard");
                 dead.push(range);
             }
             28 => {
@@ -167,8 +188,14 @@ fn reads_agree_with_a_model(#[values(1, 2, 3, 4, 5, 6)] seed: u64) {
                 );
                 assert_eq!(database.data_files().len() as u64, after.files);
             }
-            29 if random.below(3) == 0 => drop(engine.compact(CompactionGoal::Everything).expect("a step")),
-            _ => (0..random.below(8)).for_each(|_| drop(engine.compact(CompactionGoal::Due).expect("a step"))),
+            29 if random.below(3) == 0 => {
+                engine.compact(CompactionGoal::Everything).expect("a step");
+            }
+            _ => {
+                for _ in 0..random.below(8) {
+                    engine.compact(CompactionGoal::Due).expect("a step");
+                }
+            }
         }
         let options = ReadOptions {
             nonblocking: false,
@@ -196,14 +223,23 @@ fn threads_ingest_compact_and_checkpoint_side_by_side() {
     let is_done = AtomicBool::new(false);
     let write = |writer: u32| {
         let (random, mut model) = (&mut Random(writer.into()), Map::new());
-        let keys = || (0..KEYS).filter(|number| number % WRITERS == writer).map(key);
+        let keys = || {
+            (0..KEYS)
+                .filter(|number| number % WRITERS == writer)
+                .map(key)
+        };
         let own = |mut all: Map| {
-            keys().filter_map(|key| all.remove_entry(&key)).collect::<Map>()
+            keys()
+                .filter_map(|key| all.remove_entry(&key))
+                .collect::<Map>()
         };
         for round in 0..40 {
             Pending::begin(&*engine, random, keys()).finish(&mut model);
             if round % 10 == 5 {
-                let path = database.root.path().join(format!("checkpoint-{writer}-{round}"));
+                let path = database
+                    .root
+                    .path()
+                    .join(format!("checkpoint-{writer}-{round}"));
                 engine.checkpoint(&path).expect("a checkpoint");
                 let copy = database.try_open(&path).expect("it opens");
                 assert_eq!(own(contents(&*copy.snapshot()).expect("a scan")), model);
@@ -221,10 +257,15 @@ fn threads_ingest_compact_and_checkpoint_side_by_side() {
                 }
             });
         }
-        let writers: Vec<_> = (0..WRITERS).map(|writer| scope.spawn(move || write(writer))).collect();
+        let writers: Vec<_> = (0..WRITERS)
+            .map(|writer| scope.spawn(move || write(writer)))
+            .collect();
         let models: Vec<_> = writers.into_iter().map(|writer| writer.join()).collect();
         is_done.store(true, Ordering::Relaxed);
-        models.into_iter().flat_map(|model| model.expect("a writer")).collect()
+        models
+            .into_iter()
+            .flat_map(|model| model.expect("a writer"))
+            .collect()
     });
     drop(engine);
     assert_eq!(contents(&*database.open().snapshot()).unwrap(), model);

@@ -21,7 +21,11 @@ pub(crate) type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 pub(crate) struct Appending;
 
 pub(crate) fn append(older: &[u8], newer: &[u8]) -> Vec<u8> {
-    if newer.starts_with(b"=") { newer.to_vec() } else { [older, newer].concat() }
+    if newer.starts_with(b"=") {
+        newer.to_vec()
+    } else {
+        [older, newer].concat()
+    }
 }
 
 impl GcHooks for Appending {
@@ -54,7 +58,12 @@ impl MergeOperator for Appending {
         Merged::Written
     }
 
-    fn supersedes(&self, _key: &[u8], value: &[u8], _older: &mut dyn Iterator<Item = &[u8]>) -> bool {
+    fn supersedes(
+        &self,
+        _key: &[u8],
+        value: &[u8],
+        _older: &mut dyn Iterator<Item = &[u8]>,
+    ) -> bool {
         value.starts_with(b"=")
     }
 }
@@ -102,7 +111,8 @@ impl Database {
     }
 
     pub(crate) fn try_open(&self, path: &Path) -> Result<Arc<dyn Engine>, Error> {
-        self.factory.open(&OpenOptions::new(path), Arc::new(Appending))
+        self.factory
+            .open(&OpenOptions::new(path), Arc::new(Appending))
     }
 
     pub(crate) fn open(&self) -> Arc<dyn Engine> {
@@ -136,9 +146,14 @@ pub(crate) fn key(number: u32) -> Vec<u8> {
 }
 
 /// Ingests one operand for each key.
-pub(crate) fn merge(engine: &dyn Engine, keys: impl IntoIterator<Item = u32>, operand: &[u8]) -> Result<(), Error> {
+pub(crate) fn merge(
+    engine: &dyn Engine,
+    keys: impl IntoIterator<Item = u32>,
+    operand: &[u8],
+) -> Result<(), Error> {
     let mut ingest = engine.ingest()?;
-    keys.into_iter().try_for_each(|number| ingest.merge(&key(number), operand))?;
+    keys.into_iter()
+        .try_for_each(|number| ingest.merge(&key(number), operand))?;
     ingest.finish().map(drop)
 }
 
@@ -161,7 +176,10 @@ pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
     pub(crate) fn below(&mut self, bound: u32) -> u32 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 32) as u32 % bound
     }
 }
