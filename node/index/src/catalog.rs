@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cql_schema::{Index, Table};
 use cql_types::{Space, TableId};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use super::layout::IndexId;
 use super::mark::Mark;
@@ -142,6 +142,8 @@ impl Indexes {
 pub struct IndexBudget {
     /// The bytes of postings in one memtable, or in one flush.
     pub buffer_bytes: usize,
+    /// The flush workers that run side by side, and so share those bytes.
+    pub flush_workers: usize,
     /// The bytes of cached vector lists.
     pub vector_cache_bytes: u64,
 }
@@ -154,8 +156,12 @@ pub struct IndexCatalog {
     is_changed: AtomicBool,
     /// Definitions have arrived.
     pub was_defined: Notify,
-    /// The bytes that postings may take in one memtable, or while they wait for the end of one merge.
+    /// The bytes that postings may take in one memtable.
     pub buffer_bytes: usize,
+    /// The part of those bytes that each merge has for its postings.
+    pub(crate) share_bytes: usize,
+    /// The further shares that a large merge may borrow. All merges together thus take at most about twice `buffer_bytes`.
+    pub(crate) spare_shares: Arc<Semaphore>,
     /// The cache of the vector indexes.
     pub vectors: VectorCache,
 }
@@ -163,6 +169,7 @@ pub struct IndexCatalog {
 impl IndexCatalog {
     /// Starts with the marks that the engine holds, and without definitions.
     pub fn new(marks: BTreeMap<IndexId, Mark>, budget: IndexBudget) -> Self {
+        let workers = budget.flush_workers.max(1);
         Self {
             is_changed: AtomicBool::new(!marks.is_empty()),
             indexes: Mutex::new(Arc::new(Indexes {
@@ -171,6 +178,8 @@ impl IndexCatalog {
             })),
             was_defined: Notify::new(),
             buffer_bytes: budget.buffer_bytes,
+            share_bytes: budget.buffer_bytes.div_ceil(workers),
+            spare_shares: Arc::new(Semaphore::new(workers - 1)),
             vectors: VectorCache::new(budget.vector_cache_bytes),
         }
     }

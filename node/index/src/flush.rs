@@ -22,6 +22,7 @@ use node_env::{InjectedBugs, injected_bug};
 use node_layout::error::StorageError;
 use node_layout::key::parse_space_token;
 use node_layout::long_keys::Reader;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::catalog::{IndexCatalog, Indexes, attached};
 use crate::layout::{
@@ -130,6 +131,8 @@ pub struct PostingsBuffer {
     space: (Space, Option<Arc<Table>>),
     put_bytes: usize,
     deleted_bytes: usize,
+    /// Shares of the memory for postings, beside its own.
+    borrowed: Vec<OwnedSemaphorePermit>,
     /// Postings put and deleted.
     counts: (u64, u64),
     older: Postings,
@@ -149,6 +152,7 @@ impl PostingsBuffer {
             space: (Space::STORE, None),
             put_bytes: 0,
             deleted_bytes: 0,
+            borrowed: Vec::new(),
             counts: (0, 0),
             older: Postings::default(),
             newer: Postings::default(),
@@ -180,7 +184,7 @@ impl PostingsBuffer {
     /// Whether a build has gathered enough for one ingest.
     #[inline]
     pub fn is_half_full(&self) -> bool {
-        self.put_bytes + self.deleted_bytes >= self.catalog.buffer_bytes / 2
+        self.put_bytes + self.deleted_bytes >= self.catalog.share_bytes.div_ceil(2)
             || self
                 .changes
                 .values()
@@ -214,7 +218,8 @@ impl PostingsBuffer {
                 if !self.mark(id).is_some_and(|mark| mark.covers(key)) {
                     continue;
                 }
-                if self.put_bytes > self.catalog.buffer_bytes {
+                self.borrow_memory();
+                if self.put_bytes > self.bytes_max() {
                     self.set_mark(id, Some(Mark::stale_from(key)));
                 } else {
                     self.add(id, (&table, index), &row, older, newer);
@@ -222,6 +227,39 @@ impl PostingsBuffer {
             }
         }
         self.space.1 = Some(table);
+    }
+
+    fn bytes_max(&self) -> usize {
+        self.catalog.share_bytes * (1 + self.borrowed.len())
+    }
+
+    /// Takes the shares that it needs, as far as other merges have left any.
+    fn borrow_memory(&mut self) {
+        while self.put_bytes.max(2 * self.deleted_bytes) > self.bytes_max()
+            && let Ok(share) = Arc::clone(&self.catalog.spare_shares).try_acquire_owned()
+        {
+            self.borrowed.push(share);
+        }
+    }
+
+    /// Whether the merge writes any mark.
+    pub fn changes_marks(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
+    /// Adds to its marks what other merges have changed in them since it began. From here until it is
+    /// [installed](Self::installed), no other merge may change a mark.
+    pub fn merge_concurrent_marks(&mut self) {
+        let now = self.catalog.load();
+        self.marks.retain(|id, ours| {
+            match (self.indexes.marks().get(id), now.marks().get(id), ours) {
+                // The index was dropped, and its postings are gone.
+                (Some(_), None, _) => return false,
+                (Some(before), Some(theirs), Some(ours)) => ours.merge(before, theirs),
+                (None, ..) | (_, _, None) => {}
+            }
+            true
+        });
     }
 
     /// The merge comes to another space. An index whose postings it cannot compute must be built again.
@@ -256,6 +294,7 @@ impl PostingsBuffer {
                 None => postings.clear(),
             }
         }
+        let deleted_bytes_max = self.bytes_max() / 2;
         let changes = self.changes.entry(id).or_default();
         let [partition, kind, clustering] = row.position();
         let mut push = |mut posting: Posting<'_>, is_put: bool| {
@@ -296,7 +335,7 @@ impl PostingsBuffer {
                     newer.next_if(|_| order.is_ge()),
                 ) {
                     (old, Some(new)) if old != Some(new) => self.put_bytes += push(new, true),
-                    (Some(_), None) if self.deleted_bytes > self.catalog.buffer_bytes / 2 => {
+                    (Some(_), None) if self.deleted_bytes > deleted_bytes_max => {
                         leaves_surplus = true
                     }
                     (Some(old), None) => self.deleted_bytes += push(old, false),

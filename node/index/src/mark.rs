@@ -90,6 +90,19 @@ impl Mark {
         }
     }
 
+    /// Combines two concurrent changes of `before`. Where both have moved a position, the one that leaves more work counts.
+    pub(crate) fn merge(&mut self, before: &Self, theirs: &Self) {
+        for (ours, before, theirs) in [
+            (&mut self.build_from, &before.build_from, &theirs.build_from),
+            (&mut self.sweep_from, &before.sweep_from, &theirs.sweep_from),
+        ] {
+            let is_earlier = theirs.is_some() && (ours.is_none() || theirs < ours);
+            if theirs != before && (ours == before || is_earlier) {
+                ours.clone_from(theirs);
+            }
+        }
+    }
+
     /// Whether its postings have the terms that this version computes.
     #[inline]
     pub const fn is_current(&self) -> bool {

@@ -123,8 +123,10 @@ impl Machine {
         tasks.spawn("local", local.run()).unwrap();
         let space = self.published.load().space(self.table.id, Token(0));
         let state = state(&self.table, shards, space.map(|space| space.0));
-        let owner = |_, table, token| state.owner(table, token).map_or(Owner::Gone, Owner::Shard);
-        let (replayed, _) = storage.replay(&owner).await.unwrap();
+        let owners = state.clone();
+        let owner =
+            move |_, table, token| owners.owner(table, token).map_or(Owner::Gone, Owner::Shard);
+        let (replayed, _) = storage.replay(owner).await.unwrap();
         let mut replicas = Vec::new();
         for (number, replayed) in (0..).zip(replayed) {
             let store = storage.open_shard(ShardId(number), replayed);

@@ -225,7 +225,9 @@ fn run_node(
     log: &Log,
     file_limit: RaisedLimit,
 ) -> Result<(), BootError> {
-    let env = Env::real(RealSpawnOptions::default()).context("start the offload threads")?;
+    let mut threads = RealSpawnOptions::default();
+    threads.offload_threads = threads.offload_threads.max(config.shards() as usize);
+    let env = Env::real(threads).context("start the offload threads")?;
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
         final_log.drain();

@@ -60,7 +60,7 @@ impl Urgency {
     }
 }
 
-/// The highest urgency since the last job of the flush worker ended.
+/// The highest urgency since the last job of a flush worker ended. Each worker has one, and the node one for all other work.
 #[derive(Debug, Default)]
 pub(crate) struct CpuPriority(AtomicU8);
 

@@ -1,16 +1,19 @@
-//! Memtable flush. One flush worker per node is the only writer of the engine.
+//! Memtable flush. The flush workers are the only writers of the engine.
 //!
 //! ```text
-//!  shards, oldest sealed memtable first ─┐
-//!  local store ──────────────────────────┤        one job at a time        Ingest: rows, headers, chunks,
-//!  imports (streams, repair) ────────────┼─► queue ─► read older, merge ─►  index and flushed position
-//!  tombstone GC, index builds ───────────┤            shadow, purge         in one atomic, durable batch
-//!  metadata: dead spaces, numbers ───────┘
+//!  shard N, oldest sealed memtable first ─► worker N ──────────┐                       Ingest: rows, headers, chunks,
+//!  imports (streams, repair) ─────────────► least busy worker ─┤─► lock ─► merge ─►    index and flushed position
+//!  tombstone GC, index builds ────────────► any worker ────────┤                       in one atomic, durable batch
+//!  local store, metadata ─────────────────► the node's worker ─┘
 //! ```
 //!
-//! The newest version of a key hides the older ones whole. So a merge reads the older row, and nobody may write that row
-//! between this reading and the end of the ingest: a merge that began before the last one ended loses rows. The
-//! worker therefore has **one slot**; that slot is the whole mechanism, and a test that gives it two shows the loss.
+//! A put hides all older versions of its key, also an operand that was installed after the put's job read the row. So each job
+//! **locks the tokens that it writes** before it takes its snapshot, and until its ingest is installed ([`range_locks`]). A test
+//! that takes the locks away shows the loss. For an engine without concurrent ingests and operands, a node has one worker and
+//! each job locks everything.
+//!
+//! Three things are shared by jobs with different tokens. The largest assigned write time and the position of the local store's
+//! log are merged by maximum. Changes of index marks are merged at the end of a job. A vector index locks its whole space.
 //!
 //! What is merged goes into the ingest at once, row by row, and a large row part by part, so a merge holds little in memory,
 //! whatever the size of rows and memtables.
@@ -24,26 +27,31 @@ mod dictionaries;
 mod erase;
 mod index_build;
 mod index_host;
+mod job;
 mod large_row;
 mod lost_postings;
 mod memtable;
 mod metadata;
 mod partition;
+mod range_locks;
 mod shadow;
 mod sink;
 mod tombstone_gc;
 mod worker;
+mod workers;
 
 pub(crate) use copy::CopiedRows;
+use index_build::IndexBuilder;
 pub(crate) use metadata::MetadataChange;
-use tombstone_gc::GcCursors;
-pub(crate) use worker::{FlushLoop, FlushWorker};
+pub(crate) use tombstone_gc::TombstoneGc;
+pub(crate) use workers::FlushWorkers;
 
 use std::sync::{Arc, OnceLock};
 
 use backend::Engine;
 use cql_types::WriteTime;
 use node_env::{InjectedBugs, NodeClock, Waker};
+use parking_lot::Mutex;
 
 use crate::backpressure::CompactionBacklog;
 use crate::commitlog::{LogPosition, SharedLog};
@@ -100,8 +108,11 @@ impl WorkBudget {
 /// The log that the schema is in, once it is open.
 pub(crate) type LocalLog = Arc<OnceLock<Arc<SharedLog>>>;
 
-/// The parts of a node that merges need.
+/// The parts of a node that jobs need. Each worker has a copy.
+#[derive(Clone)]
 pub(crate) struct FlushContext {
+    /// Whether each shard has a worker.
+    pub(crate) is_concurrent: bool,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
@@ -113,20 +124,22 @@ pub(crate) struct FlushContext {
     /// Of all spaces together.
     pub(crate) dictionaries_max: usize,
     pub(crate) statistics: Arc<Statistics>,
-    pub(crate) format: FormatUpgrade,
+    pub(crate) format: Arc<Mutex<FormatUpgrade>>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Compaction is due after every ingest.
     pub(crate) compactor: Waker,
     pub(crate) disk: Arc<DiskSpace>,
-    /// The largest assigned write time that is stored.
+    /// The largest assigned write time that this worker knows to be stored.
     pub(crate) assigned: WriteTime,
     pub(crate) local_log: LocalLog,
     /// How long the parts of large rows are.
     pub(crate) part_bytes: usize,
     pub(crate) bugs: InjectedBugs,
-    /// Notes for tombstone GC.
-    pub(crate) tombstone_gc: TombstoneGcState,
+    pub(crate) tombstone_gc: Arc<TombstoneGc>,
+    pub(crate) index_builder: Arc<IndexBuilder>,
+    /// A job that changes index marks holds it while it installs them.
+    pub(crate) marks: Arc<Mutex<()>>,
 }
 
 impl FlushContext {
@@ -145,17 +158,6 @@ impl FlushContext {
         // A log that was never written has no files.
         (durable != LogPosition::NONE).then(|| (MetadataKey::Durable(log.id()).encode(), durable.0))
     }
-}
-
-/// Notes that flushes leave for tombstone GC.
-#[derive(Debug, Default)]
-pub(crate) struct TombstoneGcState {
-    /// How far it is in large partitions, and whether flushes disturbed it there.
-    cursors: GcCursors,
-    /// A flush left rows to it that should go at once.
-    is_due: bool,
-    /// Rows that flushes merged and that tombstone GC has not matched yet.
-    merged_rows: u64,
 }
 
 /// The outcome of a job's step.

@@ -73,7 +73,7 @@ impl ImportBatch {
         flush(node, self.memtable).await?;
         for rows in self.copies {
             let large = node.memtable(Origin::Import);
-            flush(node, node.flush_worker.copy(rows, large).await?).await?;
+            flush(node, node.flush_workers.copy(rows, large).await?).await?;
         }
         Ok(())
     }
@@ -84,7 +84,7 @@ async fn flush(node: &Node, memtable: Memtable) -> Result<(), StorageError> {
         return Ok(());
     }
     let memtable = Arc::new(memtable);
-    let flushed = node.flush_worker.flush(Arc::clone(&memtable)).await;
+    let flushed = node.flush_workers.import(Arc::clone(&memtable)).await;
     let priority = Arc::clone(&node.cpu_priority);
     // Freeing takes long; if no thread is to be had, it happens here.
     let _is_offloaded = node.env.spawn.offload_job(

@@ -251,6 +251,11 @@ impl Memtable {
         })
     }
 
+    /// The tokens of its partitions, ascending.
+    pub(crate) fn tokens(&self) -> impl ExactSizeIterator<Item = SpaceToken> {
+        self.partitions.keys()
+    }
+
     /// The partition after `from` (a position and a number within it), and how to ask for the one after it.
     pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, SpaceToken, &Partition)> {
         for (space_token, slot) in self.partitions.range(from.space_token..) {

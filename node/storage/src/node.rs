@@ -1,4 +1,4 @@
-//! State shared by all stores of a node: the engine, its flush worker, spaces, watermarks, and the folder of logs.
+//! State shared by all stores of a node: the engine, its flush workers, spaces, watermarks, and the folder of logs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use backend::{Capability, Direction, Engine, Factory, OpenOptions};
 use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
-use node_env::{Env, FileError, Files, LoopHandle, Priority, Rng as _, offload};
+use node_env::{Env, FileError, Files, LoopHandle, Rng as _, offload};
 use parking_lot::Mutex;
 
 use crate::backpressure::CompactionBacklog;
@@ -24,9 +24,7 @@ use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
 use crate::disk::{DiskSpace, watcher};
 use crate::error::StorageError;
-use crate::flush::{
-    FlushContext, FlushLoop, FlushWorker, LocalLog, MetadataChange, TombstoneGcState,
-};
+use crate::flush::{FlushContext, FlushWorkers, LocalLog, MetadataChange, TombstoneGc};
 use crate::index::catalog::IndexCatalog;
 use crate::index::mark::load_marks;
 use crate::layout::long_keys::Reader;
@@ -64,9 +62,8 @@ pub(crate) struct Node {
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
-    pub(crate) flush_worker: FlushWorker,
-    pub(crate) flush_loop: LoopHandle,
-    /// That of the local store, for the flush worker.
+    pub(crate) flush_workers: FlushWorkers,
+    /// That of the local store, for the flush workers.
     pub(crate) local_log: LocalLog,
     pub(crate) compactor: Compactor,
     pub(crate) statistics: Arc<Statistics>,
@@ -100,7 +97,7 @@ struct StoredEntries {
 }
 
 impl Node {
-    /// Takes the directories into use, opens the engine and starts flush worker and compactor. Blocks.
+    /// Takes the directories into use, opens the engine and starts flush workers and compactor. Blocks.
     pub(crate) fn open(
         env: &Env,
         options: StorageOptions,
@@ -124,7 +121,11 @@ impl Node {
         let statistics = Statistics::open(env, &options, factory, &spaces, &watermarks);
         let marks = load_marks(&*engine)?;
         spaces.check_losses(&*engine);
-        let indexes = Arc::new(IndexCatalog::new(marks, options.index_budget()));
+        let flush_workers = options.shard_workers(factory);
+        let indexes = Arc::new(IndexCatalog::new(
+            marks,
+            options.index_budget(flush_workers),
+        ));
         let counters = Arc::new(NodeCounters::default());
         let cpu_priority = Arc::new(CpuPriority::default());
         let backlog = Arc::new(CompactionBacklog::default());
@@ -147,6 +148,7 @@ impl Node {
             env.bugs,
         ));
         let context = FlushContext {
+            is_concurrent: flush_workers > 0,
             row_cache: Arc::clone(&row_cache),
             cpu_priority: Arc::clone(&cpu_priority),
             local_log: Arc::clone(&local_log),
@@ -158,7 +160,7 @@ impl Node {
             statistics: Arc::clone(&statistics),
             compression: Arc::clone(&compression),
             dictionaries_max: options.dictionaries_max(),
-            format: FormatUpgrade::new(&env.files, &options),
+            format: Arc::new(Mutex::new(FormatUpgrade::new(&env.files, &options))),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             compactor: compactor.thread().waker(),
@@ -166,11 +168,13 @@ impl Node {
             assigned: found.assigned,
             part_bytes: options.part_bytes,
             bugs: env.bugs,
-            tombstone_gc: TombstoneGcState::default(),
+            tombstone_gc: Arc::new(TombstoneGc::new(flush_workers, env.clock.monotonic())),
+            index_builder: Arc::default(),
+            marks: Arc::default(),
         };
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
-        let (flush_loop, flush_worker) = start_flushes(env, context);
-        let actions = disk_actions(&statistics, &flush_worker, &compactor);
+        let flush_workers = FlushWorkers::start(&env.spawn, options.shards, context);
+        let actions = disk_actions(&statistics, &flush_workers, &compactor);
         let disk_watcher = watcher::start(env, &disk, &engine, actions);
         Ok(Self {
             env: env.clone(),
@@ -186,8 +190,7 @@ impl Node {
             tablets: Arc::clone(&hooks.tablets),
             compression,
             counters,
-            flush_worker,
-            flush_loop,
+            flush_workers,
             local_log,
             compactor,
             statistics,
@@ -206,11 +209,10 @@ impl Node {
         })
     }
 
-    /// The loops that serve the whole node, in the order in which they end.
+    /// The loops that serve the whole node, in the order in which they end after the flush workers.
     pub(crate) fn workers(&self) -> impl Iterator<Item = &LoopHandle> {
         self.disk_watcher.iter().chain([
             self.segments.thread(),
-            &self.flush_loop,
             // Before the compactor, which may outlast the deadline.
             &self.statistics_worker,
             self.compactor.thread(),
@@ -251,7 +253,7 @@ impl Node {
         entries: Vec<(MetadataKey, Option<u64>)>,
     ) -> Result<(), StorageError> {
         let change = self.metadata_change(entries);
-        self.flush_worker.store(change).await
+        self.flush_workers.store(change).await
     }
 
     fn metadata_change(&self, entries: Vec<(MetadataKey, Option<u64>)>) -> MetadataChange {
@@ -317,7 +319,7 @@ impl Node {
                 }
             }
         };
-        self.flush_worker.store(change.then(mark)).await?;
+        self.flush_workers.store(change.then(mark)).await?;
         let whole = ranges
             .iter()
             .filter(|range| **range == SpaceRange::whole(range.space));
@@ -384,26 +386,15 @@ impl Node {
     }
 }
 
-fn start_flushes(env: &Env, context: FlushContext) -> (LoopHandle, FlushWorker) {
-    let (body, flush_worker) = FlushLoop::new(context);
-    // The name of the thread seeds its delays in simulations: another one would change what recorded seeds replay.
-    // Writes wait for flushes when memory is short, and schema changes for numbers of spaces.
-    let flush_loop = env
-        .spawn
-        .dedicated("merger", Priority::Foreground, Box::new(body));
-    let flush_worker = flush_worker(flush_loop.waker());
-    (flush_loop, flush_worker)
-}
-
 fn disk_actions(
     statistics: &Arc<Statistics>,
-    flush_worker: &FlushWorker,
+    flush_workers: &FlushWorkers,
     compactor: &Compactor,
 ) -> watcher::Actions {
-    let (statistics, flush_worker) = (Arc::clone(statistics), flush_worker.clone());
+    let (statistics, flush_workers) = (Arc::clone(statistics), flush_workers.clone());
     watcher::Actions {
         flush: Box::new(move || statistics.flush_wanted.notify_waiters()),
-        probe: Box::new(move || flush_worker.probe()),
+        probe: Box::new(move || flush_workers.probe()),
         compactor: compactor.thread().waker(),
     }
 }

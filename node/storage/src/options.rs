@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use backend::Factory;
 use cql_mutation::PART_BYTES;
 use cql_types::length_usize;
 
@@ -63,14 +64,24 @@ impl StorageOptions {
         self.directory.join("engine")
     }
 
+    /// The flush workers of the shards; without any, the node's one worker flushes for all.
+    pub(crate) fn shard_workers(&self, factory: &dyn Factory) -> usize {
+        if factory.supports_concurrency() && factory.supports_merge() {
+            self.shards as usize
+        } else {
+            0
+        }
+    }
+
     /// The bytes that postings may take in one memtable or merge. A sealed memtable has half as many at most.
     pub(crate) fn postings_bytes(&self) -> usize {
         length_usize((self.memtable_bytes / 2).clamp(1 << 10, 1 << 30))
     }
 
-    pub(crate) fn index_budget(&self) -> IndexBudget {
+    pub(crate) fn index_budget(&self, flush_workers: usize) -> IndexBudget {
         IndexBudget {
             buffer_bytes: self.postings_bytes(),
+            flush_workers,
             vector_cache_bytes: self.cache_bytes / 2,
         }
     }

@@ -126,7 +126,7 @@ impl RepairStorage {
         range: SpaceRange,
     ) -> Result<(), StorageError> {
         self.0
-            .flush_worker
+            .flush_workers
             .erase_outdated(lost.keys_within(range))
             .await
     }

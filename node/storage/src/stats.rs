@@ -75,6 +75,8 @@ counters! {
         bytes_written: Counter = "messina_merger_written_bytes_total",
         /// Partitions not flushed because their table was dropped or truncated.
         flush_skipped_dead: Counter = "messina_merger_skipped_dead_total",
+        /// Jobs of flush workers that had to wait for another job that writes the same partitions.
+        lock_waits: Counter = "messina_flush_lock_waits_total",
         /// Postings of attached indexes written.
         postings_written: Counter = "messina_index_postings_written_total",
         /// Postings deleted because their cells were overwritten or deleted.

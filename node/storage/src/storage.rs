@@ -41,7 +41,7 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Takes the directories into use, opens the engine and starts the flush worker. Blocks.
+    /// Takes the directories into use, opens the engine and starts the flush workers. Blocks.
     ///
     /// # Errors
     /// [`StorageError::Foreign`], [`StorageError::Format`], [`StorageError::OtherEngine`], [`StorageError::OtherLog`],
@@ -67,8 +67,13 @@ impl Storage {
     /// Not safe: begin again with [`Storage::open`].
     pub async fn open_local(&self) -> Result<(ShardStore, ReplayReport), StorageError> {
         let logs = self.old_logs(|log| log.shard == LogId::LOCAL);
-        let (mut replayed, report) =
-            replay(&self.node, logs, 1, &|_, _, _| Owner::Shard(ShardId(0))).await?;
+        let (mut replayed, report) = replay(
+            &self.node,
+            logs,
+            1,
+            Box::new(|_, _, _| Owner::Shard(ShardId(0))),
+        )
+        .await?;
         let limit_bytes = self.node.options.memtable_bytes / 8;
         let log = self.node.options.local_log();
         let mine = replayed.pop();
@@ -88,11 +93,11 @@ impl Storage {
     /// Not safe: begin again with [`Storage::open`].
     pub async fn replay(
         &self,
-        owner: &dyn Fn(Space, TableId, Token) -> Owner,
+        owner: impl Fn(Space, TableId, Token) -> Owner + Send + Sync + 'static,
     ) -> Result<(Vec<Replayed>, ReplayReport), StorageError> {
         let logs = self.old_logs(|log| log.shard != LogId::LOCAL);
         let shards = self.node.options.shards as usize;
-        let replayed = replay(&self.node, logs, shards, owner).await?;
+        let replayed = replay(&self.node, logs, shards, Box::new(owner)).await?;
         // Those of the local store came first, so from here on the watermarks know of everything.
         self.node.watermarks.replayed();
         Ok(replayed)
@@ -184,7 +189,7 @@ impl Storage {
         self.node.statistics.wake_worker();
         self.node.indexes.define(tables);
         if self.node.indexes.is_changed() || self.node.compression.next_due().is_some() {
-            self.node.flush_worker.wake();
+            self.node.flush_workers.wake();
         }
     }
 
@@ -197,7 +202,7 @@ impl Storage {
     /// Builds an attached index again, in the background, and then deletes its surplus postings. Reads scan until it is built.
     pub fn rebuild_index(&self, table: TableId, index: u32) {
         self.node.indexes.rebuild(table, index);
-        self.node.flush_worker.wake();
+        self.node.flush_workers.wake();
     }
 
     /// Begins to record large data, or changes what counts as large. Call it after [`Storage::set_indexes`] has named all tables.
@@ -342,7 +347,7 @@ impl Storage {
     /// # Cancel safety
     /// Safe; it goes on.
     pub async fn purge_tombstones(&self) -> Result<(), StorageError> {
-        self.node.flush_worker.purge_tombstones().await
+        self.node.flush_workers.purge_tombstones().await
     }
 
     /// The largest write time that this node's clock ever assigned, as far as the engine and the logs that were replayed know.
@@ -400,7 +405,7 @@ impl Storage {
         .concat()
     }
 
-    /// The engine, for statistics, checkpoints and verification. Only the flush worker writes it.
+    /// The engine, for statistics, checkpoints and verification. Only the flush workers write it.
     #[must_use]
     pub fn engine(&self) -> &Arc<dyn Engine> {
         &self.node.engine
@@ -445,7 +450,7 @@ impl Storage {
     /// Safe; it goes on.
     pub async fn compact(&self) -> Result<(), StorageError> {
         for _ in 0..self.node.compression.schedule_written() {
-            self.node.flush_worker.train_dictionary().await?;
+            self.node.flush_workers.train_dictionary().await?;
         }
         self.node.compactor.compact_everything().await?;
         self.refresh_statistics().await;
@@ -464,7 +469,7 @@ impl Storage {
         self.node.compactor.thread().waker().wake();
     }
 
-    /// Stops flush worker and compactor after the work they have begun, closes the engine and lets go of the directories. Close the
+    /// Stops flush workers and compactor after the work they have begun, closes the engine and lets go of the directories. Close the
     /// stores first.
     ///
     /// # Errors
@@ -474,8 +479,8 @@ impl Storage {
     /// # Cancel safety
     /// Safe to call again.
     pub async fn close(&self, deadline: Deadline) -> Result<(), StorageError> {
-        for worker in self.node.workers() {
-            worker.stop();
+        let flush_workers = self.node.flush_workers.stop();
+        for worker in flush_workers.chain(self.node.workers().inspect(|worker| worker.stop())) {
             match deadline.run(worker.ended()).await {
                 Ok(LoopEnd::Done | LoopEnd::Killed) => {}
                 Ok(LoopEnd::Panicked(text)) => {

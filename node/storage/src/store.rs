@@ -611,7 +611,7 @@ impl ShardStore {
             if !waits {
                 return Ok(());
             }
-            if self.shard.node.flush_loop.end().is_some() {
+            if self.shard.node.flush_workers.is_stopping() {
                 return Err(StorageError::Stopped);
             }
             flushed.await;

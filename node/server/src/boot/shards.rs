@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, ShardId, Space, TableId};
+use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, CoordinatorParts, ReadBarrier, VirtualTables};
 use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
@@ -128,21 +129,21 @@ pub(super) async fn replay(
         .iter()
         .flat_map(|(table, places)| places.iter().map(|place| (place.space, *table)))
         .collect();
-    let is_pending = |table, space| {
+    let is_pending = |state: &ClusterState, table, space| {
         let mut ranges = state
             .space_assignments(table)
             .into_iter()
             .flat_map(|all| all.iter());
         ranges.any(|range| range.space == space && range.is_pending)
     };
-    let owner = |space: Space, table, token| match tables.get(&space) {
+    let owner = move |space: Space, table, token| match tables.get(&space) {
         None if kept.contains(&space) => Owner::Shard(ShardId(0)),
         None if dead.contains(&space) => Owner::Gone,
         None => Owner::Unknown,
         Some(other) if *other != table => Owner::Foreign,
         Some(_)
             if injected_bug!(state.local.bugs, ReplayDropsPendingWrites)
-                && is_pending(table, space) =>
+                && is_pending(&state, table, space) =>
         {
             Owner::Gone
         }
@@ -150,7 +151,7 @@ pub(super) async fn replay(
         Some(_) => Owner::Shard(state.owner(table, token).unwrap_or(ShardId(0))),
     };
     let (replayed, report) = storage
-        .replay(&owner)
+        .replay(owner)
         .await
         .context("replay the commit log")?;
     if report.logs > 0 {

@@ -17,6 +17,7 @@ use crate::error::StorageError;
 use crate::layout::long_keys::KeyScan;
 use crate::memtable::Memtable;
 use crate::purge::watermark::WatermarkPin;
+use crate::space::SpaceRange;
 use crate::stored_rows::{StoredRow, StoredRows};
 
 /// Chunks whose keys ascend from the first to the last.
@@ -30,6 +31,18 @@ impl CopiedRows {
         Self {
             chunks: vec![(space, rows, pin)],
         }
+    }
+
+    /// The tokens from the first to the last row of each chunk.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = SpaceRange> {
+        self.chunks.iter().filter_map(|(space, rows, _)| {
+            let (first, last) = rows.ends()?;
+            Some(SpaceRange {
+                space: *space,
+                first: first.token(),
+                last: last.token(),
+            })
+        })
     }
 
     pub(crate) fn ends_before(&self, space: Space, rows: &StoredRows) -> bool {
@@ -118,7 +131,7 @@ impl RowCopy {
         self.sink.finish(context)?;
         context.counters.merges.add(1);
         for (space, ..) in &self.rows.chunks {
-            context.tombstone_gc.cursors.copied_into(*space);
+            context.tombstone_gc.copied_into(*space);
         }
         if let Some((memtable, caller)) = self.large.take() {
             // If the caller is gone, so is the stream.

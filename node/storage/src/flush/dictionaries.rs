@@ -124,7 +124,7 @@ fn store(
     space: Space,
     dictionaries: Vec<Arc<Dictionary>>,
 ) -> Result<(), StorageError> {
-    context.format.raise()?;
+    context.format.lock().raise()?;
     let (mut sink, (key, value)) = (Sink::new(context), stored::marker());
     sink.put(&key, &value)?;
     for prefix in dictionary_prefixes() {

@@ -1,39 +1,33 @@
-//! Builds, sweeps and removes attached indexes, in slices between the other jobs of the flush worker.
+//! Builds, sweeps and removes attached indexes, in slices between the other jobs of the flush workers.
 //!
 //! A *build* adds the postings of the entries from the mark on. A *sweep* follows it if postings may be surplus, and deletes
 //! those that their rows do not have. A slice is one ingest of postings and marks, so both resume after a crash.
+//!
+//! A slice locks the tokens that it moves the mark over. So it waits for the flushes that have passed their rows by, or that
+//! began before the index existed, and a later flush sees the new mark.
 
-use std::collections::{BTreeSet, VecDeque};
+mod slice;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Direction;
-use cql_mutation::{Postings, prefix_end};
-use cql_schema::{Index, Table};
+use cql_types::{Space, Token};
+use parking_lot::Mutex;
 
+use self::slice::Slice;
 use super::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
+use super::range_locks::LockSet;
 use super::sink::Sink;
-use super::{FlushContext, Step, WorkBudget};
+use super::{FlushContext, FlushJob, Step};
 use crate::error::StorageError;
 use crate::index::catalog::Indexes;
-use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, StoredPosting};
+use crate::index::layout::IndexId;
 use crate::index::mark::Mark;
 use crate::last_error::LastError;
 use crate::layout::key::parse_space_token;
-use crate::layout::long_keys::KeyScan;
-use crate::purge::rules::SpaceRules;
-
-/// Of one slice, for which a flush may have to wait: about a tenth of a second.
-const SLICE: WorkBudget = WorkBudget {
-    rows: 131_072,
-    bytes: 64 << 20,
-};
-
-/// Reading a row by its key is as much work as scanning so many.
-const LOOKUP_ROWS: usize = 4;
-
-/// A sweep keeps a posting that it has not found in so many parts of its row.
-const PARTS_MAX: usize = 256;
+use crate::space::SpaceRange;
 
 /// The wait after a failure, and for compactions to catch up.
 const RETRY: Duration = Duration::from_secs(1);
@@ -41,120 +35,210 @@ const RETRY: Duration = Duration::from_secs(1);
 /// How often it looks whether compactions have removed the postings of dropped indexes.
 const RECLAIM_EVERY: Duration = Duration::from_secs(60);
 
-/// After so many other jobs a slice goes first, so that a build ends under any load.
-const JOBS_PER_SLICE: u32 = 4;
+/// A slice locks at most so many indexes whose size is not known.
+const INDEXES_PER_SLICE: usize = 1_024;
 
-/// The index work of a node.
+/// The index work of a node. Slices of different spaces run on different workers.
 #[derive(Default)]
-pub(super) struct IndexBuilder {
-    slice: Option<Slice>,
+pub(crate) struct IndexBuilder {
+    schedule: Mutex<Schedule>,
+    /// The dropped indexes that the engine knows of.
+    discarded: Mutex<BTreeSet<IndexId>>,
+}
+
+#[derive(Default)]
+struct Schedule {
     /// When to look for work without a change of the catalog.
     due: Option<Duration>,
-    /// Jobs that have begun since the last slice.
-    pub(super) jobs: u32,
-    /// The dropped indexes that the engine knows of.
-    discarded: BTreeSet<IndexId>,
+    /// The spaces of the slices that workers have taken and not finished.
+    claimed: BTreeSet<Space>,
+    /// The last look has passed over claimed spaces, so the end of a slice must lead to another look.
+    has_passed_over: bool,
+    /// For indexes that take more than a slice: how many tokens the next one locks, so that most flushes go on beside it.
+    spans: BTreeMap<IndexId, u64>,
     last_error: LastError,
 }
 
+impl Schedule {
+    fn due_by(&mut self, time: Duration) {
+        self.due = Some(self.due.map_or(time, |due| due.min(time)));
+    }
+}
+
+/// What one slice is to work on.
+#[derive(Default)]
+pub(super) struct SlicePlan {
+    /// The indexes to build or sweep, each with the tokens that it locks.
+    tasks: BTreeMap<IndexId, SpaceRange>,
+    /// Dropped indexes, and whether their postings are still to be discarded.
+    dropped: BTreeMap<IndexId, bool>,
+    /// It restarts the builds of indexes with lost postings, which may be any.
+    has_losses: bool,
+    /// Another worker would find a plan too.
+    pub(super) leaves_work: bool,
+}
+
+impl SlicePlan {
+    pub(super) fn lock_set(&self) -> LockSet {
+        if self.has_losses {
+            return LockSet::everything();
+        }
+        // A flush that began before the drop still writes postings.
+        let discarded = self.dropped.iter().filter(|(_, is_new)| **is_new);
+        let discarded = discarded.map(|(id, _)| SpaceRange::whole(id.space));
+        LockSet::of_ranges(self.tasks.values().copied().chain(discarded))
+    }
+
+    fn spaces(&self) -> impl Iterator<Item = Space> {
+        let ids = self.tasks.keys().chain(self.dropped.keys());
+        ids.map(|id| id.space)
+    }
+}
+
+/// The mark with which the work on an index goes on, if there is any.
+fn unfinished_mark(indexes: &Indexes, id: IndexId) -> Option<Mark> {
+    let mark = match indexes.marks().get(&id) {
+        None => Mark::new(),
+        Some(mark) if indexes.must_rebuild(id) || !mark.is_current() => Mark::stale(),
+        Some(mark) => mark.clone(),
+    };
+    (mark.build_from.is_some() || mark.sweep_from.is_some()).then_some(mark)
+}
+
+/// The first token that the next slice depends on; `None` for a sweep, which reads rows of any token.
+fn first_token(mark: &Mark) -> Option<Token> {
+    let from = parse_space_token(mark.build_from.as_ref()?);
+    Some(from.map_or(Token::MIN, |(_, token)| token))
+}
+
 impl IndexBuilder {
-    /// Whether a slice has begun: nobody else may merge before its end.
-    pub(super) const fn is_merging(&self) -> bool {
-        self.slice.is_some()
-    }
-
-    pub(super) const fn is_starved(&self) -> bool {
-        self.jobs >= JOBS_PER_SLICE
-    }
-
-    /// Gives up the slice in progress: the node stops.
-    pub(super) fn stop(&mut self) {
-        self.slice = None;
-    }
-
-    /// Begins a slice if one is due. Otherwise returns how long it may sleep, if that has a limit.
-    pub(super) fn begin(&mut self, context: &mut FlushContext) -> Option<Duration> {
-        self.jobs = 0;
-        if !self.last_error.is_failing() && has_lost_postings(context) {
-            self.due = Some(Duration::ZERO);
+    /// Takes the next plan. The error is the time after which there may be one, if that has a limit.
+    pub(super) fn claim(&self, context: &FlushContext) -> Result<SlicePlan, Option<Duration>> {
+        let (schedule, now) = (&mut *self.schedule.lock(), context.clock.monotonic());
+        let has_losses = has_lost_postings(context);
+        if has_losses && !schedule.last_error.is_failing() {
+            schedule.due = Some(Duration::ZERO);
         }
-        if self.due.is_none() && !context.indexes.is_changed() {
-            return None;
-        }
-        let now = context.clock.monotonic();
-        let wait = self
-            .due
-            .map_or(Duration::ZERO, |due| due.saturating_sub(now));
-        if !wait.is_zero() && !context.indexes.is_changed() {
-            return Some(wait);
+        if !context.indexes.is_changed() && schedule.due.is_none_or(|due| due > now) {
+            return Err(schedule.due.map(|due| due.saturating_sub(now)));
         }
         if context.is_compaction_behind() {
-            return Some(RETRY);
+            return Err(Some(RETRY));
         }
+        schedule.has_passed_over = !schedule.claimed.is_empty();
         context.indexes.take_change();
-        self.due = None;
-        match self.plan(context) {
-            Ok(slice) => self.slice = Some(slice),
-            Err(error) => self.failed(context, &error),
+        schedule.due = None;
+        let mut plan = SlicePlan {
+            has_losses,
+            ..SlicePlan::default()
+        };
+        let (indexes, rules) = (context.indexes.load(), context.spaces.rules());
+        {
+            let mut discarded = self.discarded.lock();
+            discarded.retain(|id| indexes.marks().contains_key(id));
+            let is_dropped = |id: &&IndexId| indexes.is_dropped(**id) || rules.is_dropped(id.space);
+            let dropped = indexes.marks().keys().filter(is_dropped);
+            let free = dropped.filter(|id| !schedule.claimed.contains(&id.space));
+            plan.dropped = free.map(|id| (*id, !discarded.contains(id))).collect();
         }
-        self.due.map(|due| due.saturating_sub(now))
+        Self::choose_tasks(schedule, &indexes, &mut plan, context);
+        if plan.spaces().next().is_none() && !has_losses {
+            return Err(schedule.due.map(|due| due.saturating_sub(now)));
+        }
+        schedule.claimed.extend(plan.spaces());
+        if plan.leaves_work {
+            schedule.due = Some(now);
+        }
+        Ok(plan)
     }
 
-    fn plan(&mut self, context: &mut FlushContext) -> Result<Slice, StorageError> {
-        restart_builds(context)?;
+    /// Chooses one large index, or else many of unknown size. Whoever has claimed a space looks at it again afterwards.
+    fn choose_tasks(
+        schedule: &mut Schedule,
+        indexes: &Indexes,
+        plan: &mut SlicePlan,
+        context: &FlushContext,
+    ) {
+        let unfinished = indexes
+            .defined()
+            .filter_map(|id| Some((id, unfinished_mark(indexes, id)?)));
+        let unfinished = BTreeMap::from_iter(unfinished);
+        schedule.spans.retain(|id, _| unfinished.contains_key(id));
+        let mut unfinished = Vec::from_iter(unfinished);
+        unfinished.retain(|(id, _)| !schedule.claimed.contains(&id.space));
+        // Reads wait for builds, and not for sweeps.
+        unfinished.sort_by_key(|(_, mark)| mark.is_built());
+        let (lost, mut is_full) = (context.engine.damage().lost, false);
+        for (id, mark) in unfinished {
+            let is_stored = indexes.marks().get(&id) == Some(&mark) && !indexes.must_rebuild(id);
+            let is_lost = has_lost_rows(&lost, id.space);
+            if is_stored && is_lost {
+                schedule.due_by(context.clock.monotonic() + RETRY);
+                continue;
+            }
+            let span = schedule.spans.get(&id).copied().filter(|_| is_stored);
+            if is_stored && is_full
+                || span.is_some() && !plan.tasks.is_empty()
+                || plan.tasks.len() == INDEXES_PER_SLICE
+            {
+                plan.leaves_work = true;
+                continue;
+            }
+            let mut range = SpaceRange::whole(id.space);
+            if let Some(first) = first_token(&mark).filter(|_| is_stored) {
+                range.first = first;
+                range.last = Token(first.0.saturating_add_unsigned(span.unwrap_or(u64::MAX)));
+            }
+            plan.tasks.insert(id, range);
+            is_full |= span.is_some();
+        }
+    }
+
+    /// Begins the slice of a plan that has its lock. The catalog may have changed since, and is then planned again.
+    fn begin(&self, plan: &SlicePlan, context: &FlushContext) -> Result<Slice, StorageError> {
+        if plan.has_losses {
+            restart_builds(context)?;
+        }
         let (mut sink, rules) = (Sink::of_background_work(context), context.spaces.rules());
         let indexes = Arc::clone(&sink.postings.indexes);
-        self.remove_dropped(context, &rules, &mut sink)?;
+        self.remove_dropped(plan, context, &mut sink)?;
         let (mut tasks, lost) = (Vec::new(), context.engine.damage().lost);
-        for id in indexes.defined() {
-            let is_requested = indexes.must_rebuild(id);
-            let mark = match indexes.marks().get(&id) {
-                None => Mark::new(),
-                Some(mark) if is_requested || !mark.is_current() => Mark::stale(),
-                Some(mark) => mark.clone(),
+        for (&id, &range) in &plan.tasks {
+            let Some(mark) = indexes.definition(id).and(unfinished_mark(&indexes, id)) else {
+                continue;
             };
-            if mark.build_from.is_some() || mark.sweep_from.is_some() {
-                context.format.raise()?;
-                if has_lost_rows(&lost, id.space) {
-                    self.due = Some(context.clock.monotonic() + RETRY);
-                } else {
-                    tasks.push((mark.is_built(), id));
-                }
-                sink.postings.restarted.extend(is_requested.then_some(id));
-                sink.postings.set_mark(id, Some(mark));
+            let is_locked = range == SpaceRange::whole(id.space)
+                || !indexes.must_rebuild(id) && first_token(&mark) == Some(range.first);
+            if !is_locked {
+                continue;
             }
+            context.format.lock().raise()?;
+            if !has_lost_rows(&lost, id.space) {
+                tasks.push((mark.is_built(), id, range));
+            }
+            let is_requested = indexes.must_rebuild(id);
+            sink.postings.restarted.extend(is_requested.then_some(id));
+            sink.postings.set_mark(id, Some(mark));
         }
-        // Reads wait for builds, and not for sweeps.
         tasks.sort_unstable();
-        let tasks = tasks.into_iter().map(|(_, id)| id).collect();
-        Ok(Slice {
-            sink,
-            rules,
-            indexes,
-            tasks,
-            scan: None,
-            left: SLICE,
-            postings: Postings::default(),
-        })
+        let tasks = tasks.into_iter().map(|(_, id, range)| (id, range));
+        Ok(Slice::new(sink, rules, tasks.collect()))
     }
 
     /// Discards the postings of dropped indexes and spaces. A mark goes last, so that a restart discards them again.
     fn remove_dropped(
-        &mut self,
+        &self,
+        plan: &SlicePlan,
         context: &FlushContext,
-        rules: &SpaceRules,
         sink: &mut Sink,
     ) -> Result<(), StorageError> {
-        let indexes = Arc::clone(&sink.postings.indexes);
-        self.discarded.retain(|id| indexes.marks().contains_key(id));
-        let is_dropped = |id: &&IndexId| indexes.is_dropped(**id) || rules.is_dropped(id.space);
-        for &id in indexes.marks().keys().filter(is_dropped) {
+        for (&id, &is_new) in &plan.dropped {
             let (start, end) = id.bounds();
             context.indexes.vectors.forget(id);
-            if !self.discarded.contains(&id) {
+            if is_new {
                 context.engine.discard_range(&start, Some(&end))?;
                 context.compactor.wake();
-                self.discarded.insert(id);
+                self.discarded.lock().insert(id);
             } else if context.engine.stats().pending_discards == 0
                 && sink
                     .reader
@@ -163,151 +247,62 @@ impl IndexBuilder {
                     .is_none()
             {
                 sink.postings.set_mark(id, None);
-                continue;
             }
-            self.due = Some(context.clock.monotonic() + RECLAIM_EVERY);
         }
         Ok(())
     }
-
-    /// Does a bit of the slice in progress.
-    pub(super) fn step(&mut self, context: &FlushContext) {
-        let Some(mut slice) = self.slice.take() else {
-            return;
-        };
-        match slice.step(context) {
-            Ok(Step::More) => self.slice = Some(slice),
-            Ok(Step::Finished) => drop(self.last_error.clear()),
-            Err(error) => self.failed(context, &error),
-        }
-    }
-
-    fn failed(&mut self, context: &FlushContext, error: &StorageError) {
-        if self.last_error.record(error) {
-            tracing::warn!(%error, "index build failed, will retry");
-        }
-        // If a block that it reads is damaged, the next compaction puts it out of the way.
-        context.compactor.wake();
-        self.due = Some(context.clock.monotonic() + RETRY);
-    }
 }
 
-/// The work of one ingest.
-struct Slice {
-    sink: Sink,
-    rules: Arc<SpaceRules>,
-    indexes: Arc<Indexes>,
-    tasks: VecDeque<IndexId>,
-    /// Of the first task: over entries in a build, over postings in a sweep.
-    scan: Option<KeyScan>,
-    left: WorkBudget,
-    postings: Postings,
+/// A plan that has its lock.
+pub(super) struct SliceJob {
+    plan: SlicePlan,
+    slice: Option<Slice>,
 }
 
-impl Slice {
-    fn step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
-        let indexes = Arc::clone(&self.indexes);
-        let task = self.tasks.front().and_then(|&id| {
-            Some((
-                id,
-                indexes.definition(id)?,
-                self.sink.postings.mark(id)?.clone(),
-            ))
-        });
-        let Some((id, (table, index), mut mark)) = task else {
-            self.sink.finish(context)?;
-            return Ok(Step::Finished);
-        };
-        let is_build = !mark.is_built();
-        let (from, start) = match mark.build_from {
-            Some(_) => (&mut mark.build_from, id.space.0.to_be_bytes().to_vec()),
-            None => (&mut mark.sweep_from, id.key(&[])),
-        };
-        let mut scan = match self.scan.take() {
-            Some(scan) => scan,
+impl SliceJob {
+    pub(super) const fn new(plan: SlicePlan) -> Self {
+        Self { plan, slice: None }
+    }
+
+    fn try_step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
+        match &mut self.slice {
+            Some(slice) => slice.step(context),
             None => {
-                let end = prefix_end(&start);
-                self.sink.reader.scan(
-                    start.max(from.take().unwrap_or_default()),
-                    end,
-                    Direction::Forward,
-                )?
-            }
-        };
-        let mut step = WorkBudget::STEP;
-        loop {
-            if step.is_spent() {
-                self.scan = Some(scan);
-                return Ok(Step::More);
-            }
-            let Some((key, value)) = scan.next()? else {
-                *from = None;
-                self.tasks.pop_front();
-                break;
-            };
-            if self.left.is_spent() || self.sink.postings.is_half_full() {
-                *from = Some(key.to_vec());
-                self.tasks.clear();
-                break;
-            }
-            step.spend(value.len());
-            self.left.spend(value.len());
-            if is_build {
-                self.build(id, (table, index), &key, &value);
-                context.counters.index_build_rows.add(1);
-            } else if !self.is_needed(id, (table, index), &key, &value)? {
-                self.sink.postings.delete(id, &key);
+                self.slice = Some(context.index_builder.begin(&self.plan, context)?);
+                Ok(Step::More)
             }
         }
-        self.sink.postings.set_mark(id, Some(mark));
-        Ok(Step::More)
     }
+}
 
-    fn build(&mut self, id: IndexId, (table, index): (&Table, &Index), key: &[u8], value: &[u8]) {
-        let is_alive =
-            parse_space_token(key).is_some_and(|(space, token)| !self.rules.is_dead(space, token));
-        if let Some(row) = RowKey::of_entry(table, key).filter(|_| is_alive) {
-            self.sink
-                .postings
-                .add(id, (table, index), &row, None, Some(value));
+impl FlushJob for SliceJob {
+    fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
+        let ended = match self.try_step(context) {
+            Ok(Step::More) => return Ok(Step::More),
+            ended => ended,
+        };
+        let schedule = &mut *context.index_builder.schedule.lock();
+        for space in self.plan.spaces() {
+            schedule.claimed.remove(&space);
         }
-    }
-
-    /// Whether the row of a posting has it, or may have it.
-    fn is_needed(
-        &mut self,
-        id: IndexId,
-        (table, index): (&Table, &Index),
-        key: &[u8],
-        value: &[u8],
-    ) -> Result<bool, StorageError> {
-        let stored = StoredPosting::parse(key, value);
-        let alive = stored.filter(|stored| {
-            stored
-                .token()
-                .is_some_and(|token| !self.rules.is_dead(id.space, token))
-        });
-        let Some((wanted, row)) =
-            alive.and_then(|stored| Some((stored.posting, RowKey::of_position(stored.position)?)))
-        else {
-            return Ok(false);
-        };
-        let has_it = |key: &RowKey<'_>, value: &[u8]| {
-            let Some(row) = key.with_value(value) else {
-                return false;
-            };
-            self.postings
-                .set(table, index, &row, ENTRY_POSTINGS_BYTES_MAX);
-            self.left.rows = self
-                .left
-                .rows
-                .saturating_sub(LOOKUP_ROWS + self.postings.iter().len() / LOOKUP_ROWS);
-            self.left.spend(value.len());
-            self.postings
-                .iter()
-                .any(|posting| (posting.term, posting.path) == (wanted.term, wanted.path))
-        };
-        let found = row.find(&self.sink.reader, table, id.space, PARTS_MAX, has_it)?;
-        Ok(found.unwrap_or(true))
+        let now = context.clock.monotonic();
+        if let Err(error) = ended {
+            if schedule.last_error.record(&error) {
+                tracing::warn!(%error, "index build failed, will retry");
+            }
+            // If a block that it reads is damaged, the next compaction puts it out of the way.
+            context.compactor.wake();
+            schedule.due = Some(now + RETRY);
+            return Ok(Step::Finished);
+        }
+        schedule.last_error.clear();
+        let span = self.slice.as_ref().and_then(|slice| slice.span);
+        schedule.spans.extend(span);
+        if !self.plan.tasks.is_empty() || self.plan.has_losses || schedule.has_passed_over {
+            schedule.due_by(now);
+        } else {
+            schedule.due_by(now + RECLAIM_EVERY);
+        }
+        Ok(Step::Finished)
     }
 }

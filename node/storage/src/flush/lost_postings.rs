@@ -34,7 +34,7 @@ pub(super) fn has_lost_rows(lost: &[Range<Vec<u8>>], space: Space) -> bool {
     lost.iter().any(|keys| keys.start < end && start < keys.end)
 }
 
-/// No other merge may be in progress. Reads scan once the marks are stored, so the ranges can be readable from then on.
+/// The caller must have locked everything. Reads scan once the marks are stored, so the ranges can be readable from then on.
 pub(super) fn restart_builds(context: &FlushContext) -> Result<(), StorageError> {
     for [lost, keys] in lost_ranges(context) {
         let is_touched = |id: &IndexId| {

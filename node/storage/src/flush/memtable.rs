@@ -89,8 +89,8 @@ impl MemtableFlush {
         }
         let assigned = self.memtable.largest_assigned();
         if assigned > context.assigned {
-            let number = encode_number(assigned.0.cast_unsigned());
-            self.sink.put(&MetadataKey::Assigned.encode(), &number)?;
+            let (key, number) = (MetadataKey::Assigned.encode(), assigned.0.cast_unsigned());
+            self.sink.put_maximum(context, &key, number)?;
         }
         if let Origin::Log(log) = self.memtable.origin()
             && log.shard != LogId::LOCAL
@@ -100,7 +100,7 @@ impl MemtableFlush {
             self.sink.put(&key, &durable)?;
         }
         if let Some((key, durable)) = context.schema_log_position() {
-            self.sink.put(&key, &encode_number(durable))?;
+            self.sink.put_maximum(context, &key, durable)?;
         }
         if let Origin::Log(log) = self.memtable.origin() {
             let key = MetadataKey::FirstSegment(log).encode();
@@ -278,9 +278,9 @@ impl MemtableFlush {
         self.sink.finish(context)?;
         context.counters.merges.add(1);
         context.assigned = context.assigned.max(self.memtable.largest_assigned());
-        context.tombstone_gc.cursors.flushed(&self.memtable);
-        context.tombstone_gc.merged_rows += rows;
-        context.tombstone_gc.is_due |= self.left_rows;
+        context
+            .tombstone_gc
+            .flushed(&self.memtable, rows, self.left_rows);
         Ok(Step::Finished)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::range_locks::{LockSet, SPACE_NUMBERS};
 use super::sink::Sink;
 use super::{FlushContext, FlushJob, Step};
 use crate::error::StorageError;
@@ -12,7 +13,7 @@ use crate::layout::value::encode_number;
 pub(crate) struct MetadataChange {
     /// A value, or nothing to delete the entry.
     entries: BTreeMap<Vec<u8>, Option<u64>>,
-    /// What takes effect with the batch, before the next job begins.
+    /// What takes effect with the batch, before its lock is released.
     then: Option<Box<dyn FnOnce() + Send>>,
 }
 
@@ -25,23 +26,39 @@ impl MetadataChange {
         }
     }
 
-    /// Lets `effect` happen between this batch and the next job.
+    /// Lets `effect` happen before any later job that writes the ranges which this batch marks dead.
     pub(crate) fn then(self, effect: impl FnOnce() + Send + 'static) -> Self {
         Self {
             then: Some(Box::new(effect)),
             ..self
         }
     }
+
+    pub(super) fn lock_set(&self) -> LockSet {
+        let keys = self.entries.keys();
+        LockSet::of_ranges(keys.filter_map(|key| match MetadataKey::decode(key)? {
+            MetadataKey::NextSpace => Some(SPACE_NUMBERS),
+            MetadataKey::Dead(range) => Some(range),
+            // The logs are those of earlier runs, whose entries no flush writes.
+            MetadataKey::Flushed(_)
+            | MetadataKey::Durable(_)
+            | MetadataKey::FirstSegment(_)
+            | MetadataKey::Assigned => None,
+        }))
+    }
 }
 
 impl FlushJob for MetadataChange {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
         let mut sink = Sink::new(context);
-        let schema_log_position = context.schema_log_position();
+        let (shared, durable) = context.schema_log_position().unzip();
         self.entries
-            .extend(schema_log_position.map(|(key, durable)| (key, Some(durable))));
+            .extend(shared.clone().map(|key| (key, durable)));
         for (key, value) in &self.entries {
             match value {
+                Some(number) if shared.as_ref() == Some(key) => {
+                    sink.put_maximum(context, key, *number)?;
+                }
                 Some(number) => sink.put(key, &encode_number(*number))?,
                 None => sink.delete(key)?,
             }

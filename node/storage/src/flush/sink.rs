@@ -31,7 +31,7 @@ use crate::stats::NodeCounters;
 
 /// The output of one merge, and its state of the engine.
 pub(super) struct Sink {
-    /// The engine as it was when the merge began; nobody writes it meanwhile.
+    /// The engine as it was when the merge began; nobody writes its locked tokens meanwhile.
     pub(super) reader: Reader,
     /// The same, for rows whose blocks are not worth caching; made when the first one comes.
     bypassing: Option<Reader>,
@@ -96,7 +96,7 @@ pub(super) struct RowChange<'a> {
 }
 
 impl Sink {
-    /// Takes the snapshot of the engine; from here on the merge must be alone.
+    /// Takes the snapshot of the engine; the job must have its lock.
     pub(super) fn new(context: &FlushContext) -> Self {
         Self {
             reader: Reader::for_flush(&*context.engine),
@@ -234,6 +234,23 @@ impl Sink {
         self.write(key, Some(value))
     }
 
+    /// Raises a number that all workers write. Their ingests are installed in any order, so the engine keeps the maximum.
+    pub(super) fn put_maximum(
+        &mut self,
+        context: &FlushContext,
+        key: &[u8],
+        number: u64,
+    ) -> Result<(), StorageError> {
+        if !context.is_concurrent || injected_bug!(context.bugs, SharedKeysWithoutMaximum) {
+            return self.put(key, &encode_number(number));
+        }
+        let writer = match &mut self.writer {
+            Some(writer) => writer,
+            none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
+        };
+        writer.merge(key, &encode_number(number))
+    }
+
     /// Removes a key that has no postings; keys ascend.
     pub(super) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
         self.write(key, None)
@@ -368,6 +385,9 @@ impl Sink {
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;
         }
+        // Marks are read, written and installed in this one step, so a simulation never waits here.
+        let _marks = postings.changes_marks().then(|| context.marks.lock());
+        postings.merge_concurrent_marks();
         let reader = self.reader.clone();
         postings.write(context, &reader, &mut |key, value| self.write(key, value))?;
         for (key, value) in std::mem::take(&mut self.last) {

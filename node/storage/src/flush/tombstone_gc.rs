@@ -6,10 +6,12 @@
 //!
 //! The index says which partitions to look at and when, so the cost follows the tombstones, not the data.
 //! For each partition the rows under its deletions are read. What is older than a deletion goes; that is also the proof
-//! that nothing older remains, since nobody else writes and all memtables are above the purge watermark.
+//! that nothing older remains, since the batch locks the partition and all memtables are above the purge watermark.
 //!
 //! A batch shares its rows and bytes among the partitions of its page, and a partition that needs more goes on in the
 //! next round where it stopped: none holds up the others. Rounds follow each other until nothing is due.
+//!
+//! A page is divided among the flush workers, whose batches run side by side.
 //!
 //! Flushes go first. Only when they have merged as many rows as a batch looks at, one batch goes before the next flush:
 //! what writers leave behind is cleaned as fast as they write, or they wait for it.
@@ -22,17 +24,24 @@ mod cursor;
 mod index;
 mod partition;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use node_env::LoopPoll;
+use cql_types::Space;
+use parking_lot::Mutex;
 
 use self::batch::GcBatch;
-pub(crate) use self::cursor::GcCursors;
+use self::cursor::GcCursors;
 use self::index::{DuePartition, IndexPage};
-use super::worker::Completion;
-use super::{FlushContext, Step, WorkBudget};
+use super::job::Completion;
+use super::range_locks::{DICTIONARIES, LockSet};
+use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::error::StorageError;
+use crate::layout::key::SpaceToken;
+use crate::layout::long_keys::Reader;
+use crate::memtable::Memtable;
+use crate::space::SpaceRange;
 
 /// How often the index is looked at while nothing is due.
 const ROUND_EVERY: Duration = Duration::from_secs(60);
@@ -40,150 +49,252 @@ const ROUND_EVERY: Duration = Duration::from_secs(60);
 /// How long it waits for compactions before it looks again.
 const COMPACTION_WAIT: Duration = Duration::from_secs(1);
 
+/// Fewer partitions are not worth an ingest of their own.
+const PARTITIONS_PER_WORKER_MIN: usize = 16;
+
 /// Tombstone GC of a node.
-pub(super) struct TombstoneGc {
+pub(crate) struct TombstoneGc {
+    /// Among so many workers a page is divided.
+    workers: usize,
+    /// It is held while a page is read.
+    schedule: Mutex<Schedule>,
+    /// Who waits for the end of the next round.
+    requested: Mutex<Vec<Completion>>,
+    /// How far it is in large partitions, and whether flushes disturbed it there. The lock of a partition covers its cursor.
+    cursors: Mutex<GcCursors>,
+    /// A flush left rows to it that should go at once.
+    is_due: AtomicBool,
+    /// Rows that flushes merged and that it has not matched yet.
+    merged_rows: AtomicU64,
+}
+
+struct Schedule {
     round: Round,
-    /// Partitions that the next batches look at.
-    page: VecDeque<DuePartition>,
-    batch: Option<GcBatch>,
+    /// The parts of the page that no worker has taken.
+    plans: VecDeque<GcPlan>,
+    /// Plans that workers have taken and not finished.
+    claimed: usize,
     /// Some partitions of this round need another visit.
     again: bool,
-    /// Who waits for the end of this round, and who for that of the next one.
+    /// Who waits for the end of this round.
     waiting: Vec<Completion>,
-    requested: Vec<Completion>,
 }
 
 /// Where a round is.
 enum Round {
     /// The next one begins at this time.
     After(Duration),
-    /// It begins with the next batch.
-    Begins,
     /// The next page begins with this entry of the index.
     IndexPage(Vec<u8>),
     /// There is no other page.
     Ends,
 }
 
+/// What one batch is to look at.
+#[derive(Default)]
+pub(super) struct GcPlan {
+    /// They ascend.
+    due: VecDeque<DuePartition>,
+    /// Entries of the index that name no partition.
+    damaged: Vec<Vec<u8>>,
+    /// Dropped spaces of which nothing may be left.
+    dropped: BTreeSet<Space>,
+    /// Another worker would find a plan too.
+    pub(super) leaves_work: bool,
+}
+
+impl GcPlan {
+    pub(super) fn lock_set(&self) -> LockSet {
+        let tokens = self.due.iter();
+        let dropped = self.dropped.iter().copied().map(SpaceRange::whole);
+        let dictionaries = (!self.dropped.is_empty()).then_some(DICTIONARIES);
+        LockSet::of_tokens(tokens.map(|due| SpaceToken::new(due.space, due.token)))
+            .with_ranges(dropped.chain(dictionaries))
+    }
+}
+
 impl TombstoneGc {
-    pub(super) fn new(context: &FlushContext) -> Self {
+    /// `now` is on the monotonic clock.
+    pub(crate) fn new(workers: usize, now: Duration) -> Self {
         Self {
-            round: Round::After(context.clock.monotonic() + ROUND_EVERY),
-            page: VecDeque::new(),
-            batch: None,
-            again: false,
-            waiting: Vec::new(),
-            requested: Vec::new(),
+            workers: workers.max(1),
+            schedule: Mutex::new(Schedule {
+                round: Round::After(now + ROUND_EVERY),
+                plans: VecDeque::new(),
+                claimed: 0,
+                again: false,
+                waiting: Vec::new(),
+            }),
+            requested: Mutex::default(),
+            cursors: Mutex::default(),
+            is_due: AtomicBool::new(false),
+            merged_rows: AtomicU64::new(0),
         }
     }
 
     /// Begins a round as soon as possible, and answers when it has ended.
-    pub(super) fn request(&mut self, done: Completion) {
-        self.requested.push(done);
+    pub(super) fn request(&self, done: Completion) {
+        self.requested.lock().push(done);
     }
 
-    /// Whether a batch has begun: nobody else may merge before its end.
-    pub(super) fn is_merging(&self) -> bool {
-        self.batch.is_some()
+    /// The node stops, so no round will end.
+    pub(super) fn stop(&self) {
+        self.schedule.lock().waiting.clear();
+        self.requested.lock().clear();
     }
 
-    /// Whether flushes have merged so much since the last batch that the next one goes before them.
-    pub(super) fn is_behind_flushes(&self, context: &FlushContext) -> bool {
-        context.tombstone_gc.merged_rows >= WorkBudget::GC_BATCH.rows as u64
-            && self.sleeps_for(context).is_zero()
-            && !context.is_compaction_behind()
+    /// A memtable has become part of the engine, and its flush still has its lock.
+    pub(super) fn flushed(&self, memtable: &Memtable, merged_rows: u64, has_left_rows: bool) {
+        self.cursors.lock().flushed(memtable);
+        self.merged_rows.fetch_add(merged_rows, Relaxed);
+        self.is_due.fetch_or(has_left_rows, Relaxed);
     }
 
-    /// Gives up the batch in progress: the node stops.
-    pub(super) fn stop(&mut self) {
-        self.batch = None;
+    /// Rows of any age have come into a space, and their copy still has its lock.
+    pub(super) fn copied_into(&self, space: Space) {
+        self.cursors.lock().copied_into(space);
     }
 
-    fn sleeps_for(&self, context: &FlushContext) -> Duration {
-        match self.round {
-            Round::After(time) if self.requested.is_empty() && !context.tombstone_gc.is_due => {
-                time.saturating_sub(context.clock.monotonic())
+    /// Whether flushes have merged so much since the last batch that the next one, if any is due, goes before them.
+    pub(super) fn is_behind_flushes(&self) -> bool {
+        self.merged_rows.load(Relaxed) >= WorkBudget::GC_BATCH.rows as u64
+    }
+
+    /// Takes the next plan. The error is the time after which there may be one.
+    pub(super) fn claim(&self, context: &FlushContext) -> Result<GcPlan, Duration> {
+        let schedule = &mut *self.schedule.lock();
+        loop {
+            if let Round::After(time) = schedule.round
+                && self.requested.lock().is_empty()
+                && !self.is_due.load(Relaxed)
+                && let Some(early) = time.checked_sub(context.clock.monotonic())
+                && !early.is_zero()
+            {
+                return Err(early);
             }
-            Round::After(_) | Round::Begins | Round::IndexPage(_) | Round::Ends => Duration::ZERO,
-        }
-    }
-
-    /// Does a bit of the batch in progress, begins the next one, or says when to come again.
-    pub(super) fn poll(&mut self, context: &mut FlushContext) -> LoopPoll {
-        let early = self.sleeps_for(context);
-        if !early.is_zero() {
-            return LoopPoll::IdleFor(early);
-        }
-        if self.batch.is_none() && context.is_compaction_behind() {
-            return LoopPoll::IdleFor(COMPACTION_WAIT);
-        }
-        match self.step(context) {
-            Ok(Step::More) => {}
-            Ok(Step::Finished) => {
-                self.sleep(context);
-                for done in self.waiting.drain(..) {
-                    done.complete(Ok(()));
+            if context.is_compaction_behind() {
+                return Err(COMPACTION_WAIT);
+            }
+            if let Some(mut plan) = schedule.plans.pop_front() {
+                schedule.claimed += 1;
+                plan.leaves_work = !schedule.plans.is_empty();
+                return Ok(plan);
+            }
+            let from = match &schedule.round {
+                Round::IndexPage(entry) => Some(entry.clone()),
+                // The worker that ends the last batch comes here again.
+                Round::After(_) | Round::Ends if schedule.claimed > 0 => return Err(ROUND_EVERY),
+                Round::Ends if !schedule.again => {
+                    self.sleep(schedule, context);
+                    for done in schedule.waiting.drain(..) {
+                        done.complete(Ok(()));
+                    }
+                    continue;
                 }
-            }
-            Err(error) => {
-                tracing::warn!(error = %error, "tombstone GC failed, will retry");
-                self.sleep(context);
-                if let Some(done) = self.waiting.pop() {
-                    done.complete(Err(error));
-                }
-            }
-        }
-        LoopPoll::Again
-    }
-
-    fn sleep(&mut self, context: &mut FlushContext) {
-        self.batch = None;
-        self.page.clear();
-        self.round = Round::After(context.clock.monotonic() + ROUND_EVERY);
-        context.tombstone_gc.merged_rows = 0;
-    }
-
-    fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
-        if let Some(batch) = &mut self.batch {
-            if let Step::Finished = batch.step(context, &mut self.page)? {
-                self.again |= batch.again;
-                self.batch = None;
-            }
-            return Ok(Step::More);
-        }
-        if self.page.is_empty()
-            && let Round::Ends = self.round
-        {
-            if !self.again {
-                return Ok(Step::Finished);
-            }
-            self.round = Round::Begins;
-        }
-        self.batch = Some(self.begin_batch(context)?);
-        Ok(Step::More)
-    }
-
-    /// A batch, and a page for it if the last one is done with.
-    fn begin_batch(&mut self, context: &mut FlushContext) -> Result<GcBatch, StorageError> {
-        let mut batch = GcBatch::new(context);
-        if self.page.is_empty() {
-            let from = match std::mem::replace(&mut self.round, Round::Ends) {
-                Round::IndexPage(entry) => Some(entry),
-                Round::After(_) | Round::Begins | Round::Ends => {
-                    self.waiting.append(&mut self.requested);
-                    (self.again, context.tombstone_gc.is_due) = (false, false);
-                    batch.forget_reclaimed(context)?;
+                Round::After(_) | Round::Ends => {
+                    schedule.waiting.append(&mut self.requested.lock());
+                    schedule.again = false;
+                    self.is_due.store(false, Relaxed);
                     None
                 }
             };
-            let page = IndexPage::read(&batch.sink.reader, from, batch.now)?;
-            batch.drop_damaged(page.damaged);
-            self.page = page.due;
-            if let Some(next) = page.next {
-                self.round = Round::IndexPage(next);
+            if let Err(error) = self.read_page(schedule, from, context) {
+                self.failed(schedule, error, context);
             }
         }
-        batch.share_among(self.page.len());
-        Ok(batch)
+    }
+
+    /// Makes at least one plan. The page may be out of date when its batches run, since they read each partition anew.
+    fn read_page(
+        &self,
+        schedule: &mut Schedule,
+        from: Option<Vec<u8>>,
+        context: &FlushContext,
+    ) -> Result<(), StorageError> {
+        let rules = context.spaces.rules();
+        let dropped = rules.dead_ranges().filter(|range| {
+            from.is_none()
+                && *range == SpaceRange::whole(range.space)
+                && !context.watermarks.is_pinned(range.space)
+        });
+        let dropped = dropped.map(|range| range.space).collect();
+        let reader = Reader::for_flush(&*context.engine);
+        let mut page = IndexPage::read(&reader, from, context.clock.purge_seconds())?;
+        schedule.round = page.next.map_or(Round::Ends, Round::IndexPage);
+        let share = page.due.len().div_ceil(self.workers);
+        let share = share.max(PARTITIONS_PER_WORKER_MIN);
+        let mut plan = GcPlan {
+            damaged: page.damaged,
+            dropped,
+            ..GcPlan::default()
+        };
+        loop {
+            plan.due = page.due.drain(..share.min(page.due.len())).collect();
+            schedule.plans.push_back(std::mem::take(&mut plan));
+            if page.due.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn failed(&self, schedule: &mut Schedule, error: StorageError, context: &FlushContext) {
+        tracing::warn!(error = %error, "tombstone GC failed, will retry");
+        self.sleep(schedule, context);
+        if let Some(done) = schedule.waiting.pop() {
+            done.complete(Err(error));
+        }
+    }
+
+    fn sleep(&self, schedule: &mut Schedule, context: &FlushContext) {
+        schedule.plans.clear();
+        schedule.round = Round::After(context.clock.monotonic() + ROUND_EVERY);
+        self.merged_rows.store(0, Relaxed);
+    }
+}
+
+/// A batch, and the partitions that it has not come to.
+pub(super) struct GcJob {
+    batch: GcBatch,
+    plan: GcPlan,
+}
+
+impl GcJob {
+    pub(super) fn new(mut plan: GcPlan, context: &FlushContext) -> Self {
+        let mut batch = GcBatch::new(context);
+        batch.drop_damaged(std::mem::take(&mut plan.damaged));
+        batch.share_among(plan.due.len());
+        Self { batch, plan }
+    }
+
+    fn try_step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
+        let dropped = std::mem::take(&mut self.plan.dropped);
+        if !dropped.is_empty() {
+            self.batch.forget_reclaimed(context, &dropped)?;
+        }
+        self.batch.step(context, &mut self.plan.due)
+    }
+}
+
+impl FlushJob for GcJob {
+    fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError> {
+        let ended = match self.try_step(context) {
+            Ok(Step::More) => return Ok(Step::More),
+            ended => ended,
+        };
+        let gc = &context.tombstone_gc;
+        let schedule = &mut *gc.schedule.lock();
+        schedule.claimed -= 1;
+        match ended {
+            Err(error) => gc.failed(schedule, error, context),
+            // Another batch has failed, and ended the round.
+            Ok(_) if matches!(schedule.round, Round::After(_)) => {}
+            Ok(_) => {
+                schedule.again |= self.batch.again;
+                if !self.plan.due.is_empty() {
+                    schedule.plans.push_front(std::mem::take(&mut self.plan));
+                }
+            }
+        }
+        Ok(Step::Finished)
     }
 }

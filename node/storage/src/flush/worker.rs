@@ -1,325 +1,276 @@
-//! The flush worker: its loop and its job queue.
+//! The loop of one flush worker: it takes a job, asks for its lock, and runs it step by step.
 
 use std::collections::VecDeque;
-use std::ops::Range;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use node_env::{Loop, LoopPoll, Phase, Stopwatch, Waker, injected_bug};
-use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-use super::copy::{CopiedRows, RowCopy};
-use super::dictionaries::{Training, train_next};
-use super::erase::EraseOutdated;
-use super::index_build::IndexBuilder;
-use super::memtable::MemtableFlush;
-use super::metadata::MetadataChange;
-use super::tombstone_gc::TombstoneGc;
+use super::dictionaries::train_next;
+use super::job::{Completion, Job};
+use super::range_locks::RangeLock;
+use super::workers::{Shared, Worker};
 use super::{FlushContext, FlushJob, Step};
 use crate::cpu_priority::Urgency;
 use crate::error::StorageError;
-use crate::memtable::Memtable;
-
-/// Jobs that may wait. Each shard has one flush here and a node at most 256 shards, so that a flush always finds a place;
-/// schema changes and imports beyond it wait outside.
-const JOBS_MAX: usize = 1_024;
 
 /// How often an index build looks whether a full disk has space again.
 const DISK_WAIT: Duration = Duration::from_secs(1);
 
-/// Work for the flush worker. It is begun only when its turn comes.
-enum Job {
-    Flush(Arc<Memtable>),
-    Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
-    Store(MetadataChange),
-    EraseOutdated(Range<Vec<u8>>),
-    TrainDictionary,
-    TombstoneGc,
+/// After so many other jobs a slice of an index build goes first, so that a build ends under any load.
+const JOBS_PER_SLICE: u32 = 4;
+
+/// A job that has asked for its lock. Nobody waits for background work.
+struct Waiting {
+    job: Job,
+    lock: RangeLock,
+    done: Option<Completion>,
 }
 
-/// The waiter for a job, and the place that the job takes until then.
-pub(super) struct Completion {
-    sender: oneshot::Sender<Result<(), StorageError>>,
-    _permit: OwnedSemaphorePermit,
+/// A job that has begun.
+struct Running {
+    job: Box<dyn FlushJob>,
+    lock: RangeLock,
+    done: Option<Completion>,
+    disk_bytes: u64,
 }
 
-impl Completion {
-    pub(super) fn complete(self, result: Result<(), StorageError>) {
-        // The caller may have gone; the work is done all the same.
-        drop(self.sender.send(result));
-    }
-}
-
-#[derive(Default)]
-struct Queue {
-    jobs: VecDeque<(Job, Completion)>,
-    /// Set when the loop has ended: nobody would do the jobs.
-    is_closed: bool,
-}
-
-/// The way to the flush worker; cheap to clone.
-#[derive(Clone)]
-pub(crate) struct FlushWorker {
-    queue: Arc<Mutex<Queue>>,
-    permits: Arc<Semaphore>,
-    waker: Waker,
-}
-
-impl FlushWorker {
-    /// Merges a memtable into the engine; durable and visible when it returns.
-    pub(crate) async fn flush(&self, memtable: Arc<Memtable>) -> Result<(), StorageError> {
-        self.run(Job::Flush(memtable)).await
-    }
-
-    /// Writes stored rows into the engine; durable and visible when it returns. Those that are or meet large rows are added to
-    /// `large` instead, which the caller must flush.
-    pub(crate) async fn copy(
-        &self,
-        rows: CopiedRows,
-        large: Memtable,
-    ) -> Result<Memtable, StorageError> {
-        let (sender, filled) = oneshot::channel();
-        self.run(Job::Copy(rows, Box::new((large, sender)))).await?;
-        filled.await.map_err(|_| StorageError::Stopped)
-    }
-
-    /// Changes entries of the store; durable when it returns.
-    pub(crate) async fn store(&self, change: MetadataChange) -> Result<(), StorageError> {
-        self.run(Job::Store(change)).await
-    }
-
-    /// Deletes those of these keys that cannot be read because of a loss.
-    pub(crate) async fn erase_outdated(&self, keys: Range<Vec<u8>>) -> Result<(), StorageError> {
-        self.run(Job::EraseOutdated(keys)).await
-    }
-
-    /// Looks at all partitions whose tombstones may go by now.
-    pub(crate) async fn purge_tombstones(&self) -> Result<(), StorageError> {
-        self.run(Job::TombstoneGc).await
-    }
-
-    /// Gives the next space that is due its compression dictionary.
-    pub(crate) async fn train_dictionary(&self) -> Result<(), StorageError> {
-        self.run(Job::TrainDictionary).await
-    }
-
-    /// Has something small written, without waiting for it. Does nothing if the queue is full, since other writes come then.
-    pub(crate) fn probe(&self) {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
-            return;
-        };
-        let done = Completion {
-            sender: oneshot::channel().0,
-            _permit: permit,
-        };
-        // Every change includes the position of the local store's log.
-        let job = Job::Store(MetadataChange::new([]));
-        self.queue.lock().jobs.push_back((job, done));
-        self.waker.wake();
-    }
-
-    /// The catalog of indexes or of compression has changed.
-    pub(crate) fn wake(&self) {
-        self.waker.wake();
-    }
-
-    async fn run(&self, job: Job) -> Result<(), StorageError> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
-        let (sender, result) = oneshot::channel();
-        let done = Completion {
-            sender,
-            _permit: permit.map_err(|_| StorageError::Stopped)?,
-        };
-        {
-            let mut queue = self.queue.lock();
-            if queue.is_closed {
-                return Err(StorageError::Stopped);
-            }
-            queue.jobs.push_back((job, done));
-        }
-        self.waker.wake();
-        result.await.unwrap_or(Err(StorageError::Stopped))
-    }
-}
-
-/// The body of the flush worker.
-pub(crate) struct FlushLoop {
+/// The body of a flush worker.
+pub(super) struct FlushLoop {
     context: FlushContext,
-    queue: Arc<Mutex<Queue>>,
-    active: VecDeque<(Box<dyn FlushJob>, Completion)>,
-    /// **The exclusiveness of the flush worker**: no job begins while so many are in progress.
-    slots: usize,
+    shared: Arc<Shared>,
+    worker: Arc<Worker>,
+    /// It is known once the thread has started.
+    waker: Arc<OnceLock<Waker>>,
+    /// Later jobs that conflict with nothing pass them.
+    waiting: VecDeque<Waiting>,
+    /// There is one at most, but for an injected bug.
+    running: VecDeque<Running>,
     job_age: Stopwatch,
+    jobs_since_slice: u32,
     /// The last job failed for lack of disk space.
     has_run_out: bool,
-    /// Merges when no job does.
-    tombstone_gc: TombstoneGc,
-    /// Merges when neither does.
-    index_builder: IndexBuilder,
 }
 
 impl FlushLoop {
-    /// The loop, and how to reach it once it was started and its waker is known.
-    pub(crate) fn new(context: FlushContext) -> (Self, impl FnOnce(Waker) -> FlushWorker) {
-        let queue = Arc::new(Mutex::new(Queue::default()));
-        let shared = Arc::clone(&queue);
-        let slots = if injected_bug!(context.bugs, ConcurrentFlushes) {
-            2
-        } else {
-            1
-        };
+    /// The loop does nothing until its waker is set and woken.
+    pub(super) fn new(
+        context: FlushContext,
+        shared: Arc<Shared>,
+        worker: Arc<Worker>,
+    ) -> (Self, Arc<OnceLock<Waker>>) {
+        let waker = Arc::default();
         let body = Self {
-            tombstone_gc: TombstoneGc::new(&context),
-            index_builder: IndexBuilder::default(),
             context,
-            queue,
-            active: VecDeque::new(),
-            slots,
+            shared,
+            worker,
+            waker: Arc::clone(&waker),
+            waiting: VecDeque::new(),
+            running: VecDeque::new(),
             job_age: Stopwatch::start(),
+            jobs_since_slice: 0,
             has_run_out: false,
         };
-        (body, move |waker| FlushWorker {
-            queue: shared,
-            permits: Arc::new(Semaphore::new(JOBS_MAX)),
-            waker,
-        })
+        (body, waker)
     }
 
-    /// Merges that have begun.
-    fn in_flight(&self) -> usize {
-        self.active.len()
-            + usize::from(self.tombstone_gc.is_merging())
-            + usize::from(self.index_builder.is_merging())
-    }
-
-    /// Takes a job, and makes room for it on the disk.
-    fn next_job(&mut self) -> Option<(Job, Completion)> {
-        let (job, done) = self.queue.lock().jobs.pop_front()?;
-        let bytes = match &job {
-            Job::Flush(memtable) => memtable.bytes() as u64,
-            // Imports are refused before the node is full.
-            Job::Copy(..)
-            | Job::Store(_)
-            | Job::EraseOutdated(_)
-            | Job::TrainDictionary
-            | Job::TombstoneGc => 0,
+    fn lock_for(&self, job: &Job) -> RangeLock {
+        let Some(waker) = self.waker.get() else {
+            unreachable!("a flush worker took a job before it had a waker");
         };
-        if std::mem::take(&mut self.has_run_out) {
-            self.context.disk.make_more_room(bytes);
-        } else {
-            self.context.disk.make_room(bytes);
-        }
-        Some((job, done))
+        let set = job.lock_set(&self.context);
+        self.shared.locks.request(set, waker)
     }
 
+    fn request(&mut self, job: Job, done: Option<Completion>) {
+        let lock = self.lock_for(&job);
+        if !lock.is_granted() {
+            self.context.counters.lock_waits.add(1);
+        }
+        self.waiting.push_back(Waiting { job, lock, done });
+    }
+
+    /// Begins the oldest job that has its lock, and makes room for it on the disk. Returns whether there was one.
+    fn begin_granted(&mut self) -> bool {
+        let granted = self.waiting.iter().position(|one| one.lock.is_granted());
+        let Some(Waiting { job, lock, done }) = granted.and_then(|at| self.waiting.remove(at))
+        else {
+            return false;
+        };
+        if let Some(bytes) = job.disk_bytes() {
+            // Free space that another running flush counts on is not free.
+            let all = self.shared.disk_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
+            if std::mem::take(&mut self.has_run_out) {
+                self.context.disk.make_more_room(all);
+            } else {
+                self.context.disk.make_room(all);
+            }
+            self.jobs_since_slice = self.jobs_since_slice.saturating_add(1);
+        }
+        self.running.push_back(Running {
+            disk_bytes: job.disk_bytes().unwrap_or(0),
+            job: job.begin(&self.context),
+            lock,
+            done,
+        });
+        self.job_age = Stopwatch::start();
+        true
+    }
+
+    /// A job asks for its lock only when the worker is free for it, or it would hold up others while it is queued.
     fn begin_jobs(&mut self, phase: Phase) {
-        let may_build = phase == Phase::Running && !self.context.disk.is_full();
-        if self.in_flight() == 0 && may_build && self.index_builder.is_starved() {
-            self.index_builder.begin(&mut self.context);
-        }
-        let is_free = self.in_flight() == 0;
-        if is_free && phase == Phase::Running && self.tombstone_gc.is_behind_flushes(&self.context)
-        {
-            return;
-        }
-        while self.in_flight() < self.slots
-            && let Some((job, done)) = self.next_job()
-        {
-            let job: Box<dyn FlushJob> = match job {
-                Job::Flush(memtable) => Box::new(MemtableFlush::new(memtable, &self.context)),
-                Job::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, &self.context)),
-                Job::Store(change) => Box::new(change),
-                Job::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, &self.context)),
-                Job::TrainDictionary => Box::new(Training),
-                Job::TombstoneGc => {
-                    self.tombstone_gc.request(done);
-                    continue;
-                }
+        let slots = 1 + usize::from(injected_bug!(self.context.bugs, ConcurrentFlushes));
+        while self.running.len() < slots {
+            if self.begin_granted() || self.request_overdue(phase) {
+                continue;
+            }
+            let Some((job, done)) = self.worker.queue.lock().pop_front() else {
+                return;
             };
-            self.active.push_back((job, done));
-            self.job_age = Stopwatch::start();
-            self.index_builder.jobs += 1;
+            self.request(job, Some(done));
         }
     }
 
-    /// Between two steps of a merge: raises its urgency for those who wait.
-    fn give_way(&self, phase: Phase) {
+    fn may_take_background(&self, phase: Phase) -> bool {
+        phase == Phase::Running
+            && self.running.is_empty()
+            && self.waiting.iter().all(|one| one.done.is_some())
+    }
+
+    /// Takes background work that goes before the queue. Returns whether there was any.
+    fn request_overdue(&mut self, phase: Phase) -> bool {
+        if !self.may_take_background(phase) {
+            return false;
+        }
+        let is_starved = self.jobs_since_slice >= JOBS_PER_SLICE;
+        is_starved && self.request_slice().is_ok()
+            || self.context.tombstone_gc.is_behind_flushes() && self.request_gc_batch().is_ok()
+    }
+
+    /// The error is the time after which there may be one.
+    fn request_gc_batch(&mut self) -> Result<(), Duration> {
+        let plan = self.context.tombstone_gc.claim(&self.context)?;
+        if plan.leaves_work {
+            self.shared.wake_another();
+        }
+        self.request(Job::TombstoneGc(plan), None);
+        Ok(())
+    }
+
+    /// The error is the time after which there may be one, if that has a limit.
+    fn request_slice(&mut self) -> Result<(), Option<Duration>> {
+        if self.context.disk.is_full() {
+            return Err(Some(DISK_WAIT));
+        }
+        self.jobs_since_slice = 0;
+        let plan = self.context.index_builder.claim(&self.context)?;
+        if plan.leaves_work {
+            self.shared.wake_another();
+        }
+        self.request(Job::IndexSlice(plan), None);
+        Ok(())
+    }
+
+    /// Takes background work, or says when to come again.
+    fn poll_background(&mut self) -> LoopPoll {
+        let Err(sleep) = self.request_gc_batch() else {
+            return LoopPoll::Again;
+        };
+        match self.request_slice() {
+            Ok(()) => LoopPoll::Again,
+            Err(wait) => LoopPoll::IdleFor(wait.map_or(sleep, |wait| wait.min(sleep))),
+        }
+    }
+
+    /// Trains a dictionary that is due, unless another worker has the lock and so will. Returns whether it did.
+    fn train(&mut self) -> bool {
+        if self.context.compression.next_due().is_none() {
+            return false;
+        }
+        let lock = self.lock_for(&Job::TrainDictionary);
+        lock.is_granted() && matches!(train_next(&mut self.context), Step::More)
+    }
+
+    /// Between two steps of a job: raises its urgency for those who wait.
+    fn give_way(&self, running: &Running, phase: Phase) {
         let priority = &self.context.cpu_priority;
-        let waiting = self
-            .queue
-            .lock()
-            .jobs
-            .iter()
-            .map(|(job, _)| match job {
-                // Schema changes wait for these.
-                Job::Store(_) => Urgency::HIGH,
-                _ => Urgency::LOW,
-            })
-            .max();
+        let queue = self.worker.queue.lock();
+        let queued = queue.iter().map(|(job, _)| match job {
+            // Schema changes wait for these.
+            Job::Store(_) => Urgency::HIGH,
+            _ => Urgency::LOW,
+        });
+        let queued = queued.max().unwrap_or(Urgency::NONE);
+        drop(queue);
         match phase {
             Phase::Stopping => priority.raise(Urgency::BEHIND),
-            Phase::Running => priority.raise(waiting.unwrap_or(Urgency::NONE)),
+            Phase::Running if running.lock.is_awaited() => priority.raise(Urgency::HIGH),
+            Phase::Running if self.waiting.is_empty() => priority.raise(queued),
+            Phase::Running => priority.raise(queued.max(Urgency::LOW)),
         }
-        if !self.active.is_empty() {
+        if running.done.is_some() {
             priority.raise(Urgency::of_age(self.job_age.elapsed()));
         }
         // Some steps read many entries that their sink does not count.
         priority.yield_unless_behind();
     }
 
-    /// Does a bit of background work, or says when to come again.
-    fn poll_background(&mut self) -> LoopPoll {
-        if self.index_builder.is_merging() {
-            self.index_builder.step(&self.context);
-            return LoopPoll::Again;
+    fn finish(&mut self, running: Running, result: Result<(), StorageError>) {
+        let Running {
+            job,
+            lock,
+            done,
+            disk_bytes,
+        } = running;
+        // An ingest that failed must be gone before the next job has the lock.
+        drop(job);
+        drop(lock);
+        self.shared
+            .disk_bytes
+            .fetch_sub(disk_bytes, Ordering::Relaxed);
+        let Some(done) = done else { return };
+        match &result {
+            Ok(()) => {
+                self.context.cpu_priority.reset();
+                self.shared.node_priority().reset();
+            }
+            Err(error) if error.is_no_space() => {
+                self.has_run_out = true;
+                self.context.disk.engine_ran_out();
+            }
+            Err(_) => {}
         }
-        let sleep = match self.tombstone_gc.poll(&mut self.context) {
-            LoopPoll::IdleFor(sleep) => sleep,
-            busy => return busy,
-        };
-        if self.context.disk.is_full() {
-            return LoopPoll::IdleFor(sleep.min(DISK_WAIT));
-        }
-        match self.index_builder.begin(&mut self.context) {
-            _ if self.index_builder.is_merging() => LoopPoll::Again,
-            wait => LoopPoll::IdleFor(wait.map_or(sleep, |wait| wait.min(sleep))),
-        }
+        done.complete(result);
     }
 }
 
 impl Loop for FlushLoop {
-    fn poll(&mut self, phase: Phase) -> LoopPoll {
-        if phase == Phase::Stopping {
-            self.tombstone_gc.stop();
-            self.index_builder.stop();
+    fn poll(&mut self, mut phase: Phase) -> LoopPoll {
+        if self.waker.get().is_none() {
+            return LoopPoll::Idle;
         }
-        if self.in_flight() > 0 {
-            self.give_way(phase);
+        if self.shared.is_stopping() {
+            phase = Phase::Stopping;
+            self.waiting.retain(|one| one.done.is_some());
+            self.running.retain(|one| one.done.is_some());
+        }
+        if let Some(running) = self.running.front() {
+            self.give_way(running, phase);
         }
         // Before the next flush, so that its rows are compressed.
-        let has_trained = phase == Phase::Running
-            && self.in_flight() == 0
-            && matches!(train_next(&mut self.context), Step::More);
+        let has_trained = phase == Phase::Running && self.running.is_empty() && self.train();
         self.begin_jobs(phase);
-        match (self.active.pop_front(), phase) {
-            (Some((mut job, done)), _) => match job.step(&mut self.context) {
-                Ok(Step::More) => self.active.push_front((job, done)),
-                Ok(Step::Finished) => {
-                    self.context.cpu_priority.reset();
-                    done.complete(Ok(()));
-                }
-                Err(error) => {
-                    if error.is_no_space() {
-                        self.has_run_out = true;
-                        self.context.disk.engine_ran_out();
-                    }
-                    done.complete(Err(error));
-                }
+        match (self.running.pop_front(), phase) {
+            (Some(mut running), _) => match running.job.step(&mut self.context) {
+                Ok(Step::More) => self.running.push_front(running),
+                Ok(Step::Finished) => self.finish(running, Ok(())),
+                Err(error) => self.finish(running, Err(error)),
             },
             (None, Phase::Running) if has_trained => {}
-            (None, Phase::Running) => return self.poll_background(),
-            (None, Phase::Stopping) => return LoopPoll::Idle,
+            (None, _) if self.may_take_background(phase) => return self.poll_background(),
+            (None, Phase::Stopping) if self.waiting.is_empty() => return LoopPoll::Done,
+            (None, _) => return LoopPoll::Idle,
         }
         LoopPoll::Again
     }
@@ -327,13 +278,10 @@ impl Loop for FlushLoop {
 
 impl Drop for FlushLoop {
     fn drop(&mut self) {
-        let jobs = {
-            let mut queue = self.queue.lock();
-            queue.is_closed = true;
-            std::mem::take(&mut queue.jobs)
-        };
-        for (_, done) in jobs {
-            done.complete(Err(StorageError::Stopped));
-        }
+        self.shared.refuse_jobs();
+        // Their callers get `StorageError::Stopped`.
+        let jobs = std::mem::take(&mut *self.worker.queue.lock());
+        drop(jobs);
+        self.context.tombstone_gc.stop();
     }
 }

@@ -116,6 +116,10 @@ impl<T> TokenMap<T> {
         self.value_mut(number)
     }
 
+    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = SpaceToken> {
+        self.sorted.keys().copied()
+    }
+
     pub(super) fn into_values(self) -> impl Iterator<Item = T> {
         self.chunks.into_iter().flatten().map(|(_, value)| value)
     }

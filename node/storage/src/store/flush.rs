@@ -1,4 +1,4 @@
-//! The flush task of a shard: sends sealed memtables to the flush worker, oldest first, and releases their memory and commit
+//! The flush task of a shard: sends sealed memtables to its flush worker, oldest first, and releases their memory and commit
 //! log segments afterwards.
 
 use std::rc::Rc;
@@ -35,8 +35,8 @@ impl Shard {
             oldest.memtable.set_first_segment(next_segment);
             match self
                 .node
-                .flush_worker
-                .flush(Arc::clone(&oldest.memtable))
+                .flush_workers
+                .flush(self.log.id().shard, Arc::clone(&oldest.memtable))
                 .await
             {
                 Ok(()) => {

@@ -172,7 +172,7 @@ impl IndexRead {
         }
         // The compactor isolates the block, and the flush worker then ends the loss.
         shard.node.compactor.thread().waker().wake();
-        shard.node.flush_worker.wake();
+        shard.node.flush_workers.wake();
     }
 
     /// What is left of a page after the searches so far; `None` if they have used it up.

@@ -432,7 +432,7 @@ impl<R: Read> Search<'_, R> {
             > 0
         {
             tracing::error!(keyspace = %self.table.keyspace, table = %self.table.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
-            self.shard.node.flush_worker.wake();
+            self.shard.node.flush_workers.wake();
         }
         Ok(Err(Unusable::Building))
     }

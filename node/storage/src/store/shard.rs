@@ -175,7 +175,14 @@ impl Shard {
         let backlog = self.node.backlog.permille();
         let unflushed_bytes = self.unflushed_bytes();
         let pressure = self.budget.pressure(unflushed_bytes, backlog);
-        self.node.cpu_priority.raise(Urgency::of_pressure(pressure));
+        let urgency = Urgency::of_pressure(pressure);
+        if urgency > Urgency::NONE {
+            self.node.cpu_priority.raise(urgency);
+            let flush_workers = &self.node.flush_workers;
+            flush_workers
+                .cpu_priority(self.log.id().shard)
+                .raise(urgency);
+        }
         self.budget.admission(unflushed_bytes, backlog)
     }
 

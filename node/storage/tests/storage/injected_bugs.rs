@@ -297,7 +297,7 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
             .compact(backend::CompactionGoal::Everything)
             .unwrap();
         let (mut replayed, _) = storage
-            .replay(&|_, _, _| Owner::Shard(ShardId(0)))
+            .replay(|_, _, _| Owner::Shard(ShardId(0)))
             .await
             .unwrap();
         let store = storage.open_shard(ShardId(0), replayed.remove(0));

@@ -170,7 +170,7 @@ fn a_dead_space_is_known_as_long_as_a_log_names_it() {
         let (local, _) = storage.open_local().await.unwrap();
         tasks.spawn("local", local.run()).unwrap();
         let (mut replayed, report) = storage
-            .replay(&|_, _, _| Owner::Shard(ShardId(0)))
+            .replay(|_, _, _| Owner::Shard(ShardId(0)))
             .await
             .unwrap();
         assert_eq!((report.skipped, report.mutations), (1, 1));
@@ -425,7 +425,7 @@ fn the_owner_may_say_that_a_table_is_gone() {
         let storage = Storage::open(&env, world.options(1), &factory).unwrap();
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(1))]);
         drop(storage.open_local().await.unwrap());
-        let (_, report) = storage.replay(&|_, _, _| Owner::Gone).await.unwrap();
+        let (_, report) = storage.replay(|_, _, _| Owner::Gone).await.unwrap();
         assert_eq!((report.skipped, report.mutations), (1, 0));
         assert_eq!(
             storage.largest_assigned(),

@@ -43,7 +43,7 @@ fn a_first_start_syncs_little_and_takes_nothing_of_the_disk() {
         };
         let storage = Storage::open(&env, options, &factory).unwrap();
         let (local, _) = storage.open_local().await.unwrap();
-        let (replayed, _) = storage.replay(&|_, _, _| Owner::Gone).await.unwrap();
+        let (replayed, _) = storage.replay(|_, _, _| Owner::Gone).await.unwrap();
         let shards: Vec<_> = (0..)
             .zip(replayed)
             .map(|(number, replayed)| storage.open_shard(ShardId(number), replayed))

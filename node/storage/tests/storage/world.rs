@@ -116,14 +116,14 @@ impl World {
         let (local, _) = storage.open_local().await?;
         tasks.spawn("local", local.run()).unwrap();
         let table = self.table.id;
-        let owner = |space, of, token| {
+        let owner = move |space, of, token| {
             if space == SPACE && of != table {
                 Owner::Foreign
             } else {
                 Owner::Shard(ShardId(shard_of(token, shards)))
             }
         };
-        let (replayed, report) = storage.replay(&owner).await?;
+        let (replayed, report) = storage.replay(owner).await?;
         let mut stores = Vec::new();
         for (number, replayed) in (0..).zip(replayed) {
             let store = storage.open_shard(ShardId(number), replayed);

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use backend::Direction;
 use cql_types::{Seconds, Space, WriteTime};
@@ -39,8 +40,8 @@ const SHARE_MIN: WorkBudget = WorkBudget {
 /// A batch in progress.
 pub(super) struct GcBatch {
     rules: Arc<SpaceRules>,
-    pub(super) now: Seconds,
-    pub(super) sink: Sink,
+    now: Seconds,
+    sink: Sink,
     left: WorkBudget,
     /// The budget of each partition.
     share: WorkBudget,
@@ -77,8 +78,12 @@ impl GcBatch {
         };
     }
 
-    /// Removes the marks and dictionaries of dead spaces of which nothing is left. They come first in key order.
-    pub(super) fn forget_reclaimed(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+    /// Removes the marks and dictionaries of those `locked` spaces of which nothing is left. They come first in key order.
+    pub(super) fn forget_reclaimed(
+        &mut self,
+        context: &FlushContext,
+        locked: &BTreeSet<Space>,
+    ) -> Result<(), StorageError> {
         if context.engine.stats().pending_discards > 0 {
             return Ok(());
         }
@@ -87,6 +92,7 @@ impl GcBatch {
             let (start, end) = key_bounds(range);
             let reader = &self.sink.reader;
             if range == SpaceRange::whole(range.space)
+                && locked.contains(&range.space)
                 && !context.watermarks.is_pinned(range.space)
                 && !self.sink.postings.indexes.has_postings(range.space)
                 && reader
@@ -136,7 +142,7 @@ impl GcBatch {
     /// Goes on with the partition in progress, begins the next one of the page, or installs what was done.
     pub(super) fn step(
         &mut self,
-        context: &mut FlushContext,
+        context: &FlushContext,
         page: &mut VecDeque<DuePartition>,
     ) -> Result<Step, StorageError> {
         let (due, visited) = match self.visit.take() {
@@ -179,8 +185,9 @@ impl GcBatch {
         if self.rules.is_dead(due.space, due.token) {
             return Ok(Next::At(None));
         }
-        let cursor = context.tombstone_gc.cursors.get(&due.prefix);
-        let visit = PartitionGc::open(due, cursor, self.share, &self.sink.reader)?;
+        let cursors = &context.tombstone_gc.cursors;
+        let cursor = cursors.lock().get(&due.prefix).cloned();
+        let visit = PartitionGc::open(due, cursor.as_ref(), self.share, &self.sink.reader)?;
         Ok(visit.map_or(Next::At(None), |visit| Next::PartitionGc(Box::new(visit))))
     }
 
@@ -224,11 +231,12 @@ impl GcBatch {
         self.cursors.push((due.prefix, None));
     }
 
-    fn finish(&mut self, context: &mut FlushContext) -> Result<(), StorageError> {
+    fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         let looked_at = (WorkBudget::GC_BATCH.rows - self.left.rows) as u64;
         // A batch may have looked at more than flushes have brought since the last one.
-        context.tombstone_gc.merged_rows =
-            context.tombstone_gc.merged_rows.saturating_sub(looked_at);
+        let unmatched = |rows: u64| Some(rows.saturating_sub(looked_at));
+        let merged_rows = &context.tombstone_gc.merged_rows;
+        let _always_ok = merged_rows.fetch_update(Relaxed, Relaxed, unmatched);
         context.counters.tombstone_gc_rows.add(looked_at);
         if !injected_bug!(context.bugs, IgnorePurgeWatermark)
             && self
@@ -241,7 +249,7 @@ impl GcBatch {
         }
         self.sink.finish(context)?;
         for (partition, cursor) in std::mem::take(&mut self.cursors) {
-            context.tombstone_gc.cursors.set(partition, cursor);
+            context.tombstone_gc.cursors.lock().set(partition, cursor);
         }
         if !self.forgotten.is_empty() {
             tracing::debug!(spaces = ?self.forgotten, "dropped spaces are fully reclaimed");

@@ -30,7 +30,7 @@ pub(super) struct GcCursor {
 
 /// The unfinished walks of a node, by partition.
 #[derive(Debug, Default)]
-pub(crate) struct GcCursors(BTreeMap<PartitionPrefix, GcCursor>);
+pub(super) struct GcCursors(BTreeMap<PartitionPrefix, GcCursor>);
 
 impl GcCursors {
     pub(super) fn get(&self, partition: &PartitionPrefix) -> Option<&GcCursor> {
@@ -48,14 +48,14 @@ impl GcCursors {
     }
 
     /// Rows of any age have come into a space.
-    pub(in crate::flush) fn copied_into(&mut self, space: Space) {
+    pub(super) fn copied_into(&mut self, space: Space) {
         for cursor in self.0.values_mut() {
             cursor.disturbed |= cursor.space == space;
         }
     }
 
     /// A memtable has become part of the engine.
-    pub(in crate::flush) fn flushed(&mut self, memtable: &Memtable) {
+    pub(super) fn flushed(&mut self, memtable: &Memtable) {
         for cursor in self.0.values_mut() {
             cursor.disturbed |= memtable.may_hold_older(cursor.space, cursor.newest)
                 && memtable

@@ -1,0 +1,116 @@
+//! The jobs of the flush workers, and what each of them locks.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use cql_types::{Space, Token};
+use node_env::injected_bug;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+use super::copy::{CopiedRows, RowCopy};
+use super::dictionaries::Training;
+use super::erase::EraseOutdated;
+use super::index_build::{SliceJob, SlicePlan};
+use super::memtable::MemtableFlush;
+use super::metadata::MetadataChange;
+use super::range_locks::{DICTIONARIES, LockSet};
+use super::tombstone_gc::{GcJob, GcPlan};
+use super::{FlushContext, FlushJob};
+use crate::error::StorageError;
+use crate::layout::key::{FRONT, SpaceToken, parse_space_token};
+use crate::memtable::Memtable;
+use crate::space::SpaceRange;
+
+/// Work that has not begun. It takes its snapshot and its rules only when it has its lock.
+pub(super) enum Job {
+    Flush(Arc<Memtable>),
+    Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
+    Store(MetadataChange),
+    EraseOutdated(Range<Vec<u8>>),
+    TrainDictionary,
+    TombstoneGc(GcPlan),
+    IndexSlice(SlicePlan),
+}
+
+impl Job {
+    pub(super) fn lock_set(&self, context: &FlushContext) -> LockSet {
+        if injected_bug!(context.bugs, ConcurrentFlushes) {
+            return LockSet::default();
+        }
+        if !context.is_concurrent {
+            return LockSet::everything();
+        }
+        let set = match self {
+            Self::Flush(_) if injected_bug!(context.bugs, OperandWithoutRangeLock) => {
+                LockSet::default()
+            }
+            Self::IndexSlice(_) if injected_bug!(context.bugs, IndexWithoutFlushWait) => {
+                LockSet::default()
+            }
+            Self::Flush(memtable) => LockSet::of_tokens(memtable.tokens()),
+            Self::Copy(rows, _) => LockSet::of_ranges(rows.ranges()),
+            Self::Store(change) => change.lock_set(),
+            Self::EraseOutdated(keys) => {
+                LockSet::between(token_of(&keys.start), token_of(&keys.end))
+            }
+            Self::TrainDictionary => return LockSet::of_ranges([DICTIONARIES]),
+            Self::TombstoneGc(plan) => plan.lock_set(),
+            Self::IndexSlice(plan) => plan.lock_set(),
+        };
+        // The lists of a vector index mix all tokens. An index that nobody has described yet may be one.
+        let indexes = context.indexes.load();
+        let may_have_lists = indexes.marks().keys().copied().chain(indexes.defined());
+        let spaces = may_have_lists.filter(|id| match indexes.definition(*id) {
+            Some((_, index)) => index.vector().is_some(),
+            None => !indexes.is_dropped(*id),
+        });
+        let spaces = Vec::from_iter(spaces.map(|id| id.space).filter(|one| set.touches(*one)));
+        set.with_ranges(spaces.into_iter().map(SpaceRange::whole))
+    }
+
+    /// The disk space that it needs from the reserve; `None` for background work, which waits for space instead.
+    pub(super) fn disk_bytes(&self) -> Option<u64> {
+        match self {
+            Self::Flush(memtable) => Some(memtable.bytes() as u64),
+            // Imports are refused before the node is full.
+            Self::Copy(..) | Self::Store(_) | Self::EraseOutdated(_) | Self::TrainDictionary => {
+                Some(0)
+            }
+            Self::TombstoneGc(_) | Self::IndexSlice(_) => None,
+        }
+    }
+
+    /// The caller must hold the lock.
+    pub(super) fn begin(self, context: &FlushContext) -> Box<dyn FlushJob> {
+        match self {
+            Self::Flush(memtable) => Box::new(MemtableFlush::new(memtable, context)),
+            Self::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, context)),
+            Self::Store(change) => Box::new(change),
+            Self::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, context)),
+            Self::TrainDictionary => Box::new(Training),
+            Self::TombstoneGc(plan) => Box::new(GcJob::new(plan, context)),
+            Self::IndexSlice(plan) => Box::new(SliceJob::new(plan)),
+        }
+    }
+}
+
+/// The token in which a bound lies. A bound that is shorter than a token lies just before the one that it begins.
+fn token_of(bound: &[u8]) -> SpaceToken {
+    let mut front = bound.to_vec();
+    front.resize(FRONT, 0);
+    let (space, token) = parse_space_token(&front).unwrap_or((Space::STORE, Token::MIN));
+    SpaceToken::new(space, token)
+}
+
+/// The waiter for a job, and the place that the job takes until then.
+pub(super) struct Completion {
+    pub(super) sender: oneshot::Sender<Result<(), StorageError>>,
+    pub(super) _permit: OwnedSemaphorePermit,
+}
+
+impl Completion {
+    pub(super) fn complete(self, result: Result<(), StorageError>) {
+        // The caller may have gone; the work is done all the same.
+        drop(self.sender.send(result));
+    }
+}
