@@ -98,7 +98,7 @@
 //! - **C39 properties**: the collector sees each entry of an SSTable, and its result is kept across a reopen. `visit_sstables`
 //!   misses no SSTable of its range.
 //! - **C40 range options**: data is written with the options of its range, and is read whatever they are now. The key space is
-//!   split only at the keys that the hooks name, where their options change, and at the bounds of discarded ranges.
+//!   split only at the keys that the hooks name, where their options change, and at the bounds of discarded and lost ranges.
 //!
 //! # Less than everything
 //!

@@ -42,6 +42,12 @@ impl<T, H> Published<T, H> {
         self.value.read().clone()
     }
 
+    /// Counts the replacements. A [`load`](Self::load) after this call has all that it has counted.
+    #[inline]
+    pub fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::SeqCst)
+    }
+
     /// Shows `read` this thread's handle of the current value; `derive` makes it after each change. Neither may block or use
     /// this value.
     #[inline]

@@ -162,7 +162,7 @@ impl Engine for SstableEngine {
     }
 
     fn schedule_rewrite(&self) {
-        self.compactor.schedule_rewrite(&self.state);
+        self.compactor.schedule_rewrite();
     }
 
     fn rewrite_backlog_bytes(&self) -> Option<u64> {
@@ -191,7 +191,7 @@ impl Engine for SstableEngine {
             runs_limit: Some(RUNS_LIMIT),
             cache_bytes: cache.cache_bytes(),
             pinned_bytes: cache.filter_memory().used_bytes,
-            pending_discards: self.compactor.pending_discards(&self.state),
+            pending_discards: self.compactor.pending_discards(),
             ingests,
             compactions: self.compactions.load(Ordering::Relaxed),
             compaction_written_bytes: self.compaction_written_bytes.load(Ordering::Relaxed),
@@ -246,8 +246,7 @@ impl Engine for SstableEngine {
     }
 
     fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
-        self.compactor
-            .minimize_space_amplification(&self.state, is_enabled)
+        self.compactor.minimize_space_amplification(is_enabled)
     }
 
     fn limit_filter_memory(&self, bytes: u64) {

@@ -10,6 +10,11 @@ pub(crate) fn data(number: u64) -> String {
     format!("{number:08}.sst")
 }
 
+/// The name under which a damaged file stays, after its SSTables were salvaged.
+pub(crate) fn damaged(number: u64) -> String {
+    format!("{number:08}.damaged")
+}
+
 /// The number of a file of SSTables, if `name` is exactly the name of one.
 pub(crate) fn parse_data(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(".sst")?;

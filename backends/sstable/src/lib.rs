@@ -27,6 +27,7 @@ mod open;
 mod output;
 mod point_read;
 mod real_files;
+mod salvage;
 mod scan;
 mod sizes;
 mod snapshot;

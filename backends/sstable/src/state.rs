@@ -19,7 +19,7 @@ use crate::hooks::Hooks;
 use crate::manifest::{self, Manifest};
 use crate::sizes::Sizes;
 use crate::snapshot::ThreadSnapshots;
-use crate::strategy;
+use crate::strategy::Strategy;
 use crate::version::{Version, VirtualSstable};
 use crate::view::{Context, View};
 
@@ -80,8 +80,9 @@ impl State {
             groups: starts.collect(),
             files: partly_dead.map(|used| used.file.number).collect(),
         };
+        let strategy = Strategy::new(&hooks, sizes, &version);
         for start in &changed.groups {
-            version.rate(start, strategy::rate(version.group_of(start), &hooks));
+            version.rate(start, strategy.rate(version.group_of(start)));
         }
         Self {
             hooks,
@@ -105,6 +106,12 @@ impl State {
     /// The current version, with every install that has returned. It pins all its files.
     pub(crate) fn version(&self) -> Result<Arc<Version>, Error> {
         self.view().map(|view| view.version)
+    }
+
+    /// It changes before each new version is published.
+    #[inline]
+    pub(crate) fn epoch(&self) -> u64 {
+        self.published.epoch()
     }
 
     /// As [`Self::version`], and it also keeps the directory locked.
@@ -139,7 +146,8 @@ impl State {
             let mut queue = self.queue.lock();
             let mut change = Change::new(queue.head.clone().ok_or(Error::Closed)?, &estimate);
             let result = build(&mut change)?;
-            let (head, edits, touched) = change.finish(|group| strategy::rate(group, &self.hooks));
+            let strategy = Strategy::new(&self.hooks, self.sizes, change.version());
+            let (head, edits, touched) = change.finish(|group| strategy.rate(group));
             for edit in &edits {
                 manifest::encode_edit(edit, &mut queue.batch.edits);
             }

@@ -104,6 +104,10 @@ impl Version {
             .last_where(|start| end.is_none_or(|end| start < end))
     }
 
+    pub(crate) fn group_count(&self) -> usize {
+        self.groups.len()
+    }
+
     /// All groups, in key order.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Arc<Group>> {
         self.groups.iter()

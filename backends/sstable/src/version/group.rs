@@ -128,6 +128,11 @@ impl Run {
         from..to
     }
 
+    /// The SSTables that overlap `range`.
+    pub(crate) fn within(&self, range: &KeyRange) -> &[VirtualSstable] {
+        self.overlapping(&range.start, range.end.as_deref())
+    }
+
     /// The SSTables that overlap `start..end`.
     pub(crate) fn overlapping(&self, start: &[u8], end: Option<&[u8]>) -> &[VirtualSstable] {
         let positions = self.positions(start, end);

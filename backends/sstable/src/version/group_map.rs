@@ -44,6 +44,10 @@ impl GroupMap {
         &chunk[last(chunk, &accepts)].1
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.0.iter().map(|(_, chunk)| chunk.len()).sum()
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Group>> {
         let entries = self.0.iter().flat_map(|(_, chunk)| chunk.iter());
         entries.map(|(_, group)| group)

@@ -1,0 +1,242 @@
+//! All maintenance of a database: merges, splits and joins of groups, discards, expiry and salvage.
+//!
+//! A call of `compact` chooses and claims its work under the planner's lock, and does it without a
+//! lock. A large merge goes in steps over key ranges of about one file. Each step is installed by
+//! itself, with the inputs narrowed to what is left, so it needs little free space.
+
+pub(crate) mod claims;
+mod dead_files;
+mod discards;
+mod everything;
+mod expiry;
+mod groups;
+mod inputs;
+mod jobs;
+mod others;
+mod piece;
+mod planner;
+mod room;
+mod scheduled;
+mod step;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use backend::{CompactionGoal, DiskBudget, Error, Progress, Reclaimed};
+use parking_lot::Mutex;
+
+use self::claims::Claims;
+use self::discards::Discards;
+use self::jobs::{Job, Reason, Scene, Step};
+use self::planner::{Planner, Stage, Work};
+use self::room::Room;
+use self::step::{EDITED, Limit, Outcome};
+use crate::key_range::KeyRange;
+use crate::salvage;
+use crate::state::State;
+use crate::strategy::Strategy;
+
+/// The maintenance of one engine. Any number of threads may call it at once.
+#[derive(Default)]
+pub(crate) struct Compactor {
+    /// Its holder may read indexes, so no ingest, read or statistic takes it.
+    planner: Mutex<Planner>,
+    claims: Claims,
+    discards: Discards,
+    minimizes_space: AtomicBool,
+}
+
+impl Compactor {
+    pub(crate) fn compact(
+        &self,
+        state: &Arc<State>,
+        goal: CompactionGoal,
+    ) -> Result<Progress, Error> {
+        match goal {
+            CompactionGoal::Due => self.work(state, None),
+            CompactionGoal::Everything => {
+                let discarded = self.discards.unremoved(&*state.version()?);
+                discards::remove(state, &self.claims, &discarded)?;
+                let progress = everything::compact(state, &self.claims)?;
+                self.discards.forget_finished(&*state.version()?);
+                Ok(progress)
+            }
+        }
+    }
+
+    pub(crate) fn compact_within(
+        &self,
+        state: &Arc<State>,
+        budget: &dyn DiskBudget,
+    ) -> Result<Progress, Error> {
+        self.work(state, Some(budget))
+    }
+
+    pub(crate) fn discard_range(
+        &self,
+        state: &Arc<State>,
+        start: &[u8],
+        end: Option<&[u8]>,
+    ) -> Result<Reclaimed, Error> {
+        self.discards
+            .add(state, &self.claims, KeyRange::new(start, end))
+    }
+
+    pub(crate) fn pending_discards(&self) -> u64 {
+        self.discards.count()
+    }
+
+    pub(crate) fn schedule_rewrite(&self) {
+        let mut planner = self.planner.lock();
+        planner
+            .jobs
+            .open
+            .retain(|job| job.reason != Reason::Scheduled);
+        planner.jobs.forget_refusals();
+        planner.scheduled.unopened = vec![KeyRange::default()];
+    }
+
+    pub(crate) fn rewrite_backlog_bytes(&self, state: &State) -> Option<u64> {
+        let planner = self.planner.lock();
+        Some(
+            planner
+                .scheduled
+                .backlog_bytes(&*state.version().ok()?, &planner.jobs),
+        )
+    }
+
+    pub(crate) fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        self.minimizes_space.store(is_enabled, Ordering::Relaxed);
+        is_enabled
+    }
+
+    fn work(&self, state: &Arc<State>, budget: Option<&dyn DiskBudget>) -> Result<Progress, Error> {
+        let Some((stage, work)) = self.choose(state, budget)? else {
+            return Ok(Progress::Idle);
+        };
+        if let Some(budget) = budget {
+            budget.borrow(match &work {
+                Work::Step(Step {
+                    limit: Limit::Whole(bytes),
+                    ..
+                }) => *bytes,
+                Work::Salvage(_, _, sstable) => sstable.bytes,
+                Work::Step(_)
+                | Work::Discard(_)
+                | Work::Expire(_)
+                | Work::Split(_)
+                | Work::Join(..) => 0,
+            });
+        }
+        let result = match work {
+            Work::Step(step) => self.run(state, step),
+            Work::Salvage(claim, run, sstable) => salvage::salvage(state, &claim, run, sstable),
+            Work::Discard(ranges) => discards::remove(state, &self.claims, &ranges).map(freed),
+            Work::Expire(expired) => expiry::remove(state, &expired).map(freed),
+            Work::Split(key) => state.install(|change| {
+                change.split(&key);
+                Ok(EDITED)
+            }),
+            Work::Join(_claim, join) => join.install(state).map(|()| EDITED),
+        };
+        let mut planner = self.planner.lock();
+        planner.failing.retain(|it| *it != stage);
+        planner.failing.extend(result.is_err().then_some(stage));
+        result
+    }
+
+    fn choose(
+        &self,
+        state: &State,
+        budget: Option<&dyn DiskBudget>,
+    ) -> Result<Option<(Stage, Work<'_>)>, Error> {
+        let mut planner = self.planner.lock();
+        let (changed, running) = (state.take_changed(), self.claims.list());
+        let version = state.version()?;
+        planner.note(&version, changed);
+        let room = Room::new(budget, &running);
+        let is_frugal = room.is_short || self.minimizes_space.load(Ordering::Relaxed);
+        let strategy = Strategy::new(&state.hooks, state.sizes, &version);
+        let scene = Scene {
+            state,
+            claims: &self.claims,
+            running,
+            version: &version,
+            strategy: if is_frugal {
+                strategy.frugal()
+            } else {
+                strategy
+            },
+            room,
+        };
+        let chosen = planner.choose(&scene, &self.discards, is_frugal);
+        if let Some((_, Work::Step(step))) = &chosen
+            && step.job.reason == Reason::Scheduled
+        {
+            planner.scheduled.running.push(step.job.area.clone());
+        }
+        let misrated = std::mem::take(&mut planner.misrated);
+        drop(planner);
+        if !misrated.is_empty() {
+            // It writes nothing. If it fails with another install, the next sweep repeats it.
+            _ = state.install(|change| {
+                misrated.iter().for_each(|start| change.touch(start));
+                Ok(())
+            });
+        }
+        Ok(chosen)
+    }
+
+    /// Runs a step, and gives what is left of it back to the planner before its claim ends.
+    fn run(&self, state: &Arc<State>, step: Step<'_>) -> Result<Progress, Error> {
+        let Job { area, reason } = step.job;
+        let outcome = match step::run(state, &step.claim, &area, step.limit) {
+            // The next step salvages the SSTable, so the caller has no reason to pause.
+            Err(Error::Corrupt { .. }) if salvage::is_due(state, &area) => Ok(Outcome::Outdated),
+            outcome => outcome,
+        };
+        let mut planner = self.planner.lock();
+        if reason == Reason::Scheduled {
+            planner.scheduled.running.retain(|it| *it != area);
+            if !matches!(outcome, Ok(Outcome::Done { .. })) {
+                planner.scheduled.unopened.push(area.keys.clone());
+            }
+        }
+        let progress = outcome.map(|outcome| match outcome {
+            Outcome::Done { progress, rest } => {
+                let area = rest.map(|keys| area.with_keys(keys));
+                // The rest of a file with dead bytes is found again.
+                let area = area.filter(|_| reason != Reason::DeadBytes);
+                planner
+                    .jobs
+                    .open
+                    .extend(area.map(|area| Job { area, reason }));
+                progress
+            }
+            Outcome::TooLarge => {
+                planner.jobs.refuse(area.clone(), step.loan_bytes);
+                EDITED
+            }
+            Outcome::Outdated => EDITED,
+        });
+        drop(step.claim);
+        // Another call may have found all work in these groups taken. A failed step waits for the sweep.
+        if let Ok(version) = state.version() {
+            for group in version.groups_in(&area.keys.start, area.keys.end.as_deref()) {
+                match progress {
+                    Ok(_) => planner.enqueue(group),
+                    Err(_) => planner.dequeue(&group.range.start),
+                }
+            }
+        }
+        progress
+    }
+}
+
+fn freed(read_bytes: u64) -> Progress {
+    let written_bytes = 0;
+    Progress::Worked {
+        read_bytes,
+        written_bytes,
+    }
+}

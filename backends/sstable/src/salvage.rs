@@ -1,0 +1,116 @@
+//! Damaged SSTables (C31): what can be read of them is rewritten, and the rest is recorded as lost.
+//!
+//! A loss has the age of the damaged run, and no merge crosses it. So a read can always tell the
+//! versions that are newer than the loss from the older ones (C37). The lost keys get a compaction
+//! group of their own, so that the others are compacted as before.
+
+use std::sync::Arc;
+
+use backend::{Error, Progress};
+use bytes::Bytes;
+
+use crate::compaction::claims::{Area, Claim};
+use crate::file_names;
+use crate::output::Output;
+use crate::state::State;
+use crate::table::{Purpose, Salvaged};
+use crate::version::{Loss, RunId, Version, VirtualSstable};
+
+/// Beyond this many losses in one SSTable, the last one grows instead.
+const LOSSES_MAX: usize = 256;
+
+/// The living SSTables in which a read has met damage, with their runs.
+pub(crate) fn damaged(state: &State, version: &Version) -> Vec<(RunId, VirtualSstable)> {
+    let mut found = Vec::new();
+    for (file, offset) in state.files.cache.damaged() {
+        let sstables = version.sstables_of_file(file);
+        let sstables =
+            sstables.filter(|(_, _, it)| it.physical.table.descriptor().offset == offset);
+        found.extend(sstables.map(|(_, run, sstable)| (run, sstable.clone())));
+    }
+    found
+}
+
+/// Whether an area has a damaged SSTable.
+pub(crate) fn is_due(state: &State, area: &Area) -> bool {
+    let damaged = state
+        .version()
+        .map(|version| damaged(state, &version))
+        .unwrap_or_default();
+    damaged
+        .iter()
+        .any(|(run, it)| area.overlaps(&Area::of_sstable(*run, it)))
+}
+
+/// Replaces an SSTable of the run `run`, which the caller has claimed and found in the version.
+pub(crate) fn salvage(
+    state: &Arc<State>,
+    claim: &Claim<'_>,
+    run: RunId,
+    sstable: VirtualSstable,
+) -> Result<Progress, Error> {
+    let mut output = Output::new(state, Purpose::Compaction);
+    let losses = copy_readable(claim, run, &sstable, &mut output)?;
+    let sstables = output.finish()?;
+    let (keys, file) = (sstable.range(), &sstable.physical.file);
+    if !losses.is_empty() {
+        // The fault may have been the disk's and may pass, so the operator removes the old bytes.
+        let kept = state.files.directory.join(file_names::damaged(file.number));
+        _ = state.files.file_system.link(file.handle.path(), &kept);
+    }
+    drop(sstable);
+    state.install(|change| {
+        let (mut read_bytes, mut written_bytes) = (0, 0);
+        if !claim.is_cancelled() {
+            read_bytes = change.remove(&keys, run..=run);
+            written_bytes = sstables.iter().map(|it| it.bytes).sum();
+            sstables.iter().for_each(|sstable| change.add(run, sstable));
+            change.set_losses([change.version().losses(), &losses].concat());
+            if let (Some(first), Some(last)) = (losses.first(), losses.last()) {
+                change.split(&first.start);
+                change.split(&last.end);
+                change.touch(&first.start);
+            }
+        }
+        Ok(Progress::Worked {
+            read_bytes,
+            written_bytes,
+        })
+    })
+}
+
+/// Copies the entries that can be read, and returns the losses in key order.
+fn copy_readable(
+    claim: &Claim<'_>,
+    run: RunId,
+    sstable: &VirtualSstable,
+    output: &mut Output,
+) -> Result<Vec<Loss>, Error> {
+    let mut losses: Vec<Loss> = Vec::new();
+    let mut entries = sstable.physical.table.salvage(&sstable.start);
+    while let Some(found) = entries.next()?.filter(|_| !claim.is_cancelled()) {
+        match found {
+            Salvaged::Entry { key, .. } if *key >= *sstable.end => break,
+            Salvaged::Entry { key, .. } if *key < *sstable.start => {}
+            Salvaged::Entry { key, kind, value } => output.add(key, kind, value)?,
+            Salvaged::Lost { keys, .. } => {
+                let start = Bytes::from(keys.start).max(sstable.start.clone());
+                let end = Bytes::from(keys.end).min(sstable.end.clone());
+                let (is_full, file) = (losses.len() >= LOSSES_MAX, sstable.physical.file.number);
+                match losses.last_mut() {
+                    _ if start >= end => {}
+                    Some(last) if is_full || start <= last.end => {
+                        last.end = end.max(last.end.clone())
+                    }
+                    Some(_) | None => losses.push(Loss {
+                        start,
+                        end,
+                        run,
+                        file,
+                    }),
+                }
+            }
+        }
+    }
+    Ok(losses)
+}
