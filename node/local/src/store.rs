@@ -18,7 +18,9 @@ use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Seconds, Space, TableId, WriteTime};
 use node_cluster::{SystemTableCache, cached_columns};
-use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
+use node_storage::{
+    LiveRows, LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError,
+};
 use system_tables::{Change, Group0Rows, Local, TableError};
 
 /// The limit for one step of reading the tables at boot.
@@ -196,7 +198,7 @@ impl LocalStore {
         loop {
             let response = self
                 .store
-                .read(table, &command, &places)
+                .read(table, &command, &places, LiveRows)
                 .await
                 .map_err(LocalStoreError::Read)?;
             system_cache.load(table.id, &response.result);

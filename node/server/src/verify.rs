@@ -71,13 +71,13 @@ pub(crate) async fn verify(node: &NodeShared, lock: Arc<Mutex<()>>) -> Result<()
 }
 
 async fn affected_tables(node: &NodeShared) -> Option<String> {
-    let (storage, deadline) = (&node.storage, Deadline::after(ISOLATION_TIMEOUT));
+    let (storage, deadline) = (
+        node.storage.for_repair(),
+        Deadline::after(ISOLATION_TIMEOUT),
+    );
     // Asking starts that compaction.
-    drop(storage.for_repair().lost_ranges());
-    while storage.engine().damage().awaits_compaction
-        && !storage.compaction_log().is_paused()
-        && !deadline.has_passed()
-    {
+    drop(storage.lost_ranges());
+    while storage.is_locating_damage() && !deadline.has_passed() {
         tokio::time::sleep(POLL_PERIOD).await;
     }
     damage::lost_tables(node)

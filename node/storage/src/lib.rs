@@ -81,6 +81,7 @@ mod stored_rows;
 mod table_activity;
 mod tablets;
 
+// The modules of this crate reach the crates below as `crate::commitlog`, `crate::index` and so on.
 use node_commitlog as commitlog;
 use node_index as index;
 use node_layout::{self as layout, error, space, yield_now};
@@ -115,6 +116,8 @@ pub use space::SpaceRange;
 pub use statistics::file::fuzz_statistics;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};
 pub use storage::Storage;
-pub use store::{ShardStore, StoreStatus, UnflushedRows, UnflushedSize};
+pub use store::{
+    LiveRows, ShardStore, StoreStatus, TombstoneMode, UnflushedRows, UnflushedSize, WithTombstones,
+};
 pub use stored_rows::{StoredRows, StoredRowsError};
 pub use table_activity::{LocalOperations, TableActivity};

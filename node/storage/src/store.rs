@@ -15,10 +15,12 @@ mod maintenance;
 mod migration;
 mod nearest;
 mod reading;
+mod reads;
 mod shard;
 mod unflushed_sizes;
 
 pub use migration::UnflushedRows;
+pub use reads::{LiveRows, TombstoneMode, WithTombstones};
 pub use unflushed_sizes::UnflushedSize;
 
 use std::cell::{Cell, RefCell};
@@ -31,9 +33,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use backend::Health;
-use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
-use cql_schema::Table;
-use cql_types::{PartitionKey, ShardId, Space, Token, WriteTime};
+use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
@@ -46,15 +46,9 @@ use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
 use crate::purge::watermark::WatermarkPin;
-use crate::read::{self, BareRow, ReadOutput, ScanOutput};
 use crate::replay::Replayed;
 use crate::row_cache::AdmissionSampler;
-use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
-use crate::table_activity::Operation;
-use crate::yield_now::yield_now;
-use index_read::IndexRead;
-use reading::{Round, unless_blocking};
 use shard::{Sealed, Shard};
 
 /// The time that is kept for a last sync when a flush has used up the deadline.
@@ -346,220 +340,6 @@ impl ShardStore {
     #[must_use]
     pub fn is_durable(&self, position: LogPosition) -> bool {
         matches!(self.shard.is_durable(position), Some(Ok(())))
-    }
-
-    /// Answers a read of a few single rows in this turn; `None` if the command asks for more, or needs the disk.
-    ///
-    /// `owned_ranges` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
-    ///
-    /// # Errors
-    /// The engine's; [`StorageError::TokenNotOwned`] for a key outside of `owned_ranges`.
-    pub fn read_now(
-        &self,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<Option<ReadOutput>, StorageError> {
-        unless_blocking(self.try_read_now(table, command, owned_ranges))
-    }
-
-    #[inline]
-    fn try_read_now(
-        &self,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<Option<ReadOutput>, StorageError> {
-        let Some(keys) = read::keys_of_single_rows(command) else {
-            return Ok(None);
-        };
-        let shard = &self.shard;
-        let mut timer = shard.activity.begin(table.id, Operation::Read);
-        let output = shard.read_single_rows(table, command, keys, owned_ranges);
-        if let Ok(Some(output)) = &output {
-            shard.counters.reads.add(1);
-            shard.counters.inline_reads.add(1);
-            shard
-                .counters
-                .rows_visited
-                .add(output.result.stats.rows_scanned);
-        } else {
-            shard.activity.cancel(Operation::Read, &mut timer);
-            return output.map_err(|error| error.in_table(table));
-        }
-        output
-    }
-
-    /// Reads the row with the empty clustering key, in a space without static rows and partition or range deletions.
-    /// `None` if it is large or needs the disk, and takes [`ShardStore::read`].
-    ///
-    /// # Errors
-    /// The engine's.
-    pub fn read_bare_row(
-        &self,
-        space: Space,
-        token: Token,
-        key: &PartitionKey,
-    ) -> Result<Option<BareRow>, StorageError> {
-        self.shard.read_cached(|memtables, reader| {
-            read::read_bare_row((space, token, key), memtables, &reader)
-        })
-    }
-
-    /// Reads rows of a partition in this turn, dead or alive, with the deletions around them. The keys ascend. `None` if a row
-    /// is large or needs the disk, and takes [`ShardStore::read_rows`].
-    ///
-    /// # Errors
-    /// The engine's.
-    pub fn read_raw_rows<'k>(
-        &self,
-        partition: (Space, Token, &PartitionKey),
-        rows: impl Iterator<Item = &'k [u8]>,
-    ) -> Result<Option<PartitionUpdate>, StorageError> {
-        self.shard.read_cached(|memtables, reader| {
-            read::read_raw_rows(partition, rows, false, memtables, &reader)
-        })
-    }
-
-    /// As [`ShardStore::read_raw_rows`], for the rows of a command and the static row. `None` unless it asks for a few single
-    /// rows of one partition.
-    ///
-    /// # Errors
-    /// The engine's.
-    pub fn read_raw_now(
-        &self,
-        (space, token): (Space, Token),
-        command: &ReadCommand,
-    ) -> Result<Option<PartitionUpdate>, StorageError> {
-        let Some([key]) = read::keys_of_single_rows(command) else {
-            return Ok(None);
-        };
-        let slices = command.slices_of(key).as_slice();
-        self.shard.read_cached(|memtables, reader| {
-            let rows = slices.iter().filter_map(|slice| slice.single_row());
-            read::read_raw_rows((space, token, key), rows, true, memtables, &reader)
-        })
-    }
-
-    /// Answers a read, a page at most. The rows of a partition in one turn are one state; a page may take several turns if
-    /// it is large or filters much away. Attached indexes make it faster, and change nothing about its rows.
-    ///
-    /// # Errors
-    /// As [`ShardStore::read_now`].
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub async fn read(
-        &self,
-        table: &Arc<Table>,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<ReadOutput, StorageError> {
-        let mut needs_disk = match self.try_read_now(table, command, owned_ranges) {
-            Ok(Some(output)) => return Ok(output),
-            Ok(None) => false,
-            Err(error) if error.is_would_block() => true,
-            Err(error) => return Err(error),
-        };
-        self.shard.counters.reads.add(1);
-        let _timer = self.shard.activity.begin(table.id, command.into());
-        let mut command = command.clone();
-        let mut round = 0;
-        let mut parts = Vec::with_capacity(1);
-        let mut depends_on = LogPosition::NONE;
-        let mut indexed = IndexRead::new(table, &command);
-        loop {
-            if let Some(indexed) = &mut indexed {
-                // On the heap, so that other reads do not carry it.
-                Box::pin(indexed.advance(&self.shard, table, &mut command, owned_ranges)).await?;
-            }
-            let candidates = indexed
-                .as_ref()
-                .and_then(|indexed| indexed.candidates.as_ref());
-            let next = Round {
-                table,
-                command: &command,
-                owned_ranges,
-                number: round,
-                candidates,
-            };
-            let (end, position) = self
-                .shard
-                .read_round(next, &mut needs_disk)
-                .await
-                .map_err(|error| error.in_table(table))?;
-            let ScanOutput {
-                mut result,
-                mut again,
-            } = end;
-            if let Some(indexed) = &mut indexed {
-                result.stats.is_index_building = indexed.is_building;
-                again = again.and_then(|(position, page)| Some((position, indexed.charge(page)?)));
-            }
-            self.shard
-                .counters
-                .rows_visited
-                .add(result.stats.rows_scanned);
-            parts.push(result);
-            depends_on = depends_on.max(position);
-            let Some((position, page_left)) = again else {
-                let result = ReadResult::whole(parts);
-                return Ok(ReadOutput { result, depends_on });
-            };
-            command.resume = Some(position);
-            command.page = page_left;
-            round += 1;
-            yield_now().await;
-        }
-    }
-
-    /// The nearest rows to the vector of a command with [`ReadCommand::nearest`], as a [`cql_mutation::Ranking`].
-    ///
-    /// # Errors
-    /// As [`ShardStore::read_now`].
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub async fn search(
-        &self,
-        table: &Arc<Table>,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<ReadOutput, StorageError> {
-        let read = async |command: &ReadCommand, ranges: &[SpaceRange]| {
-            self.read(table, command, ranges).await
-        };
-        nearest::search(&self.shard, table, command, owned_ranges, read).await
-    }
-
-    /// What this shard has of what a read asks for, dead or alive, to be compared with what other replicas have. It may end
-    /// anywhere behind where it begins.
-    ///
-    /// # Errors
-    /// As [`ShardStore::read_now`].
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub async fn read_rows(
-        &self,
-        table: &Arc<Table>,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<(ReplicaRows, LogPosition), StorageError> {
-        self.shard.counters.reads.add(1);
-        let _timer = self.shard.activity.begin(table.id, command.into());
-        let round = Round {
-            table,
-            command,
-            owned_ranges,
-            number: 0,
-            // It skips no row for an index: another replica may have the cell that matches.
-            candidates: None,
-        };
-        self.shard
-            .read_round(round, &mut false)
-            .await
-            .map_err(|error| error.in_table(table))
     }
 
     /// The engine's words when its last flush or compaction has failed, most often that the disk is full.

@@ -250,7 +250,10 @@ impl Leader {
             .operation
             .read(&request.table, cx.clock.expiry_seconds())?;
         // An error comes again in the read that follows the wait.
-        let stored = cx.replica.read_raw_now(request.token, &command).ok()??;
+        let stored = cx
+            .replica
+            .read_mutations_now(&request.table, &command)
+            .ok()??;
         let overlay = &mut self.partitions.get_mut(&request.token)?.overlay;
         if !overlay
             .as_ref()

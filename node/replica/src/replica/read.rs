@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
-use cql_types::Token;
-use node_storage::{ReadOutput, SpaceRange};
+use node_storage::{LiveRows, ReadOutput, SpaceRange, WithTombstones};
 
 use super::Replica;
 use crate::error::FetchError;
@@ -34,23 +33,24 @@ impl Replica {
             .route(table.id)
             .filter(|route| !route.has_replaced(table));
         let route = route.ok_or(FetchError::NoTable(table.id))?;
-        Ok(self.store.read_now(table, command, route.ranges())?)
+        Ok(self
+            .store
+            .read_now(table, command, route.ranges(), LiveRows)?)
     }
 
     /// As [`Replica::read_now`], for one partition as it is stored, with its deletions.
     ///
     /// # Errors
     /// [`FetchError`] if storage cannot read it.
-    pub fn read_raw_now(
+    pub fn read_mutations_now(
         &self,
-        token: Token,
+        table: &Table,
         command: &ReadCommand,
     ) -> Result<Option<PartitionUpdate>, FetchError> {
-        let route = self.state().route(command.table);
-        match route.and_then(|route| route.space(token)) {
-            Some(space) if !self.pending_tablets.borrow().any_pending() => {
-                Ok(self.store.read_raw_now((space, token), command)?)
-            }
+        match self.state().route(table.id) {
+            Some(route) if !self.pending_tablets.borrow().any_pending() => Ok(self
+                .store
+                .read_now(table, command, route.ranges(), WithTombstones)?),
             Some(_) | None => Ok(None),
         }
     }
@@ -72,7 +72,11 @@ impl Replica {
     ) -> Result<ReadOutput, FetchError> {
         let route = self.await_route(table, command, moves).await?;
         let output = match command.nearest {
-            None => self.store.read(table, command, route.ranges()).await,
+            None => {
+                self.store
+                    .read(table, command, route.ranges(), LiveRows)
+                    .await
+            }
             // On the heap, so that other reads do not carry it.
             Some(_) => Box::pin(self.store.search(table, command, route.ranges())).await,
         };
@@ -158,7 +162,10 @@ impl Replica {
             moves,
         } = read;
         let route = self.await_route(table, command, *moves).await?;
-        let output = self.store.read_rows(table, command, route.ranges()).await;
+        let output = self
+            .store
+            .read(table, command, route.ranges(), WithTombstones)
+            .await;
         self.check_still_stored(table, &route)?;
         let (rows, depends_on) = output?;
         let durable = self.store.durable(depends_on).await;

@@ -15,7 +15,7 @@ use cql_types::{Consistency, PartitionKey, Seconds, Space};
 use node_cluster::TabletMap;
 use node_env::{Deadline, injected_bug};
 use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
-use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
+use node_storage::{BareRow, LiveRows, LogPosition, ReadOutput, SpaceRange, StorageError};
 
 use super::Replica;
 use super::views::ViewWriter;
@@ -89,7 +89,7 @@ impl Replica {
         if let Some(command) = update.operation.read(&update.table, now) {
             let Some(output) = self
                 .store
-                .read_now(&update.table, &command, &[range])
+                .read_now(&update.table, &command, &[range], LiveRows)
                 .transpose()
             else {
                 return Ok(None);
@@ -262,7 +262,11 @@ impl Replica {
         command: &ReadCommand,
         range: SpaceRange,
     ) -> Result<ReadOutput, StorageError> {
-        Box::pin(self.store.read(table, command, slice::from_ref(&range))).await
+        Box::pin(
+            self.store
+                .read(table, command, slice::from_ref(&range), LiveRows),
+        )
+        .await
     }
 
     /// A value that its proposer has found on another replica, if it is newer than the schemas of both.

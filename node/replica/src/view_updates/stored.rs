@@ -7,7 +7,7 @@ use cql_mutation::{
     PartitionUpdateBuilder, Partitions, ReadCommand, Slice, Slices, Statics, ViewUpdater,
 };
 use cql_types::Seconds;
-use node_storage::{ShardStore, SpaceRange, StorageError};
+use node_storage::{ShardStore, SpaceRange, StorageError, WithTombstones};
 
 use super::derived::AffectedPartition;
 use super::large_deletion::deletes_ranges;
@@ -50,7 +50,7 @@ impl StoredReader<'_> {
                 .iter()
                 .all(|view| view.base().clustering().is_empty());
             return if has_one_row {
-                self.0.read_raw_rows(place, [&[][..]].into_iter())
+                self.0.read_rows_by_key(place, [&[][..]].into_iter())
             } else {
                 Ok(None)
             };
@@ -58,7 +58,7 @@ impl StoredReader<'_> {
         if write.update.rows.len() > INLINE_ROWS_MAX {
             return Ok(None);
         }
-        self.0.read_raw_rows(place, named_rows(&write.update))
+        self.0.read_rows_by_key(place, named_rows(&write.update))
     }
 
     /// `None` if the write deletes too many rows. The caller holds the partition's lock.
@@ -158,7 +158,7 @@ impl StoredReader<'_> {
         };
         let (mut rows, _) = self
             .0
-            .read_rows(base, &command, &[SpaceRange::whole(*space)])
+            .read(base, &command, &[SpaceRange::whole(*space)], WithTombstones)
             .await?;
         Ok(rows.partitions.pop().map_or_else(Default::default, |page| {
             (

@@ -68,7 +68,7 @@ impl PurgeWatermarks {
 
     /// The smallest pinned time of the space; [`WriteTime::MAX`] if nobody pins it.
     #[must_use]
-    pub fn watermark(&self, space: Space) -> WriteTime {
+    pub(crate) fn watermark(&self, space: Space) -> WriteTime {
         self.watermark_without(space, None)
     }
 

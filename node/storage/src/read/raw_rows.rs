@@ -1,4 +1,4 @@
-//! Reads a few rows of a partition as they are stored, dead or alive, for a write that derives something from them.
+//! Reads a few rows of a partition as they are stored, including tombstones, for a write that derives something from them.
 
 use cql_mutation::{
     ClusteringKey, PartitionHead, PartitionUpdate, RangeChunks, RangeTombstone, RowBuf, RowRef,

@@ -12,7 +12,7 @@ use cql_schema::Table;
 use cql_types::{Space, Token};
 use node_env::simulation::run;
 use node_env::{InjectedBug, InjectedBugs, Rng as _};
-use node_storage::{ExportCursor, PART_BYTES, SmallRows, SpaceRange, WriteBatch};
+use node_storage::{ExportCursor, LiveRows, PART_BYTES, SmallRows, SpaceRange, WriteBatch};
 use rstest::rstest;
 
 use crate::indexed_table::{Generator, SHORT_TTL_S, plain_table, with_new_indexes};
@@ -215,7 +215,7 @@ impl Run {
         for table in tables.iter().cycle().take(10_000) {
             let result = self
                 .store(range)
-                .read(table, &command, &owned_ranges)
+                .read(table, &command, &owned_ranges, LiveRows)
                 .await
                 .unwrap()
                 .result;

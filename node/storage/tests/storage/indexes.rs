@@ -11,7 +11,7 @@ use cql_mutation::{
 use cql_types::{Seconds, Space, Token, WriteTime};
 use node_env::files::{Access, read_all as read_file};
 use node_env::simulation::run;
-use node_storage::{SpaceRange, WriteBatch};
+use node_storage::{LiveRows, SpaceRange, WriteBatch};
 
 use crate::index_model::{alter, await_builds, postings};
 use crate::indexed_table::{
@@ -116,6 +116,7 @@ fn many_candidates_of_one_partition_are_read_in_both_orders() {
                     &Arc::new(plain_table()),
                     &command,
                     &instance.owned_ranges(0),
+                    LiveRows,
                 )
                 .await
                 .unwrap();

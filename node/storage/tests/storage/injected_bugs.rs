@@ -6,7 +6,7 @@ use cql_mutation::{
 use cql_types::{Seconds, ShardId, WriteTime};
 use node_env::simulation::run;
 use node_env::{InjectedBug, InjectedBugs};
-use node_storage::{Owner, SpaceOptions, SpaceRange, Storage, WriteBatch};
+use node_storage::{LiveRows, Owner, SpaceOptions, SpaceRange, Storage, WriteBatch};
 
 use crate::model::{Batch, Col, Seen, Write};
 use crate::world::{Instance, SPACE, World, clustering, key, number, write_batch};
@@ -305,7 +305,7 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
         let command = ReadCommand::all_of(&world.table, keys, Seconds(0));
         let owned_ranges = [SpaceRange::whole(SPACE)];
         let output = store
-            .read(&world.table, &command, &owned_ranges)
+            .read(&world.table, &command, &owned_ranges, LiveRows)
             .await
             .unwrap();
         assert_eq!(output.result.row_count(), 0);

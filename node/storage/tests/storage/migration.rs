@@ -3,7 +3,7 @@
 use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Seconds, Space, Token};
 use node_env::simulation::run;
-use node_storage::{LogPosition, ShardStore, SpaceOptions, SpaceRange};
+use node_storage::{LiveRows, LogPosition, ShardStore, SpaceOptions, SpaceRange};
 
 use crate::injected_bugs::both;
 use crate::model::{Batch, Col, Write};
@@ -25,7 +25,8 @@ async fn found_by_another(instance: &Instance) -> usize {
     let owner = instance.owner(PK);
     let command = ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(PK)]), Seconds(0));
     let owned_ranges = instance.owned_ranges(owner);
-    let output = instance.shards[1 - owner].read(&instance.table, &command, &owned_ranges);
+    let output =
+        instance.shards[1 - owner].read(&instance.table, &command, &owned_ranges, LiveRows);
     let output = output.await.unwrap();
     assert_eq!(output.depends_on, LogPosition::NONE);
     seen(&output.result)

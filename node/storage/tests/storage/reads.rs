@@ -7,7 +7,7 @@ use cql_mutation::{Order, PageLimit, Partitions, ReadCommand, Slice, Slices, Sta
 use cql_types::{BoundKind, Seconds, Token};
 use node_env::simulation::run;
 use node_env::{Rng, SeededRng};
-use node_storage::{LogPosition, StorageError};
+use node_storage::{LiveRows, LogPosition, StorageError};
 
 use crate::model::{Batch, Col, Seen, Write, partition};
 use crate::world::{Instance, World, bound, clustering, key, seen, token, write_batch};
@@ -273,7 +273,12 @@ fn many_keys_at_once_come_in_the_order_asked() {
             )
         };
         let output = instance.shards[0]
-            .read_now(&instance.table, &single, &instance.owned_ranges(0))
+            .read_now(
+                &instance.table,
+                &single,
+                &instance.owned_ranges(0),
+                LiveRows,
+            )
             .unwrap()
             .unwrap();
         let found: BTreeMap<i32, Seen> = seen(&output.result);
@@ -293,7 +298,7 @@ fn many_keys_at_once_come_in_the_order_asked() {
             ..single
         };
         let output = instance.shards[0]
-            .read_now(&instance.table, &fixed, &instance.owned_ranges(0))
+            .read_now(&instance.table, &fixed, &instance.owned_ranges(0), LiveRows)
             .unwrap()
             .unwrap();
         let found: BTreeMap<i32, Seen> = seen(&output.result);

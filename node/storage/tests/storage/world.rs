@@ -20,8 +20,8 @@ use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Env, InjectedBugs, Rng, SeededRng, SimMachine, TaskGroup};
 use node_storage::{
-    LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore, SpaceOptions,
-    SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
+    LiveRows, LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore,
+    SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
 };
 
 use crate::model::{Batch, Col, Seen, Write};
@@ -183,7 +183,7 @@ impl Instance {
         command: &ReadCommand,
     ) -> Result<ReadOutput, StorageError> {
         self.shards[shard]
-            .read(&self.table, command, &self.owned_ranges(shard))
+            .read(&self.table, command, &self.owned_ranges(shard), LiveRows)
             .await
     }
 

@@ -1,0 +1,314 @@
+//! The reads of a store: a point read that never waits, and a range read. Each takes a [`TombstoneMode`],
+//! which says whether the result includes tombstones.
+//!
+//! Paxos and view updates read on every write, so they have point reads that need no command.
+
+use std::sync::Arc;
+
+use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
+use cql_schema::Table;
+use cql_types::{PartitionKey, Space, Token};
+
+use super::index_read::IndexRead;
+use super::reading::{Round, unless_blocking};
+use super::{ShardStore, nearest};
+use crate::commitlog::LogPosition;
+use crate::error::StorageError;
+use crate::read::{self, BareRow, ReadOutput, ScanOutput};
+use crate::space::{SpaceRange, space_of};
+use crate::table_activity::Operation;
+use crate::yield_now::yield_now;
+
+/// A read returns the live rows that pass its filter, as a client sees them.
+///
+/// Attached indexes make it faster, and change nothing about its rows.
+#[derive(Clone, Copy, Debug)]
+pub struct LiveRows;
+
+/// A read returns the rows as they are stored, unfiltered and including tombstones.
+///
+/// A point read takes one partition only. A range read may end anywhere behind where it begins.
+#[derive(Clone, Copy, Debug)]
+pub struct WithTombstones;
+
+/// [`LiveRows`] or [`WithTombstones`]. They are types because their results differ.
+pub trait TombstoneMode {
+    /// The result of a point read.
+    type Point;
+    /// The result of a range read.
+    type Range;
+
+    /// Implements [`ShardStore::read_now`].
+    fn read_now(
+        store: &ShardStore,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<Self::Point>, StorageError>;
+
+    /// Implements [`ShardStore::read`].
+    fn read(
+        store: &ShardStore,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> impl Future<Output = Result<Self::Range, StorageError>>;
+}
+
+impl TombstoneMode for LiveRows {
+    type Point = ReadOutput;
+    type Range = ReadOutput;
+
+    fn read_now(
+        store: &ShardStore,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
+        unless_blocking(store.try_read_now(table, command, owned_ranges))
+    }
+
+    #[inline]
+    fn read(
+        store: &ShardStore,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> impl Future<Output = Result<ReadOutput, StorageError>> {
+        store.read_live_rows(table, command, owned_ranges)
+    }
+}
+
+impl TombstoneMode for WithTombstones {
+    type Point = PartitionUpdate;
+    type Range = (ReplicaRows, LogPosition);
+
+    fn read_now(
+        store: &ShardStore,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        let Some([key]) = read::keys_of_single_rows(command) else {
+            return Ok(None);
+        };
+        let token = table.token(key);
+        let space = space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
+        let slices = command.slices_of(key).as_slice();
+        store.shard.read_cached(|memtables, reader| {
+            let rows = slices.iter().filter_map(|slice| slice.single_row());
+            read::read_raw_rows((space, token, key), rows, true, memtables, &reader)
+        })
+    }
+
+    #[inline]
+    fn read(
+        store: &ShardStore,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> impl Future<Output = Result<Self::Range, StorageError>> {
+        store.read_mutations(table, command, owned_ranges)
+    }
+}
+
+impl ShardStore {
+    /// The point read: reads a few single rows without waiting. `None` if the command asks for more, or needs the disk.
+    ///
+    /// `owned_ranges` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
+    ///
+    /// # Errors
+    /// The engine's; [`StorageError::TokenNotOwned`] for a key outside of `owned_ranges`.
+    #[inline]
+    pub fn read_now<M: TombstoneMode>(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+        _mode: M,
+    ) -> Result<Option<M::Point>, StorageError> {
+        M::read_now(self, table, command, owned_ranges)
+    }
+
+    /// The range read: serves any command, a page at most. The rows of a partition in one turn are one state; a page may take
+    /// several turns if it is large or filters much away.
+    ///
+    /// # Errors
+    /// As [`ShardStore::read_now`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    #[inline]
+    pub fn read<M: TombstoneMode>(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+        _mode: M,
+    ) -> impl Future<Output = Result<M::Range, StorageError>> {
+        M::read(self, table, command, owned_ranges)
+    }
+
+    /// The nearest rows to the vector of a command with [`ReadCommand::nearest`], as a [`cql_mutation::Ranking`].
+    ///
+    /// # Errors
+    /// As [`ShardStore::read_now`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn search(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<ReadOutput, StorageError> {
+        let read = async |command: &ReadCommand, ranges: &[SpaceRange]| {
+            self.read_live_rows(table, command, ranges).await
+        };
+        nearest::search(&self.shard, table, command, owned_ranges, read).await
+    }
+
+    /// Reads the row with the empty clustering key in one lookup, in a space without static rows and partition or range deletions.
+    /// `None` if it is large or needs the disk, and takes [`ShardStore::read`].
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn read_bare_row(
+        &self,
+        space: Space,
+        token: Token,
+        key: &PartitionKey,
+    ) -> Result<Option<BareRow>, StorageError> {
+        self.shard.read_cached(|memtables, reader| {
+            read::read_bare_row((space, token, key), memtables, &reader)
+        })
+    }
+
+    /// Reads rows of a partition in this turn, including tombstones, for a caller that has no command. The keys ascend. `None` if a row
+    /// is large or needs the disk, and takes [`ShardStore::read`].
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn read_rows_by_key<'k>(
+        &self,
+        partition: (Space, Token, &PartitionKey),
+        rows: impl Iterator<Item = &'k [u8]>,
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        self.shard.read_cached(|memtables, reader| {
+            read::read_raw_rows(partition, rows, false, memtables, &reader)
+        })
+    }
+
+    #[inline]
+    fn try_read_now(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
+        let Some(keys) = read::keys_of_single_rows(command) else {
+            return Ok(None);
+        };
+        let shard = &self.shard;
+        let mut timer = shard.activity.begin(table.id, Operation::Read);
+        let output = shard.read_single_rows(table, command, keys, owned_ranges);
+        if let Ok(Some(output)) = &output {
+            shard.counters.reads.add(1);
+            shard.counters.inline_reads.add(1);
+            shard
+                .counters
+                .rows_visited
+                .add(output.result.stats.rows_scanned);
+        } else {
+            shard.activity.cancel(Operation::Read, &mut timer);
+            return output.map_err(|error| error.in_table(table));
+        }
+        output
+    }
+
+    async fn read_live_rows(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<ReadOutput, StorageError> {
+        let mut needs_disk = match self.try_read_now(table, command, owned_ranges) {
+            Ok(Some(output)) => return Ok(output),
+            Ok(None) => false,
+            Err(error) if error.is_would_block() => true,
+            Err(error) => return Err(error),
+        };
+        self.shard.counters.reads.add(1);
+        let _timer = self.shard.activity.begin(table.id, command.into());
+        let mut command = command.clone();
+        let mut round = 0;
+        let mut parts = Vec::with_capacity(1);
+        let mut depends_on = LogPosition::NONE;
+        let mut indexed = IndexRead::new(table, &command);
+        loop {
+            if let Some(indexed) = &mut indexed {
+                // On the heap, so that other reads do not carry it.
+                Box::pin(indexed.advance(&self.shard, table, &mut command, owned_ranges)).await?;
+            }
+            let candidates = indexed
+                .as_ref()
+                .and_then(|indexed| indexed.candidates.as_ref());
+            let next = Round {
+                table,
+                command: &command,
+                owned_ranges,
+                number: round,
+                candidates,
+            };
+            let (end, position) = self
+                .shard
+                .read_round(next, &mut needs_disk)
+                .await
+                .map_err(|error| error.in_table(table))?;
+            let ScanOutput {
+                mut result,
+                mut again,
+            } = end;
+            if let Some(indexed) = &mut indexed {
+                result.stats.is_index_building = indexed.is_building;
+                again = again.and_then(|(position, page)| Some((position, indexed.charge(page)?)));
+            }
+            self.shard
+                .counters
+                .rows_visited
+                .add(result.stats.rows_scanned);
+            parts.push(result);
+            depends_on = depends_on.max(position);
+            let Some((position, page_left)) = again else {
+                let result = ReadResult::whole(parts);
+                return Ok(ReadOutput { result, depends_on });
+            };
+            command.resume = Some(position);
+            command.page = page_left;
+            round += 1;
+            yield_now().await;
+        }
+    }
+
+    async fn read_mutations(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<(ReplicaRows, LogPosition), StorageError> {
+        self.shard.counters.reads.add(1);
+        let _timer = self.shard.activity.begin(table.id, command.into());
+        let round = Round {
+            table,
+            command,
+            owned_ranges,
+            number: 0,
+            // It skips no row for an index: another replica may have the cell that matches.
+            candidates: None,
+        };
+        self.shard
+            .read_round(round, &mut false)
+            .await
+            .map_err(|error| error.in_table(table))
+    }
+}
