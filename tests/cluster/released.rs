@@ -3,6 +3,8 @@
 //! `released/write.py` made the archives from the statements beside it. What they must hold is what this build makes of the
 //! same statements on an empty directory. `features` checks what the archives have from 0.4 on.
 
+#[cfg(target_os = "linux")]
+mod conversion;
 mod features;
 
 use std::path::Path;

@@ -27,6 +27,29 @@ pub enum Needed {
     Only(&'static [&'static str]),
 }
 
+/// What a program did to a folder, sync by sync.
+#[cfg(target_os = "linux")]
+pub struct Recording(Vec<recorder::CrashPoint>);
+
+#[cfg(target_os = "linux")]
+impl Recording {
+    /// Runs `command` to its end, and follows its changes of `folder`.
+    ///
+    /// # Errors
+    /// The reason why this machine cannot trace a program.
+    pub fn of(folder: &std::path::Path, command: std::process::Command) -> Result<Self, String> {
+        let recording = recorder::record_command(folder, command);
+        recording
+            .map(Self)
+            .map_err(|recorder::Unavailable(why)| why)
+    }
+
+    /// The folder as a loss of power could leave it at each sync, and at the end.
+    pub fn images(&self) -> impl Iterator<Item = std::io::Result<tempfile::TempDir>> {
+        image::images(&self.0)
+    }
+}
+
 /// The `main` of the trial.
 ///
 /// # Panics

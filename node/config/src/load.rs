@@ -9,8 +9,8 @@ use crate::cli::{self, Parsed};
 use crate::config::Config;
 use crate::memory::Machine;
 use crate::merge::Merge;
-use crate::problem::ConfigError;
-use crate::upgrade::{Upgrade, released_entries};
+use crate::problem::{ConfigError, Source};
+use crate::upgrade::{RELEASED_ENGINE, Upgrade, released_entries};
 use crate::{docker, yaml};
 
 /// Where values come from; everything that reads the world is handed in.
@@ -111,6 +111,12 @@ pub fn load_with_version(
     merge.flags(flags);
     docker::apply(&mut merge, &environment, sources.own_address);
     merge.apply_snitch(sources.read_file, &folders);
+    if merge.source("backend") == Source::Default
+        && !sources.engines.contains(&&*merge.options.backend)
+    {
+        // A program may list the engines that it knew when it was written.
+        RELEASED_ENGINE.clone_into(&mut merge.options.backend);
+    }
     let read_file = sources.read_file;
     let stored = Upgrade {
         released,

@@ -191,12 +191,12 @@ options! {
         /// Memory for the memtables, caches and requests of all shards.
         /// Available memory is the machine's memory or the lowest limit of the process's cgroup and its ancestors.
         memory: Option<Bytes> = None, AtStart, in (64 << 20)..=(1 << 50), default "a quarter of available memory, at least 64MB";
-        /// Storage engine: `lsm`, `fjall`, `memory` (persists nothing), or a custom engine compiled into the binary.
-        /// Cannot be changed once the node has data.
+        /// Storage engine: `sstable`, `lsm`, `fjall`, `memory` (persists nothing), or a custom engine compiled into the binary.
+        /// Once the node has data, only `messina convert` changes it.
         /// See `docs/internals/backends.md`.
-        backend: String = "lsm".to_owned(), AtStart;
+        backend: String = "sstable".to_owned(), AtStart, default "the engine of the existing data, or else `sstable`";
         /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
-        /// Only the `lsm` engine supports it.
+        /// Only the engines `sstable` and `lsm` support it.
         components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
         /// Data center of this node.
         /// Cannot be changed once the node has data.

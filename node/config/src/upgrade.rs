@@ -19,6 +19,9 @@ use crate::yaml::{self, Entry};
 /// The file that every directory of data or of commit logs has.
 const FORMAT_FILE: &str = "FORMAT";
 
+/// The default engine of releases up to 0.4.
+pub(crate) const RELEASED_ENGINE: &str = "lsm";
+
 /// The options that a node stores among its data.
 const STORED: [&str; 4] = [
     "cluster_name",
@@ -50,6 +53,7 @@ impl Upgrade<'_> {
     /// Makes `now` fit the data that is there. Returns what a release may have stored in place of each stored option.
     pub(crate) fn apply(&self, now: &mut Merge) -> BTreeMap<&'static str, Vec<String>> {
         self.find_directories(now);
+        self.default_to_stored_engine(now);
         self.keep_engine(now);
         self.check_commas(now);
         self.check_lookalikes(now);
@@ -121,26 +125,43 @@ impl Upgrade<'_> {
         }
     }
 
-    fn keep_engine(&self, now: &mut Merge) {
-        let was = &self.released.options.backend;
-        if *was == now.options.backend {
-            return;
-        }
-        let format = (self.read_file)(&now.options.data_directory().join(FORMAT_FILE));
+    /// The engine that the data directory names. Opening it reports a file that makes no sense.
+    fn stored_engine(&self, options: &Options) -> Option<String> {
+        let format = (self.read_file)(&options.data_directory().join(FORMAT_FILE)).ok()?;
+        let format = String::from_utf8(format).ok()?;
         // Before the third format there was one engine on disk, the default.
-        let is_of_release = format.is_ok_and(|format| {
-            format.ends_with(format!("engine {was}\n").as_bytes())
-                || format.starts_with(b"messina data 1\n")
-                || format.starts_with(b"messina data 2\n") && format.ends_with(b"engine fjall\n")
-        });
-        if is_of_release {
+        if format.starts_with("messina data 1\n")
+            || format.starts_with("messina data 2\n") && format.ends_with("engine fjall\n")
+        {
+            return Some(RELEASED_ENGINE.to_owned());
+        }
+        Some(format.lines().last()?.strip_prefix("engine ")?.to_owned())
+    }
+
+    fn default_to_stored_engine(&self, now: &mut Merge) {
+        // An engine that persists nothing must be asked for each time.
+        if now.source("backend") == Source::Default
+            && let Some(stored) = self
+                .stored_engine(&now.options)
+                .filter(|name| name != "memory")
+        {
+            now.options.backend = stored;
+        }
+    }
+
+    fn keep_engine(&self, now: &mut Merge) {
+        let was = match self.released.source("backend") {
+            Source::Default => RELEASED_ENGINE,
+            _ => &self.released.options.backend,
+        };
+        if was != now.options.backend && self.stored_engine(&now.options).as_deref() == Some(was) {
             now.warnings.push(format!(
                 "backend is {} (from {}), which an earlier version ignored; the existing data requires \
                  {was}: write backend: {was}",
                 now.options.backend,
                 now.source("backend")
             ));
-            now.options.backend.clone_from(was);
+            was.clone_into(&mut now.options.backend);
             now.sources
                 .insert("backend", self.released.source("backend"));
         }

@@ -26,6 +26,7 @@ pub(crate) fn script(arguments: impl IntoIterator<Item = OsString>) -> Result<St
         .subcommands([
             node_api::nodetool::command(),
             crate::local::command(),
+            crate::convert::command(),
             cql_shell::command().name("cql"),
             cql_transfer::command(),
             schema_dsl::cli::command().name("schema"),

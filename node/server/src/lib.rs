@@ -16,6 +16,7 @@ mod cluster_snapshots;
 mod compactions;
 mod completions;
 mod config_reload;
+mod convert;
 mod data_at_risk;
 mod dry_runs;
 mod estimates;

@@ -23,7 +23,7 @@ use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
 use crate::rest_token::read_credentials;
 use crate::run::run;
-use crate::{client_environment, completions, local};
+use crate::{client_environment, completions, convert, local};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -49,6 +49,7 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match std::env::args_os().nth(1) {
         Some(command) if command == "nodetool" => return nodetool(),
         Some(command) if command == "local" => return run_local(engines),
+        Some(command) if command == "convert" => return run_convert(engines),
         Some(command) if command == "cql" => {
             return cql_shell::main(client_environment::system(), std::env::args_os().skip(1));
         }
@@ -165,7 +166,28 @@ fn run_local(engines: &[Box<dyn Factory>]) -> ExitCode {
         );
         local_runtime()?.block_on(local::run(&matches, config, &env, &**engine))
     };
-    match run() {
+    print_outcome(run())
+}
+
+fn run_convert(engines: &[Box<dyn Factory>]) -> ExitCode {
+    let matches = convert::command()
+        .bin_name("messina convert")
+        .get_matches_from(std::env::args_os().skip(1));
+    let run = || -> Result<String, Box<dyn std::error::Error>> {
+        let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
+        match read_arguments(convert::node_arguments(&matches), &names)? {
+            Loaded::Run(config) => {
+                let env = Env::real(RealSpawnOptions::default())?;
+                convert::run(&matches, &config, &env, engines)
+            }
+            Loaded::Print(text) => Ok(text),
+        }
+    };
+    print_outcome(run())
+}
+
+fn print_outcome(outcome: Result<String, Box<dyn std::error::Error>>) -> ExitCode {
+    match outcome {
         Ok(text) => {
             print(&text);
             ExitCode::SUCCESS

@@ -398,7 +398,7 @@ impl BackupService {
             return Ok(manifest);
         }
         let (snapshots, states) = (Arc::clone(&self.snapshots), Arc::clone(&self.states));
-        let content = if snapshots.factory.is_some() {
+        let content = if snapshots.takes_checkpoints() {
             Content::Checkpoint
         } else {
             Content::Export

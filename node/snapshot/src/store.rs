@@ -12,7 +12,7 @@ use cql_types::Space;
 use node_cluster::ReplicationChange;
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Published, SyncPoint, offload};
-use node_storage::Storage;
+use node_storage::{SNAPSHOT_ENGINE_EXTENSION, Storage, read_engine_name};
 use parking_lot::Mutex;
 
 use crate::catalog::{Names, SavedTable};
@@ -45,8 +45,10 @@ struct OpenCheckpoint {
 pub struct Snapshots {
     pub(crate) env: Env,
     pub(crate) storage: Storage,
-    /// Opens checkpoints; `None` if snapshots are exports.
-    pub(crate) factory: Option<Box<dyn Factory>>,
+    /// The name of the node's engine.
+    engine: &'static str,
+    /// They open checkpoints, also those from before a conversion. Snapshots are exports if the node's engine is not among them.
+    factories: Vec<Box<dyn Factory>>,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) journal: JournalFile,
@@ -76,16 +78,20 @@ impl Snapshots {
     pub fn open(
         env: &Env,
         storage: &Storage,
-        factory: Option<Box<dyn Factory>>,
+        engine: &'static str,
+        factories: Vec<Box<dyn Factory>>,
     ) -> Result<Arc<Self>, StepError> {
         let this = Self {
             env: env.clone(),
             storage: storage.clone(),
-            factory,
+            engine,
+            factories,
             changing: Arc::default(),
             journal: JournalFile::new(env, storage, SYNC_SNAPSHOT),
             held: Mutex::default(),
-            directory: storage.data_directory().join("snapshots"),
+            directory: storage
+                .data_directory()
+                .join(node_storage::SNAPSHOTS_DIRECTORY),
             manifests: Mutex::default(),
             kept: Published::new(BTreeSet::new()),
             open: Mutex::default(),
@@ -114,7 +120,9 @@ impl Snapshots {
         }
         for entry in &entries {
             match entry.name.rsplit_once('.') {
-                Some((tag, "data")) if !manifests.contains_key(tag) => this.remove_data(tag),
+                Some((tag, "data" | SNAPSHOT_ENGINE_EXTENSION)) if !manifests.contains_key(tag) => {
+                    this.remove_data(tag);
+                }
                 Some((tag, "new")) => env.files.remove(&this.path(tag, "new"))?,
                 Some(_) | None => {}
             }
@@ -274,12 +282,28 @@ impl Snapshots {
         {
             tracing::warn!(path = %path.display(), %error, "failed to delete the data of a snapshot; the next start retries");
         }
+        let path = self.path(tag, SNAPSHOT_ENGINE_EXTENSION);
+        if let Err(error) = unless_missing(self.env.files.remove(&path)) {
+            tracing::warn!(%error, "failed to delete a file of a snapshot; the next start retries");
+        }
+    }
+
+    fn factory(&self, engine: &str) -> Option<&dyn Factory> {
+        let mut factories = self.factories.iter().map(|factory| &**factory);
+        factories.find(|factory| factory.name() == engine)
+    }
+
+    /// Whether new snapshots are checkpoints.
+    pub(crate) fn takes_checkpoints(&self) -> bool {
+        self.factory(self.engine).is_some()
     }
 
     /// The engine of a checkpoint. Blocks.
     pub(crate) fn checkpoint(&self, tag: &str) -> Result<Arc<dyn Engine>, StepError> {
         let (mut open, directory) = (self.open.lock(), self.path(tag, "data"));
-        let engine = match (open.remove(tag), &self.factory) {
+        let name = read_engine_name(&*self.env.files, &self.path(tag, SNAPSHOT_ENGINE_EXTENSION))?;
+        let factory = self.factory(name.as_deref().unwrap_or(self.engine));
+        let engine = match (open.remove(tag), factory) {
             (Some(open), _) => open.engine,
             // Opening would create an empty database.
             (None, Some(factory)) if !self.env.files.list(&directory)?.is_empty() => {

@@ -180,6 +180,35 @@ pub(crate) fn claim(
     Ok(Directories { id, locks })
 }
 
+/// The engine that the data in a directory has, if it has any.
+pub(crate) fn stored_engine(
+    files: &dyn Files,
+    directory: &Path,
+) -> Result<Option<String>, StorageError> {
+    Ok(read_format(files, directory)?.map(|format| match format {
+        Format::First => LSM.to_owned(),
+        Format::Named { engine, .. } => engine,
+    }))
+}
+
+/// Names another engine in locked directories. Only the file of the data directory counts, and it is written last.
+pub(crate) fn set_engine(
+    files: &dyn Files,
+    options: &StorageOptions,
+    name: &str,
+) -> Result<(), StorageError> {
+    let mut format = read_format(files, &options.directory)?;
+    let Some(Format::Named { engine, .. }) = &mut format else {
+        return Err(StorageError::Format {
+            file: options.directory.join(FORMAT_FILE),
+            found: "nothing of its identity".to_owned(),
+        });
+    };
+    name.clone_into(engine);
+    let write = |format| write_formats(files, &options.directory, &options.log_directory, &format);
+    format.map_or(Ok(()), write)
+}
+
 /// Raises the version of claimed directories when they need it.
 pub(crate) struct FormatUpgrade {
     files: Arc<dyn Files>,

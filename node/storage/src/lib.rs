@@ -52,6 +52,7 @@ mod batch;
 mod compaction;
 mod compaction_log;
 mod compression;
+mod conversion;
 mod cpu_priority;
 mod directories;
 mod disk;
@@ -96,6 +97,8 @@ pub use commitlog::{
 pub use compaction_log::{CompactionLog, FinishedCompaction, RunningCompaction};
 pub use compression::codec::fuzz_compression;
 pub use compression::engine::with_decompression;
+pub use conversion::files::{SNAPSHOT_ENGINE_EXTENSION, SNAPSHOTS_DIRECTORY, read_engine_name};
+pub use conversion::{ConversionError, ConversionProgress, ConversionStage, Converted, convert};
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use disk::{DiskSpace, DiskState, DiskStatus, Reserve};

@@ -20,6 +20,7 @@ use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
 use crate::compaction::Compactor;
 use crate::compression::catalog::CompressionCatalog;
 use crate::compression::engine::CompressingEngine;
+use crate::conversion::files::ConversionFiles;
 use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
 use crate::disk::{DiskSpace, watcher};
@@ -106,6 +107,7 @@ impl Node {
         let mut rng = env.rng("directories");
         let Directories { id, locks } =
             directories::claim(&*env.files, &options, factory, &mut rng)?;
+        ConversionFiles::new(&*env.files, &options).settle(factory.name())?;
         if !factory.capabilities().contains(&Capability::Persistent) {
             forget_logs(env, &options, factory.name())?;
         }

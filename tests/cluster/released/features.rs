@@ -148,3 +148,30 @@ async fn a_released_backup_is_restored(#[case] archive: &str) {
         assert_rows(&node, source, rows).await;
     }
 }
+
+#[cfg(target_os = "linux")]
+#[rstest]
+#[case("0.4", &["sstable"], 3)]
+#[case("0.4-fjall", &["sstable", "lsm"], 2)]
+#[tokio::test]
+async fn a_converted_directory_has_every_feature_and_its_snapshots(
+    #[case] archive: &str,
+    #[case] targets: &[&str],
+    #[case] shards: u32,
+) {
+    let prepare = |_, workdir: &std::path::Path| {
+        unpack(archive, "n1/", workdir);
+        for target in targets {
+            super::conversion::convert(workdir, target).unwrap();
+        }
+    };
+    let options = [&OPTIONS[..], &LOGINS].concat();
+    let mut nodes = Node::start_cluster_on(prepare, program(), &[shards], &options).await;
+    check_answers(archive, &nodes[0]).await;
+    check_roles(&nodes[0]).await;
+    check_snapshots(&nodes[0]).await;
+    check_rows_across_a_crash(archive, &mut nodes, 3).await;
+    nodes[0].nodetool(&["flush"]).await.unwrap();
+    nodes[0].nodetool(&["compact"]).await.unwrap();
+    check_answers(archive, &nodes[0]).await;
+}

@@ -37,7 +37,7 @@ pub(super) enum HonouredSyncs {
 pub(super) fn kind(recording: &[CrashPoint], moment: &CrashPoint) -> Option<String> {
     let root = root(recording)?;
     let (word, node) = match moment.target {
-        Target::Nothing => return None,
+        Target::Everything | Target::Nothing => return None,
         Target::Folder(id) => ("folder", Node::Folder(id)),
         Target::File(id) => ("file", Node::File(id)),
     };
@@ -78,6 +78,16 @@ impl Durable {
             }
             Target::Folder(id) => {
                 self.folders.insert(id, entries(moment, root, id));
+            }
+            Target::Everything => {
+                self.files.clone_from(&moment.contents);
+                let folders = moment.names.values().filter_map(|node| match node {
+                    Node::Folder(id) => Some(*id),
+                    Node::File(_) => None,
+                });
+                for id in folders.chain([FileId::ROOT]) {
+                    self.folders.insert(id, entries(moment, root, id));
+                }
             }
             Target::Nothing => {}
         }
@@ -192,6 +202,29 @@ impl Trial<'_> {
             found.len()
         ))
     }
+}
+
+/// Makes a folder for each recorded sync. Every second one has lost all that was not synced, and the others a part of it.
+pub(super) fn images(recording: &[CrashPoint]) -> impl Iterator<Item = io::Result<TempDir>> {
+    let (root, mut durable) = (root(recording).unwrap_or_default(), Durable::default());
+    recording
+        .iter()
+        .zip(0..)
+        .filter_map(move |(moment, index)| {
+            let image = (moment.target != Target::Everything).then(|| {
+                let image = image_folder()?;
+                let mut builder = Builder {
+                    durable: &durable,
+                    moment,
+                    root: &root,
+                    rng: (index % 2 == 1).then_some(Lcg(index)),
+                };
+                builder.folder(FileId::ROOT, image.path())?;
+                Ok(image)
+            });
+            durable.sync(moment, &root);
+            image
+        })
 }
 
 /// A folder for an image; in memory if there is a disk of that kind, where syncs cost nothing.

@@ -48,6 +48,8 @@ pub(super) enum Node {
 pub(super) enum Target {
     Folder(FileId),
     File(FileId),
+    /// What was there before the run.
+    Everything,
     /// The end of the run.
     Nothing,
 }
@@ -163,13 +165,21 @@ enum Stop {
 
 /// Runs the child to its end and returns a moment for each sync, and one for the end.
 pub(super) fn record(root: &Path) -> Result<Vec<CrashPoint>, Unavailable> {
-    let root = root
-        .canonicalize()
-        .map_err(|error| Unavailable(format!("no folder: {error}")))?;
     let program =
         std::env::current_exe().map_err(|error| Unavailable(format!("no program: {error}")))?;
     let mut command = Command::new(program);
-    command.env(CHILD_VARIABLE, &root).stdout(Stdio::null());
+    command.env(CHILD_VARIABLE, root).stdout(Stdio::null());
+    record_command(root, command)
+}
+
+/// As [`record`], for any program. What the folder holds at the start counts as synced.
+pub(super) fn record_command(
+    root: &Path,
+    mut command: Command,
+) -> Result<Vec<CrashPoint>, Unavailable> {
+    let root = root
+        .canonicalize()
+        .map_err(|error| Unavailable(format!("no folder: {error}")))?;
     // SAFETY: the closure makes one system call, which is safe between fork and exec.
     unsafe {
         command.pre_exec(|| match libc::ptrace(libc::PTRACE_TRACEME, 0, 0, 0) {
@@ -192,9 +202,13 @@ pub(super) fn record(root: &Path) -> Result<Vec<CrashPoint>, Unavailable> {
 
 fn follow(child: u32, follower: &mut Follower) -> io::Result<Vec<CrashPoint>> {
     let first = libc::pid_t::try_from(child).map_err(io::Error::other)?;
-    let mut moments = Vec::new();
     let mut acknowledged = 0;
     wait(first)?;
+    follower.rescan()?;
+    let mut moments = Vec::new();
+    if !follower.names.is_empty() {
+        moments.push(follower.moment(Target::Everything, 0)?);
+    }
     let options = libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_EXITKILL;
     request(libc::PTRACE_SETOPTIONS, first, options)?;
     request(libc::PTRACE_SYSCALL, first, 0)?;
@@ -333,8 +347,10 @@ fn request(request: libc::c_uint, thread: libc::pid_t, data: libc::c_int) -> io:
 /// Waits for a thread, or for any with -1; which it was, and what happened to it.
 fn wait(thread: libc::pid_t) -> io::Result<(libc::pid_t, libc::c_int)> {
     let mut status = 0;
+    // Other threads of a test program have children of their own.
+    let options = libc::__WALL | libc::__WNOTHREAD;
     // SAFETY: `status` lives as long as the call.
-    let waited = unsafe { libc::waitpid(thread, &raw mut status, libc::__WALL) };
+    let waited = unsafe { libc::waitpid(thread, &raw mut status, options) };
     match waited {
         -1 => Err(io::Error::last_os_error()),
         thread => Ok((thread, status)),

@@ -93,6 +93,18 @@ fn two_directories_in_a_scalar_are_refused() {
     );
 }
 
+#[rstest]
+#[case("messina data 1\n", "lsm")]
+#[case("messina data 2\nidentity 1\nengine fjall\n", "lsm")]
+#[case("messina data 4\nidentity 1\nengine other\n", "other")]
+#[case("messina data 3\nidentity 1\nengine memory\n", "lsm")]
+fn the_engine_of_existing_data_is_the_default(#[case] format: &str, #[case] engine: &str) {
+    let files = [("./messina-data/data/FORMAT", format.as_bytes())];
+    let config = started(&files, &[], &[]).unwrap();
+    assert_eq!(config.options.backend, engine);
+    assert_eq!(config.warnings, [""; 0]);
+}
+
 #[test]
 fn engine_and_superuser_of_a_release_stay() {
     let file = "#\rbackend: other\r";

@@ -39,10 +39,9 @@ pub(super) fn open_snapshots(
             .all(|needed| one.capabilities().contains(needed))
     };
     // The caller's factory is only borrowed, so the engine of another program writes exports.
-    let own = backend_engines::engines()
-        .into_iter()
-        .find(|one| one.name() == factory.name() && has_checkpoints(&**one));
-    Snapshots::open(env, storage, own).context("read the snapshots")
+    let mut engines = backend_engines::engines();
+    engines.retain(|one| has_checkpoints(&**one));
+    Snapshots::open(env, storage, factory.name(), engines).context("read the snapshots")
 }
 
 pub(super) fn retention(

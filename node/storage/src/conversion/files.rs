@@ -1,0 +1,155 @@
+//! The files of a conversion in the data directory, and how a start or a later run settles them.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use node_env::files::{Access, read_all};
+use node_env::{FileError, FileErrorKind, Files, SyncPoint};
+
+use crate::error::StorageError;
+use crate::options::StorageOptions;
+
+/// The files that a conversion writes, and its renames.
+const SYNC_CONVERSION: SyncPoint = SyncPoint("storage.conversion");
+
+/// It names the target engine, and exists from before the copy until the original is deleted.
+const CONVERSION_FILE: &str = "CONVERSION";
+const COPY: &str = "engine.new";
+const ORIGINAL: &str = "engine.old";
+
+/// The folder of snapshots in the data directory.
+pub const SNAPSHOTS_DIRECTORY: &str = "snapshots";
+
+/// A file with the tag of a snapshot and this extension names the engine that wrote it, if the node was converted since.
+pub const SNAPSHOT_ENGINE_EXTENSION: &str = "engine";
+
+/// Returns the name of an engine that a conversion has written into a file, if that file exists.
+///
+/// # Errors
+/// The file cannot be read.
+pub fn read_engine_name(files: &dyn Files, path: &Path) -> Result<Option<String>, FileError> {
+    match files.open(path, Access::Read) {
+        Ok(file) => {
+            let bytes = read_all(&*file, 1024)?;
+            Ok(Some(String::from_utf8_lossy(&bytes).trim_end().to_owned()))
+        }
+        Err(error) if error.kind == FileErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// The caller holds the locks of the directories.
+pub(crate) struct ConversionFiles<'a> {
+    files: &'a dyn Files,
+    options: &'a StorageOptions,
+}
+
+impl<'a> ConversionFiles<'a> {
+    pub(crate) fn new(files: &'a dyn Files, options: &'a StorageOptions) -> Self {
+        Self { files, options }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.options.directory.join(name)
+    }
+
+    pub(super) fn copy(&self) -> PathBuf {
+        self.path(COPY)
+    }
+
+    /// The target of the conversion that is in progress.
+    pub(super) fn target(&self) -> Result<Option<String>, FileError> {
+        read_engine_name(self.files, &self.path(CONVERSION_FILE))
+    }
+
+    pub(super) fn begin(&self, target: &str) -> Result<(), StorageError> {
+        if self.target()?.is_none() {
+            // Nothing says what such directories hold, so no copy resumes in them.
+            self.remove_directory(COPY)?;
+            self.remove_directory(ORIGINAL)?;
+        }
+        Ok(self.write_name(&self.path(CONVERSION_FILE), target)?)
+    }
+
+    /// Keeps the checkpoints of snapshots readable, which stay in the format of their engine.
+    pub(super) fn mark_snapshots(&self, engine: &str) -> Result<(), FileError> {
+        let folder = self.path(SNAPSHOTS_DIRECTORY);
+        if self.files.entry(&folder)?.is_none() {
+            return Ok(());
+        }
+        for entry in self.files.list(&folder)? {
+            let Some(tag) = entry.name.strip_suffix(".data") else {
+                continue;
+            };
+            let mark = folder.join(format!("{tag}.{SNAPSHOT_ENGINE_EXTENSION}"));
+            if self.files.entry(&mark)?.is_none() {
+                self.write_name(&mark, engine)?;
+            }
+        }
+        // An earlier run may have ended before a name was durable.
+        self.files.sync_dir(&folder, SYNC_CONVERSION)
+    }
+
+    /// Leaves only the files of `engine`, which a durable `FORMAT` names. Each step may be repeated after a crash.
+    pub(crate) fn settle(&self, engine: &str) -> Result<(), StorageError> {
+        let Some(target) = self.target()? else {
+            return Ok(());
+        };
+        let current = self.options.engine_directory();
+        if target != engine {
+            tracing::warn!(
+                target_engine = target,
+                "deleting the copy of an unfinished conversion; the next one starts over"
+            );
+            // With no target named, no later conversion resumes in a copy that is half deleted.
+            self.write_name(&self.path(CONVERSION_FILE), "")?;
+            self.remove_directory(COPY)?;
+        } else if self.files.entry(&self.copy())?.is_some() {
+            if self.files.entry(&current)?.is_some() {
+                self.rename(&current, &self.path(ORIGINAL))?;
+            }
+            self.rename(&self.copy(), &current)?;
+        }
+        self.remove_directory(ORIGINAL)?;
+        self.files.remove(&self.path(CONVERSION_FILE))?;
+        Ok(self.sync()?)
+    }
+
+    fn sync(&self) -> Result<(), FileError> {
+        self.files
+            .sync_dir(&self.options.directory, SYNC_CONVERSION)
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> Result<(), FileError> {
+        self.files.rename(from, to)?;
+        self.sync()
+    }
+
+    fn remove_directory(&self, name: &str) -> Result<(), StorageError> {
+        // A rename that a killed process made must be durable before its source is deleted.
+        self.sync()?;
+        // An engine writes past `Files`, and so may have made subdirectories.
+        match std::fs::remove_dir_all(self.path(name)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(backend::Error::io("delete the files of a conversion", error).into())
+            }
+            Ok(()) | Err(_) => Ok(self.sync()?),
+        }
+    }
+
+    /// Replaces a file, whole or not at all.
+    fn write_name(&self, path: &Path, engine: &str) -> Result<(), FileError> {
+        let Some(folder) = path.parent() else {
+            unreachable!("{} lies in the data directory", path.display());
+        };
+        let new = folder.join(format!("{CONVERSION_FILE}.new"));
+        if self.files.entry(&new)?.is_some() {
+            self.files.remove(&new)?;
+        }
+        let file = self.files.create(&new, 0, SYNC_CONVERSION)?;
+        file.write_at(0, format!("{engine}\n").as_bytes())?;
+        file.sync_data(SYNC_CONVERSION)?;
+        self.files.rename(&new, path)?;
+        self.files.sync_dir(folder, SYNC_CONVERSION)
+    }
+}
