@@ -24,7 +24,8 @@ pub fn cached_files() -> usize {
 /// The same under a given limit of open files.
 #[must_use]
 pub fn cached_files_under(limit: u64) -> usize {
-    (limit / 4).clamp(16, 1_024) as usize
+    // Ten terabytes are 40,000 files, and a read of one that is closed must wait for another thread.
+    (limit / 4).clamp(16, 1_024).max((limit / 8).min(1 << 17)) as usize
 }
 
 /// A directory that this process uses; others may when the last holder drops it.

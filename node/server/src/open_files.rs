@@ -97,6 +97,19 @@ mod tests {
     use super::*;
 
     #[test]
+    fn large_limits_cover_all_uses_and_ten_terabytes() {
+        for limit in [16_384, 65_536, 524_288, 1 << 30] {
+            for shards in [1, 32, 256] {
+                let ClientBudget { served, refused } = ClientBudget::under(limit, shards);
+                let own = PER_NODE + PER_SHARD * u64::from(shards);
+                let used = u64::from(served + refused) + own + cached_files_under(limit) as u64;
+                assert!(used <= limit, "{limit} {shards}");
+            }
+        }
+        assert!(cached_files_under(524_288) >= 40_000);
+    }
+
+    #[test]
     fn clients_leave_descriptors_for_storage() {
         for limit in [64, 256, 1_024, 4_096, 524_288, 1 << 30] {
             for shards in [1, 32, 256] {
