@@ -19,12 +19,9 @@ use crate::cache::lookups::LookupCounters;
 use crate::cache::open_files::OpenFiles;
 use crate::file_system::FileSystem;
 
-/// Until the owner sets a limit, filters may take as much as the block cache, or this much.
-const FILTER_BYTES_MIN: u64 = 16 << 20;
-
 /// The block cache, the filters' memory, open files and reports of damage.
 pub(crate) struct TableCache {
-    pub(crate) blocks: BlockCache,
+    pub(crate) blocks: Arc<BlockCache>,
     pub(crate) filters: FilterBudget,
     pub(crate) lookups: LookupCounters,
     pub(crate) files: OpenFiles,
@@ -40,9 +37,10 @@ impl TableCache {
         cache_bytes: u64,
         extractor: Option<PrefixExtractor>,
     ) -> Arc<Self> {
+        let blocks = Arc::new(BlockCache::new(cache_bytes));
         Arc::new(Self {
-            blocks: BlockCache::new(cache_bytes),
-            filters: FilterBudget::new(cache_bytes.max(FILTER_BYTES_MIN)),
+            filters: FilterBudget::new(&blocks),
+            blocks,
             lookups: LookupCounters::default(),
             files: OpenFiles::new(file_system, cached_files()),
             damaged: Mutex::default(),
@@ -60,7 +58,7 @@ impl TableCache {
         self.extractor
     }
 
-    /// As [`backend::Engine::cache_bytes`].
+    /// As [`backend::Engine::cache_bytes`]. Loaded filters are included.
     pub(crate) fn cache_bytes(&self) -> u64 {
         self.blocks.used_bytes()
     }

@@ -1,5 +1,6 @@
-//! The block cache, and the part of its capacity that pinned indexes take.
+//! The block cache, and the part of its capacity that pinned indexes and filters take.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend::Bytes;
@@ -33,21 +34,24 @@ impl Weighter<Key, Bytes> for ByLength {
     }
 }
 
-/// What is pinned. Reads of a pinned index write to no shared memory.
+/// What is pinned. Reads of a pinned block write to no shared memory.
 #[derive(Clone, Copy)]
 pub(crate) enum Pin {
-    /// Every read needs one, so they may take half of the capacity.
+    /// Every read needs one, so they are pinned until indexes take a quarter of the capacity.
     TopIndex,
-    /// They are pinned as they come, until an eighth of the capacity is taken.
+    /// They are pinned as they come, until indexes take an eighth.
     IndexPartition,
+    /// They may take a little more than [`BlockCache::filter_capacity`], which leaves out their overhead.
+    Filter,
 }
 
 /// Decoded blocks.
 pub(crate) struct BlockCache {
     blocks: Cache<Key, Bytes, ByLength, FixedState>,
     capacity: u64,
-    /// It changes only under the lock of `reserved`.
-    pinned: AtomicU64,
+    /// Both change only under the lock of `reserved`.
+    pinned_indexes: AtomicU64,
+    pinned_filters: AtomicU64,
     /// What `blocks` has given up for the pinned bytes.
     reserved: Mutex<u64>,
 }
@@ -69,7 +73,8 @@ impl BlockCache {
         Self {
             blocks: Cache::with_options(options, ByLength, FixedState::default(), lifecycle),
             capacity,
-            pinned: AtomicU64::new(0),
+            pinned_indexes: AtomicU64::new(0),
+            pinned_filters: AtomicU64::new(0),
             reserved: Mutex::new(0),
         }
     }
@@ -90,41 +95,63 @@ impl BlockCache {
 
     pub(crate) fn used_bytes(&self) -> u64 {
         let _steady = self.reserved.lock();
-        self.blocks.weight() + self.pinned.load(Ordering::Relaxed)
+        self.blocks.weight() + self.pinned_bytes()
     }
 
-    /// Takes `bytes` from the capacity, if there is room for such a pin.
-    pub(crate) fn try_pin(&self, pin: Pin, bytes: u64) -> bool {
-        let limit = match pin {
-            Pin::TopIndex => self.capacity / 2,
-            Pin::IndexPartition => self.capacity / 8,
-        };
-        let fits = || self.pinned.load(Ordering::Relaxed) + bytes <= limit;
-        if !fits() {
+    /// The most bytes of filters that it takes, whatever their limit.
+    pub(crate) fn filter_capacity(&self) -> u64 {
+        self.capacity / 8 * 5
+    }
+
+    fn pinned_bytes(&self) -> u64 {
+        self.pinned_indexes.load(Ordering::Relaxed) + self.pinned_filters.load(Ordering::Relaxed)
+    }
+
+    /// The bytes that a pin counts towards, and their limit.
+    fn share(&self, pin: Pin) -> (&AtomicU64, u64) {
+        match pin {
+            Pin::TopIndex => (&self.pinned_indexes, self.capacity / 4),
+            Pin::IndexPartition => (&self.pinned_indexes, self.capacity / 8),
+            Pin::Filter => (&self.pinned_filters, self.capacity / 16 * 11),
+        }
+    }
+
+    pub(crate) fn has_room(&self, pin: Pin, bytes: u64) -> bool {
+        let (pinned, limit) = self.share(pin);
+        pinned.load(Ordering::Relaxed).saturating_add(bytes) <= limit
+    }
+
+    /// Fills `slot` and takes `bytes` from the capacity, if it is empty and there is room. It returns whether it did.
+    pub(crate) fn pin<T>(
+        &self,
+        pin: Pin,
+        bytes: u64,
+        slot: &OnceLock<T>,
+        value: impl FnOnce() -> T,
+    ) -> bool {
+        if !self.has_room(pin, bytes) {
             return false;
         }
         let mut reserved = self.reserved.lock();
-        let fits = fits();
-        if fits {
-            self.reserve(
-                &mut reserved,
-                self.pinned.fetch_add(bytes, Ordering::Relaxed) + bytes,
-            );
+        let is_pinned = self.has_room(pin, bytes) && slot.set(value()).is_ok();
+        if is_pinned {
+            self.share(pin).0.fetch_add(bytes, Ordering::Relaxed);
+            self.reserve(&mut reserved);
         }
-        fits
+        is_pinned
     }
 
-    pub(crate) fn unpin(&self, bytes: u64) {
+    pub(crate) fn unpin(&self, pin: Pin, bytes: u64) {
         if bytes > 0 {
             let mut reserved = self.reserved.lock();
-            let before = self.pinned.fetch_sub(bytes, Ordering::Relaxed);
+            let before = self.share(pin).0.fetch_sub(bytes, Ordering::Relaxed);
             assert!(before >= bytes, "released {bytes} of {before} pinned bytes");
-            self.reserve(&mut reserved, before - bytes);
+            self.reserve(&mut reserved);
         }
     }
 
-    fn reserve(&self, reserved: &mut u64, pinned: u64) {
-        let step = (self.capacity / STEPS).max(1);
+    fn reserve(&self, reserved: &mut u64) {
+        let (pinned, step) = (self.pinned_bytes(), (self.capacity / STEPS).max(1));
         if pinned > *reserved || pinned + 2 * step <= *reserved {
             *reserved = pinned.next_multiple_of(step);
             self.blocks

@@ -4,14 +4,68 @@
 //! each partition that it has loaded, or does without.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwapOption;
-use backend::{Bytes, FilterMemory};
+use backend::{Bytes, Error, FilterMemory};
 use parking_lot::Mutex;
 
-/// The partitions that an SSTable has loaded. A damaged one is `None`.
-pub(crate) type Partitions = OnceLock<Box<[OnceLock<Option<Bytes>>]>>;
+use crate::block::filter::Filter;
+use crate::cache::blocks::{BlockCache, Pin};
+
+/// What a partition costs beyond its stored bytes.
+const PARTITION_OVERHEAD_BYTES: u64 = 64;
+
+/// The partitions that an SSTable has loaded. They take their bytes from the block cache.
+pub(crate) struct Partitions {
+    /// A damaged partition is `None`.
+    slots: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
+    pinned_bytes: AtomicU64,
+    cache: Arc<BlockCache>,
+}
+
+impl Partitions {
+    fn new(cache: &Arc<BlockCache>) -> Arc<Self> {
+        Arc::new(Self {
+            slots: OnceLock::new(),
+            pinned_bytes: AtomicU64::new(0),
+            cache: Arc::clone(cache),
+        })
+    }
+
+    /// The partition `number` of `count`, which has `length` bytes; `None` if it is damaged or there is no room for it.
+    #[inline]
+    pub(crate) fn get_or_read(
+        &self,
+        (number, count): (usize, usize),
+        length: u64,
+        read: impl FnOnce() -> Result<Option<Bytes>, Error>,
+    ) -> Result<Option<Filter<'_>>, Error> {
+        let slots = self
+            .slots
+            .get_or_init(|| vec![OnceLock::new(); count].into());
+        let Some(slot) = slots.get(number) else {
+            return Ok(None);
+        };
+        let bytes = length.saturating_add(PARTITION_OVERHEAD_BYTES);
+        if slot.get().is_none() && self.cache.has_room(Pin::Filter, bytes) {
+            let filter = read()?;
+            if self.cache.pin(Pin::Filter, bytes, slot, || filter) {
+                self.pinned_bytes.fetch_add(bytes, Ordering::Relaxed);
+            }
+        }
+        Ok(slot
+            .get()
+            .and_then(|filter| Filter::parse(filter.as_ref()?).ok()))
+    }
+}
+
+impl Drop for Partitions {
+    fn drop(&mut self) {
+        self.cache.unpin(Pin::Filter, *self.pinned_bytes.get_mut());
+    }
+}
 
 /// The filters of an SSTable; `None` while it does without. Reading it writes to no shared memory.
 pub(crate) type Filters = ArcSwapOption<Partitions>;
@@ -24,8 +78,8 @@ pub(crate) struct Rank {
     pub(crate) table: u64,
 }
 
-#[derive(Default)]
 struct State {
+    cache: Arc<BlockCache>,
     limit: u64,
     memory: FilterMemory,
     /// Each ranks below all of `dropped`.
@@ -51,7 +105,7 @@ impl State {
             && first.key().bytes <= self.limit - self.memory.used_bytes
         {
             let (rank, filters) = first.remove_entry();
-            filters.store(Some(Arc::default()));
+            filters.store(Some(Partitions::new(&self.cache)));
             self.memory.used_bytes += rank.bytes;
             self.memory.reclaimed_bytes -= rank.bytes;
             self.used.insert(rank, filters);
@@ -63,10 +117,13 @@ impl State {
 pub(crate) struct FilterBudget(Mutex<State>);
 
 impl FilterBudget {
-    pub(crate) fn new(limit: u64) -> Self {
+    pub(crate) fn new(cache: &Arc<BlockCache>) -> Self {
         Self(Mutex::new(State {
-            limit,
-            ..State::default()
+            cache: Arc::clone(cache),
+            limit: cache.filter_capacity(),
+            memory: FilterMemory::default(),
+            used: BTreeMap::new(),
+            dropped: BTreeMap::new(),
         }))
     }
 
@@ -76,7 +133,7 @@ impl FilterBudget {
             .dropped
             .first_key_value()
             .is_none_or(|(first, _)| rank < *first);
-        let filters = Arc::new(Filters::new(is_used.then(Arc::default)));
+        let filters = Arc::new(Filters::new(is_used.then(|| Partitions::new(&state.cache))));
         let (tables, bytes) = if is_used {
             (&mut state.used, &mut state.memory.used_bytes)
         } else {
@@ -100,7 +157,7 @@ impl FilterBudget {
 
     pub(crate) fn set_limit(&self, bytes: u64) {
         let state = &mut *self.0.lock();
-        state.limit = bytes;
+        state.limit = bytes.min(state.cache.filter_capacity());
         state.balance();
     }
 

@@ -103,7 +103,7 @@ impl Indexes {
         Ok(top)
     }
 
-    /// Fills `slot` if the cache has room for it, and returns whether it had.
+    /// Fills `slot` if the cache has room for it, and returns whether it did.
     fn pin<T>(
         &self,
         source: &Source,
@@ -112,15 +112,11 @@ impl Indexes {
         value: impl FnOnce() -> T,
     ) -> bool {
         let (cache, bytes) = (&source.cache().blocks, bytes as u64 + BLOCK_OVERHEAD_BYTES);
-        if !cache.try_pin(pin, bytes) {
-            return false;
-        }
-        if slot.set(value()).is_ok() {
+        let is_pinned = cache.pin(pin, bytes, slot, value);
+        if is_pinned {
             self.pinned_bytes.fetch_add(bytes, Ordering::Relaxed);
-        } else {
-            cache.unpin(bytes);
         }
-        true
+        is_pinned
     }
 
     /// The partition with this number in `partitions`, which are those of the top index.
@@ -212,6 +208,6 @@ impl Indexes {
         source
             .cache()
             .blocks
-            .unpin(std::mem::take(self.pinned_bytes.get_mut()));
+            .unpin(Pin::TopIndex, std::mem::take(self.pinned_bytes.get_mut()));
     }
 }

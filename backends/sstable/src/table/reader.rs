@@ -1,11 +1,10 @@
 //! Point reads of an SSTable, and estimates from its index.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use backend::{Bytes, Error, ReadOptions};
 
 use crate::block::data::{DataBlock, Kind};
-use crate::block::filter::Filter;
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
 use crate::cache::filter_memory::{Filters, Rank};
 use crate::table::descriptor::Descriptor;
@@ -169,18 +168,8 @@ impl Table {
         if handle.length == 0 {
             return Ok(true);
         }
-        let slots = loaded.get_or_init(|| vec![OnceLock::new(); partitions.blocks()].into());
-        let Some(slot) = slots.get(number) else {
-            return Ok(true);
-        };
-        if slot.get().is_none() {
-            let filter =
-                unless_damaged(self.source.read(Part::Filter, handle, options.nonblocking))?;
-            slot.get_or_init(|| filter);
-        }
-        let filter = slot
-            .get()
-            .and_then(|filter| Filter::parse(filter.as_ref()?).ok());
+        let read = || unless_damaged(self.source.read(Part::Filter, handle, options.nonblocking));
+        let filter = loaded.get_or_read((number, partitions.blocks()), handle.length, read)?;
         Ok(filter.is_none_or(|filter| filter.may_contain(hash)))
     }
 
