@@ -4,6 +4,7 @@ pub(crate) mod data;
 pub(crate) mod encoder;
 pub(crate) mod filter;
 pub(crate) mod frame;
+pub(crate) mod fuzz;
 pub(crate) mod index;
 pub(crate) mod input;
 pub(crate) mod split;

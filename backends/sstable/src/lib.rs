@@ -44,3 +44,4 @@ pub use file_system::{FileSystem, ReadFile, WriteFile};
 pub use manifest::fuzz as fuzz_manifest;
 pub use real_files::RealFileSystem;
 pub use sizes::Sizes;
+pub use table::fuzz_table;

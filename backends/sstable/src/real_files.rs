@@ -190,3 +190,41 @@ impl ReadFile for RealReadFile {
         self.read_at(offset, out)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_written_linked_listed_and_read_after_removal() {
+        let (files, directory) = (RealFileSystem, tempfile::tempdir().unwrap());
+        let path = |name| directory.path().join(name);
+        let _lock = files.lock_directory(directory.path()).unwrap();
+        assert!(matches!(
+            files.lock_directory(directory.path()),
+            Err(Error::Locked { .. })
+        ));
+        let mut file = files.create(&path("b")).unwrap();
+        assert!(files.create(&path("b")).is_err());
+        file.write_at(0, b"abc").unwrap();
+        file.allocate(6).unwrap();
+        files
+            .open_for_writing(&path("b"))
+            .unwrap()
+            .write_at(1, b"x")
+            .unwrap();
+        files.link(&path("b"), &path("a")).unwrap();
+        assert_eq!(files.list(directory.path()).unwrap(), ["a", "b"]);
+        assert!(files.is_linked(&path("a")).unwrap());
+        let (file, mut bytes) = (files.open(&path("b")).unwrap(), [1; 6]);
+        files.remove(&path("b")).unwrap();
+        assert!(!files.is_linked(&path("a")).unwrap());
+        file.read_cached_at(0, &mut bytes).unwrap();
+        assert_eq!(&bytes, b"axc\0\0\0");
+        assert_eq!(
+            file.read_at(1, &mut bytes).unwrap_err().kind(),
+            io::ErrorKind::UnexpectedEof
+        );
+        assert!(file.read_cached_at(1, &mut bytes).is_err());
+    }
+}

@@ -14,6 +14,8 @@ mod read_ahead;
 mod reader;
 mod salvage;
 mod source;
+#[cfg(test)]
+mod tests;
 mod verify;
 mod walk;
 mod writer;
@@ -27,3 +29,14 @@ pub(crate) use self::salvage::{Salvage, Salvaged};
 pub(crate) use self::writer::{Purpose, TableWriter};
 pub(crate) use crate::block::data::Kind;
 pub(crate) use crate::cache::TableCache;
+
+/// Decodes any bytes as each part of an SSTable, for the fuzzer.
+#[doc(hidden)]
+pub fn fuzz_table(bytes: &[u8]) {
+    crate::block::fuzz::blocks(bytes);
+    if let Some(descriptor) = Descriptor::decode(&mut &*bytes) {
+        let mut encoded = Vec::new();
+        descriptor.encode(&mut encoded);
+        assert_eq!(Descriptor::decode(&mut &*encoded), Some(descriptor));
+    }
+}

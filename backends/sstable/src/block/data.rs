@@ -214,7 +214,13 @@ impl<'a> DataBlock<'a> {
             let ascends = key
                 .get(entry.shared..)
                 .is_some_and(|rest| entry.suffix > rest);
-            if !ascends || (is_restart && entry.shared != 0) {
+            // A lookup relies on each other entry sharing all that it can.
+            let is_shared_right = if is_restart {
+                entry.shared == 0
+            } else {
+                entry.suffix.first() != key.get(entry.shared)
+            };
+            if !ascends || !is_shared_right {
                 return Err(Malformed);
             }
             entry.complete(&mut key)?;

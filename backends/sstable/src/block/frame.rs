@@ -222,7 +222,10 @@ fn decompress_zstd(stored: &[u8], length: usize) -> Result<Vec<u8>, Malformed> {
     thread_local! {
         static CONTEXT: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
     }
-    if zstd_safe::get_frame_content_size(stored).ok().flatten() != Some(length as u64) {
+    // No four bytes of Zstandard stand for more than 128 KiB.
+    if length >> 15 > stored.len()
+        || zstd_safe::get_frame_content_size(stored).ok().flatten() != Some(length as u64)
+    {
         return Err(Malformed);
     }
     let mut block = Vec::with_capacity(length);

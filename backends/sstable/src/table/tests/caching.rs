@@ -1,0 +1,238 @@
+//! What reads cost in system calls and memory.
+
+use std::sync::Arc;
+
+use backend::{CacheLookups, FilterMemory, PrefixExtractor, ReadOptions};
+
+use super::support::{
+    BLOCKING, Disk, EXTRACTOR, get, key, open, options, random_rows, scan, series,
+};
+use crate::cache::open_files::OpenFiles;
+use crate::table::{Lookup, Table};
+
+const NONBLOCKING: ReadOptions = ReadOptions {
+    nonblocking: true,
+    ..BLOCKING
+};
+
+/// How many of 10,000 keys pass the filter.
+fn passes(table: &Table, key: impl Fn(u64) -> Vec<u8>) -> usize {
+    let passes = |number: &u64| {
+        table
+            .may_contain(&Lookup::new(&key(*number), EXTRACTOR), BLOCKING)
+            .unwrap()
+    };
+    (1_000_000..1_010_000).filter(passes).count()
+}
+
+#[test]
+fn filters_keep_their_false_positive_rates() {
+    let rows = series(6000, 1);
+    for (rate, expected) in [
+        (0.1, 600..1150),
+        (0.01, 40..120),
+        (0.001, 1..16),
+        (1.0, 9950..10_001),
+    ] {
+        let disk = Disk::default();
+        let descriptor = disk.write(
+            &rows,
+            &options(|options| options.filter_false_positive_rate = rate),
+            false,
+        );
+        let passed = passes(&disk.table(&descriptor), |number| key(number, &[]));
+        assert!(
+            expected.contains(&passed),
+            "{passed} passed at a rate of {rate}"
+        );
+        assert_eq!(descriptor.filter_bytes == 0, rate >= 1.0);
+    }
+}
+
+#[test]
+fn the_last_run_filters_by_prefixes_alone_and_only_with_its_extractor() {
+    let (disk, rows) = (Disk::default(), series(100, 60));
+    let [upper, last] =
+        [false, true].map(|is_last| disk.table(&disk.write(&rows, &options(|_| ()), is_last)));
+    assert!(last.descriptor().filter_bytes * 20 < upper.descriptor().filter_bytes);
+    let absent_row = |number: u64| key(number % 100, &number.to_be_bytes());
+    assert!(passes(&upper, absent_row) < 200 && passes(&last, absent_row) > 9700);
+    let other = Some(PrefixExtractor {
+        id: 2,
+        prefix_len: |_| Some(6),
+    });
+    for table in [upper, last] {
+        let has_prefix = |number: &u64| {
+            table
+                .may_contain_prefix(&Lookup::new(&key(*number, &[]), EXTRACTOR), BLOCKING)
+                .unwrap()
+        };
+        assert_eq!((0..100).filter(has_prefix).count(), 100);
+        assert!((100..1100).filter(has_prefix).count() < 30);
+        for (row, extractor) in rows
+            .iter()
+            .step_by(50)
+            .zip([other, None].into_iter().cycle())
+        {
+            let lookup = Lookup::new(&row.0, extractor);
+            assert!(table.may_contain(&lookup, BLOCKING).unwrap());
+            assert!(table.may_contain_prefix(&lookup, BLOCKING).unwrap());
+        }
+    }
+}
+
+#[test]
+fn the_filter_limit_drops_last_runs_first() {
+    let (disk, rows) = (Disk::default(), series(500, 2));
+    let cache = disk.cache(1 << 20);
+    let [upper, last] =
+        [false, true].map(|is_last| open(&cache, &disk.write(&rows, &options(|_| ()), is_last)));
+    let [large, small] = [&upper, &last].map(|table| table.descriptor().filter_bytes);
+    let filters = |table: &Table| passes(table, |number| key(number, &[])) < 500;
+    for (limit, used_bytes, expected) in [
+        (large + small - 1, large, [true, false]),
+        (0, 0, [false; 2]),
+        (large + small, large + small, [true; 2]),
+    ] {
+        cache.limit_filter_memory(limit);
+        assert_eq!(
+            cache.filter_memory(),
+            FilterMemory {
+                used_bytes,
+                reclaimed_bytes: large + small - used_bytes
+            }
+        );
+        assert_eq!([filters(&upper), filters(&last)], expected);
+        assert!(get(&last, &rows[9].0).unwrap().is_some());
+    }
+    let loaded = cache.cache_bytes();
+    cache.limit_filter_memory(0);
+    assert!(cache.cache_bytes() <= loaded - large - small);
+    cache.limit_filter_memory(large + small);
+    let later = open(&cache, upper.descriptor());
+    assert_eq!(cache.filter_memory().used_bytes, large);
+    drop((upper, later));
+    assert!(filters(&last));
+    assert_eq!(
+        cache.filter_memory(),
+        FilterMemory {
+            used_bytes: small,
+            reclaimed_bytes: 0
+        }
+    );
+}
+
+#[test]
+fn a_point_read_costs_one_block_and_is_counted() {
+    let (disk, rows) = (Disk::default(), random_rows(1000));
+    let cache = disk.cache(1 << 20);
+    let table = open(&cache, &disk.write(&rows, &options(|_| ()), false));
+    assert_eq!(disk.0.lock().opens, 0);
+    let bypass = ReadOptions {
+        bypass_cache: true,
+        ..BLOCKING
+    };
+    for (row, options, reads) in [
+        (0, BLOCKING, 4),
+        (1, BLOCKING, 0),
+        (500, bypass, 1),
+        (500, BLOCKING, 1),
+        (500, bypass, 0),
+    ] {
+        table
+            .get(&Lookup::new(&rows[row].0, EXTRACTOR), options)
+            .unwrap()
+            .unwrap();
+        assert_eq!(disk.take_reads(), reads);
+    }
+    let lookups = CacheLookups { hits: 2, misses: 3 };
+    assert_eq!(cache.take_lookups(), [([0, 0, 4, 0], lookups)]);
+    assert_eq!(
+        (cache.take_lookups(), cache.total_lookups()),
+        (vec![], lookups)
+    );
+}
+
+#[test]
+fn blocks_indexes_and_filters_stay_within_the_cache() {
+    let (disk, rows) = (Disk::default(), random_rows(1000));
+    let descriptor = disk.write(&rows, &options(|_| ()), false);
+    for capacity in [0, 3000, 100_000] {
+        let cache = disk.cache(capacity);
+        let tables = Vec::from_iter((0..200).map(|_| open(&cache, &descriptor)));
+        for (row, table) in rows.iter().zip(tables.iter().cycle()) {
+            assert!(get(table, &row.0).unwrap().is_some());
+            assert!(cache.cache_bytes() <= capacity);
+        }
+        let full = cache.cache_bytes();
+        assert!(full >= capacity / 6);
+        drop(tables);
+        assert!(capacity == 0 || cache.cache_bytes() < full);
+    }
+}
+
+#[test]
+fn long_scans_read_ahead_and_compactions_leave_the_cache_alone() {
+    let (disk, rows) = (Disk::default(), random_rows(5000));
+    let descriptor = disk.write(&rows, &options(|_| ()), false);
+    let cache = disk.cache(4 << 20);
+    let table = open(&cache, &descriptor);
+    assert!(scan(table.sequential_cursor()).unwrap() == rows);
+    assert!(disk.take_reads() < 12);
+    assert_eq!((cache.cache_bytes(), cache.take_lookups()), (0, vec![]));
+    let mut cursor = table.cursor(ReadOptions {
+        bypass_cache: true,
+        ..BLOCKING
+    });
+    cursor.seek_to_last().unwrap();
+    assert!(cursor.bytes_read() < 4200);
+    for row in rows.iter().rev() {
+        assert_eq!(cursor.key(), row.0);
+        cursor.prev().unwrap();
+    }
+    assert!(disk.take_reads() < 20);
+    assert!(scan(table.cursor(BLOCKING)).unwrap() == rows);
+    assert!(disk.take_reads() < 20);
+}
+
+#[test]
+fn a_read_that_would_block_can_be_repeated() {
+    let (disk, rows) = (Disk::default(), random_rows(200));
+    let table = disk.table(&disk.write(&rows, &options(|_| ()), false));
+    let lookup = Lookup::new(&rows[0].0, EXTRACTOR);
+    assert!(
+        table
+            .get(&lookup, NONBLOCKING)
+            .unwrap_err()
+            .is_would_block()
+    );
+    assert_eq!(disk.0.lock().opens, 0);
+    table.get(&lookup, BLOCKING).unwrap();
+    disk.0.lock().is_cold = true;
+    let (mut cursor, mut blocked) = (table.cursor(NONBLOCKING), 0);
+    cursor.seek(&[]).unwrap();
+    for row in &rows {
+        assert_eq!(cursor.key(), row.0);
+        if let Err(error) = cursor.next() {
+            assert!(error.is_would_block() && cursor.key() == row.0);
+            blocked += 1;
+            cursor.set_options(BLOCKING);
+            cursor.next().unwrap();
+            cursor.set_options(NONBLOCKING);
+        }
+    }
+    assert!(blocked > 2 && !cursor.is_valid());
+}
+
+#[test]
+fn open_files_are_bounded_and_closed() {
+    let disk = Disk::default();
+    let files = OpenFiles::new(Arc::new(disk.clone()), 16);
+    let open_files = || Arc::strong_count(&disk.0) - 2;
+    for id in 0..100 {
+        files.get(id, "file".as_ref(), false).unwrap();
+        assert!((1..=16).contains(&open_files()));
+    }
+    (0..100).for_each(|id| files.close(id));
+    assert_eq!(open_files(), 0);
+}

@@ -1,0 +1,116 @@
+//! The writer's choices of encoding, compression and block size, and the space that results.
+
+use backend::{Compression, RangeOptions};
+
+use super::support::{
+    Disk, EXTRACTOR, Row, documents, finish, frames, options, random_rows, scan, series,
+};
+use crate::table::{Kind, Purpose};
+
+/// The bytes for each row of a last run, and the encoding and compression of each data block.
+fn write(rows: &[Row], options: &RangeOptions) -> (f64, Vec<[u8; 2]>) {
+    let disk = Disk::default();
+    let descriptor = disk.write(rows, options, true);
+    assert!(scan(disk.table(&descriptor).sequential_cursor()).unwrap() == rows);
+    assert!(disk.0.lock().longest_write < 300 << 10);
+    let data = frames(&disk, &descriptor)
+        .into_iter()
+        .filter(|frame| frame.2[0] == 1);
+    (
+        descriptor.length as f64 / rows.len() as f64,
+        data.map(|frame| [frame.2[1], frame.2[2]]).collect(),
+    )
+}
+
+#[test]
+fn a_time_series_is_split_also_with_odd_entries() {
+    let mut rows = series(10, 1000);
+    let (bytes, blocks) = write(&rows, &options(|_| ()));
+    assert!(bytes < 5.0, "{bytes}");
+    assert!(
+        blocks.len() < 30 && blocks.iter().all(|block| *block == [1, 1]),
+        "{blocks:?}"
+    );
+    for (number, row) in rows.iter_mut().enumerate() {
+        match number % 97 {
+            0 => row.2.extend(vec![7; number % 13]),
+            1 => (row.1, row.2) = (Kind::DELETE, vec![]),
+            _ if number % 3 == 0 => row.2.push(1),
+            _ => {}
+        }
+    }
+    let (bytes, _) = write(&rows, &options(|_| ()));
+    assert!(bytes < 8.0, "{bytes}");
+}
+
+#[test]
+fn documents_get_large_blocks_and_take_no_more_than_in_cassandra() {
+    let rows = documents(3000);
+    for (compression, cassandra) in [
+        (Compression::Lz4, 156.0),
+        (Compression::Zstd { level: 3 }, 105.0),
+    ] {
+        let (bytes, blocks) = write(&rows, &options(|options| options.compression = compression));
+        assert!(bytes < cassandra, "{bytes} with {compression:?}");
+        assert!(blocks.len() < 100, "{}", blocks.len());
+    }
+}
+
+#[test]
+fn random_rows_stay_plain_in_small_blocks() {
+    let (_, blocks) = write(&random_rows(2000), &options(|_| ()));
+    assert!(
+        blocks.len() > 100 && blocks.iter().all(|block| *block == [0, 0]),
+        "{blocks:?}"
+    );
+}
+
+#[test]
+fn data_that_compresses_is_noticed_behind_data_that_does_not() {
+    let mut rows = random_rows(4000);
+    rows[2000..].iter_mut().for_each(|row| row.2.fill(0));
+    assert!(write(&rows, &options(|_| ())).0 < 190.0);
+    // The first block of another table is a sample at once.
+    rows[2000..].iter_mut().for_each(|row| row.0[3] = 1);
+    assert!(write(&rows, &options(|_| ())).0 < 120.0);
+}
+
+#[test]
+fn options_are_obeyed() {
+    let rows = series(2, 1000);
+    for (compression, block) in [
+        (Compression::None, [0, 0]),
+        (Compression::Zstd { level: 3 }, [1, 2]),
+    ] {
+        let chosen = options(|options| {
+            (options.compression, options.block_bytes) = (compression, Some(32 << 10))
+        });
+        assert_eq!(write(&rows, &chosen).1, [block; 3]);
+    }
+    let length = |level, purpose| {
+        let mut writer = Disk::default().writer(EXTRACTOR, purpose);
+        writer.set_options(&options(|options| {
+            options.compression = Compression::Zstd { level }
+        }));
+        finish(writer, &documents(200)).length
+    };
+    assert_eq!(length(12, Purpose::Ingest), length(1, Purpose::Compaction));
+    assert!(length(12, Purpose::Compaction) < length(1, Purpose::Compaction));
+}
+
+#[test]
+fn small_tables_with_equal_options_share_blocks() {
+    let disk = Disk::default();
+    let mut writer = disk.writer(EXTRACTOR, Purpose::Ingest);
+    for space in 0..10_000_u32 {
+        writer.set_options(&options(|_| ()));
+        writer
+            .add(
+                &[&space.to_be_bytes()[..], b"key"].concat(),
+                Kind::PUT,
+                b"value",
+            )
+            .unwrap();
+    }
+    assert!(frames(&disk, &finish(writer, &[])).len() < 50);
+}
