@@ -6,6 +6,8 @@
 
 mod edits;
 mod log;
+#[cfg(test)]
+mod tests;
 
 use std::collections::VecDeque;
 use std::io;
