@@ -6,6 +6,7 @@ use backend::Factory;
 use backend_fjall::FjallFactory;
 use backend_lsm::LsmFactory;
 use backend_memory::MemoryFactory;
+use backend_sstable::SstableFactory;
 
 /// The engines that the option `backend` can name; the default comes first.
 #[must_use]
@@ -13,6 +14,7 @@ pub fn engines() -> Vec<Box<dyn Factory>> {
     vec![
         Box::new(LsmFactory::default()),
         Box::new(FjallFactory),
+        Box::new(SstableFactory::default()),
         Box::new(MemoryFactory::default()),
     ]
 }
