@@ -38,7 +38,8 @@ fn sstable(files: &DataFiles, first: u8, last: u8) -> VirtualSstable {
 /// The files that a read of `key` would search, in order.
 fn files_of(version: &Version, key: u8) -> Vec<u64> {
     let runs = version.group_of(&[key]).runs.iter();
-    runs.filter_map(|run| Some(run.find(&[key])?.physical.file.number)).collect()
+    runs.filter_map(|run| Some(run.find(&[key])?.physical.file.number))
+        .collect()
 }
 
 /// Makes the changes, compares each version with a model, and returns the last with all edits.
@@ -56,7 +57,9 @@ fn run(steps: &[(u8, u8, u8)]) -> (Version, Vec<u8>) {
                 let new = sstable(&files, low, high);
                 change.add(version.next_run(), &new);
                 let number = new.physical.file.number;
-                model[keys.start..=keys.end].iter_mut().for_each(|it| it.insert(0, number));
+                model[keys.start..=keys.end]
+                    .iter_mut()
+                    .for_each(|it| it.insert(0, number));
             }
             2 => {
                 change.remove(&KeyRange::new(&[low], Some(&[high])), ..);
@@ -78,7 +81,10 @@ fn run(steps: &[(u8, u8, u8)]) -> (Version, Vec<u8>) {
             backlog_bytes: group.bytes(),
         });
         edits.iter().for_each(|edit| encode_edit(edit, &mut log));
-        assert_eq!(Vec::from_iter((0..=40).map(|key| files_of(&version, key))), model);
+        assert_eq!(
+            Vec::from_iter((0..=40).map(|key| files_of(&version, key))),
+            model
+        );
         check_sums(&version);
     }
     (version, log)
@@ -90,13 +96,26 @@ fn check_sums(version: &Version) {
     let totals = version.totals();
     assert_eq!(totals.live_bytes, sstables().map(|it| it.bytes).sum());
     assert_eq!(totals.backlog_bytes, totals.live_bytes);
-    assert_eq!(totals.entries, sstables().map(VirtualSstable::entries).sum());
+    assert_eq!(
+        totals.entries,
+        sstables().map(VirtualSstable::entries).sum()
+    );
     assert_eq!(totals.disk_bytes, 1_000 * version.files().len() as u64);
-    let found = version.files().flat_map(|used| version.sstables_of_file(used.file.number));
+    let found = version
+        .files()
+        .flat_map(|used| version.sstables_of_file(used.file.number));
     assert_eq!(found.count(), sstables().count());
-    let mut runs = Vec::from_iter(version.groups().map(|it| it.runs.len()).filter(|it| *it > 0));
+    let mut runs = Vec::from_iter(
+        version
+            .groups()
+            .map(|it| it.runs.len())
+            .filter(|it| *it > 0),
+    );
     runs.sort_unstable_by(|left, right| right.cmp(left));
-    assert_eq!(Vec::from_iter(version.groups_by_runs().map(|it| it.runs.len())), runs);
+    assert_eq!(
+        Vec::from_iter(version.groups_by_runs().map(|it| it.runs.len())),
+        runs
+    );
 }
 
 fn steps() -> impl Strategy<Value = Vec<(u8, u8, u8)>> {

@@ -67,8 +67,8 @@ fn an_ingest_into_many_groups_is_one_file_and_four_syncs() {
 fn a_huge_ingest_is_one_run_of_several_files() {
     let mut sizes = Sizes::default();
     sizes.file_bytes = 2_000;
-    let engine_database = Database::with_sizes(sizes);
-    let engine = engine_database.open();
+    let database = Database::with_sizes(sizes);
+    let engine = database.open();
     merge(&*engine, 0..50_000, b"a").unwrap();
     let stats = engine.stats();
     assert!(
@@ -101,17 +101,14 @@ fn a_scan_reads_only_the_sstables_that_it_needs() {
     merge(&*engine, [partition(20)], b"b").unwrap();
     blocks_read(&*engine);
     let first = |start: &[u8], end: &[u8], direction| {
-        let mut scan = engine
+        let scan = engine
             .snapshot()
-            .scan(Included(start), Excluded(end), direction)
-            .unwrap();
-        (
-            scan.next().unwrap().unwrap().0.to_vec(),
-            blocks_read(&*engine),
-        )
+            .scan(Included(start), Excluded(end), direction);
+        let (key, _) = scan.unwrap().next().unwrap().unwrap();
+        (key.to_vec(), blocks_read(&*engine))
     };
     assert_eq!(
-        first(&[0, 5], &[0, 6], Direction::Forward),
+        first(&key(partition(5)), &[0, 6], Direction::Forward),
         (key(partition(5)), 1)
     );
     assert_eq!(

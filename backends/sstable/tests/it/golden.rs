@@ -15,7 +15,11 @@ fn golden(format_version: u32) -> PathBuf {
 }
 
 fn value(number: u32) -> Vec<u8> {
-    format!("{:x}", u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15)).into_bytes()
+    format!(
+        "{:x}",
+        u64::from(number).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    )
+    .into_bytes()
 }
 
 /// Writes a database whose manifest has each kind of edit, and whose SSTables each kind of entry.
@@ -35,7 +39,11 @@ fn write() -> Result<Database, Box<dyn std::error::Error>> {
     compact_until_idle(&*engine);
     engine.discard_range(&key(100), Some(&key(400)))?;
     compact_until_idle(&*engine);
-    merge(&*engine, (0..100).chain(400..KEYS).filter(|it| it % 3 == 0), b"+")?;
+    merge(
+        &*engine,
+        (0..100).chain(400..KEYS).filter(|it| it % 3 == 0),
+        b"+",
+    )?;
     let mut ingest = engine.ingest()?;
     (50..60).try_for_each(|number| ingest.delete(&key(number)))?;
     ingest.merge(&key(1_005), b"since")?;
@@ -48,16 +56,26 @@ fn check(directory: &Path) -> Result<(), Error> {
     copy_directory(directory, &database.path());
     let engine = database.open();
     let numbers = (0..50).chain(60..100).chain(400..KEYS);
-    let entry = |it| (key(it), [value(it), Vec::from_iter((it % 3 == 0).then_some(b'+'))].concat());
+    let entry = |it| {
+        (
+            key(it),
+            [value(it), Vec::from_iter((it % 3 == 0).then_some(b'+'))].concat(),
+        )
+    };
     let mut expected: Map = numbers.map(entry).collect();
     expected.insert(key(1_005), b"since".to_vec());
     let mut properties = Vec::new();
-    engine.snapshot().visit_sstables(&key(1_005), &key(1_006), &mut |_, sstable| {
-        properties.push(sstable.properties.to_vec());
-    });
+    engine
+        .snapshot()
+        .visit_sstables(&key(1_005), &key(1_006), &mut |_, sstable| {
+            properties.push(sstable.properties.to_vec());
+        });
     assert_eq!(properties, [b"1"]);
     let findings = engine.verify(&AtomicBool::new(false))?.damage;
-    assert!(findings.iter().all(|line| line.contains("were lost")), "{findings:?}");
+    assert!(
+        findings.iter().all(|line| line.contains("were lost")),
+        "{findings:?}"
+    );
     for _ in 0..2 {
         assert_eq!(contents(&*engine.survivors())?, expected);
         assert!(matches!(engine.get(&key(1_005)), Err(Error::Lost { .. })));
