@@ -129,6 +129,11 @@ fn from_environment(name: &str, default: u64) -> u64 {
 
 #[tokio::test]
 async fn what_was_acknowledged_survives_kill_9() {
+    survives_kill_9("sstable").await;
+}
+
+#[tokio::test]
+async fn what_was_acknowledged_survives_kill_9_on_lsm() {
     survives_kill_9("lsm").await;
 }
 

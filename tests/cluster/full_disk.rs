@@ -133,6 +133,7 @@ async fn fill_until_full(disk: &SmallDisk, node: &Node) {
 }
 
 #[rstest]
+#[case("sstable", "DROP TABLE k.big")]
 #[case("lsm", "DROP TABLE k.big")]
 #[case("fjall", "TRUNCATE k.big")]
 #[tokio::test]
@@ -173,6 +174,7 @@ async fn a_node_that_has_filled_its_disk_can_be_emptied(
 }
 
 #[rstest]
+#[case("sstable", &["data", "commitlog"])]
 #[case("lsm", &["data", "commitlog"])]
 #[case("fjall", &["data"])]
 #[tokio::test]
@@ -226,7 +228,7 @@ async fn a_full_node_can_leave() {
     let Some(disk) = SmallDisk::mount(512) else {
         return;
     };
-    let nodes = start(&disk, &["data", "commitlog"], 2, "lsm").await;
+    let nodes = start(&disk, &["data", "commitlog"], 2, "sstable").await;
     create(&nodes[0], "k", 1, "", &["t"]).await;
     create(&nodes[0], "s", 1, "AND consistency = 'global'", &["t"]).await;
     for key in 0..20 {
@@ -245,7 +247,7 @@ async fn a_majority_goes_on_without_a_full_replica() {
     let Some(disk) = SmallDisk::mount(512) else {
         return;
     };
-    let nodes = start(&disk, &["data"], 3, "lsm").await;
+    let nodes = start(&disk, &["data"], 3, "sstable").await;
     create(&nodes[0], "k", 3, "", &["t"]).await;
     create(&nodes[0], "s", 3, "AND consistency = 'global'", &["t"]).await;
     fill_until_full(&disk, &nodes[2]).await;
@@ -267,7 +269,7 @@ async fn a_full_node_coordinates_writes_and_is_read_without_its_repair() {
     let Some(disk) = SmallDisk::mount(512) else {
         return;
     };
-    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    let nodes = start(&disk, &["data"], 2, "sstable").await;
     create(&nodes[0], "k", 2, "", &["t"]).await;
     fill_until_full(&disk, &nodes[1]).await;
     insert(&nodes[1], "k.t", 0).await.unwrap();
@@ -286,7 +288,7 @@ async fn a_full_node_repairs_the_other_replicas() {
     let Some(disk) = SmallDisk::mount(512) else {
         return;
     };
-    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    let nodes = start(&disk, &["data"], 2, "sstable").await;
     create(&nodes[0], "k", 2, "", &["t"]).await;
     post(&nodes[1], "/v2/config/max_hint_window_in_ms?value=0").await;
     post(&nodes[1], "/v2/error_injection/injection/rpc_send_write").await;
@@ -305,7 +307,7 @@ async fn an_undo_needs_little_space_and_goes_on_without_a_full_replica() {
     let Some(disk) = SmallDisk::mount(96) else {
         return;
     };
-    let nodes = start(&disk, &["data"], 3, "lsm").await;
+    let nodes = start(&disk, &["data"], 3, "sstable").await;
     create(&nodes[0], "k", 3, "", &["t"]).await;
     create(&nodes[0], "s", 3, "AND consistency = 'global'", &["t"]).await;
     create(&nodes[0], "one", 1, "", &[]).await;
@@ -353,7 +355,7 @@ async fn commands_report_a_flush_that_cannot_succeed() {
     let Some(disk) = SmallDisk::mount(32) else {
         return;
     };
-    let node = &mut start(&disk, &["data"], 1, "lsm").await.remove(0);
+    let node = &mut start(&disk, &["data"], 1, "sstable").await.remove(0);
     create(node, "k", 1, "", &["t"]).await;
     insert(node, "k.t", 0).await.unwrap();
     node.signal(Signal::STOP);
@@ -375,7 +377,7 @@ async fn a_node_knows_of_the_full_disk_of_its_peer() {
     let Some(disk) = SmallDisk::mount(32) else {
         return;
     };
-    let nodes = start(&disk, &["data"], 2, "lsm").await;
+    let nodes = start(&disk, &["data"], 2, "sstable").await;
     create(&nodes[0], "k", 2, "", &["t"]).await;
     fill_until_full(&disk, &nodes[1]).await;
     until_health_says(&nodes[0], "read-only at QUORUM: 2 of 2 tablets of k.t").await;
@@ -389,7 +391,7 @@ async fn a_full_commit_log_disk_leaves_room_for_the_schema() {
     let Some(disk) = SmallDisk::mount(24) else {
         return;
     };
-    let node = &mut start(&disk, &["commitlog"], 1, "lsm").await.remove(0);
+    let node = &mut start(&disk, &["commitlog"], 1, "sstable").await.remove(0);
     create(node, "k", 1, "", &["t", "other"]).await;
     insert(node, "k.t", 0).await.unwrap();
     node.kill();
@@ -410,8 +412,9 @@ async fn damage_is_named_and_ends_with_its_table() {
         insert(node, "k.t", key).await.unwrap();
     }
     node.nodetool(&["compact"]).await.unwrap();
-    let files = fs::read_dir(node.workdir().join("data/engine/tables")).unwrap();
+    let files = fs::read_dir(node.workdir().join("data/engine")).unwrap();
     let files = files.map(|entry| entry.unwrap().path());
+    let files = files.filter(|path| path.extension().is_some_and(|end| end == "sst"));
     let largest = files.max_by_key(|path| fs::metadata(path).unwrap().len());
     let file = File::options().write(true).open(largest.unwrap()).unwrap();
     std::os::unix::fs::FileExt::write_all_at(&file, b"damage", 10 * ROW_BYTES as u64).unwrap();

@@ -145,7 +145,7 @@ async fn statements_and_restores_are_events() {
 #[rstest::rstest]
 #[tokio::test]
 async fn sizes_include_memtables_and_count_a_partition_once(
-    #[values("lsm", "fjall")] engine: &str,
+    #[values("sstable", "lsm", "fjall")] engine: &str,
 ) {
     let node = &cluster(&[2], &["--backend", engine]).await[0];
     run(node, ["CREATE TABLE k.u (p int PRIMARY KEY)"]).await;

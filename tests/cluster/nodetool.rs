@@ -195,7 +195,7 @@ fn damage_data_files(directory: &Path) {
         let path = entry.unwrap().path();
         if path.is_dir() {
             damage_data_files(&path);
-        } else if directory.ends_with("tables") {
+        } else if path.extension().is_some_and(|end| end == "sst") {
             File::options()
                 .write(true)
                 .open(path)

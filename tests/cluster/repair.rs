@@ -62,6 +62,7 @@ async fn repair(nodes: &[Node]) -> (String, u64) {
 }
 
 #[rstest]
+#[case("sstable", "")]
 #[case("lsm", "tables")]
 #[case("fjall", "database/keyspaces/1/tables")]
 #[tokio::test]
@@ -105,7 +106,7 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     );
 
     // The newest file deletes rows of older ones, and no replica keeps a tombstone.
-    if engine == "lsm" {
+    if engine != "fjall" {
         nodes[2].nodetool(&["disableautocompaction"]).await.unwrap();
     }
     write(&nodes[0], All, (0..2_000).step_by(2), 2).await;
@@ -135,8 +136,9 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
         .unwrap()
         .map(|entry| entry.unwrap());
     let large = files.filter(|file| file.metadata().unwrap().len() > 150_000);
+    let number = |name: &str| name.trim_end_matches(".sst").parse::<u64>().ok();
     let newest = large
-        .max_by_key(|file| file.file_name().to_str().unwrap().parse::<u64>().unwrap())
+        .max_by_key(|file| number(file.file_name().to_str().unwrap()))
         .unwrap();
     File::options()
         .write(true)

@@ -88,7 +88,7 @@ async fn until_logged(node: &Node, texts: &[&str]) {
 
 #[tokio::test]
 async fn large_data_is_recorded_with_keys_and_logged_without() {
-    for backend in ["lsm", "fjall", "memory"] {
+    for backend in ["sstable", "lsm", "fjall", "memory"] {
         let mut node = start(backend).await;
         set_option(
             &node,

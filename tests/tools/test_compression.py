@@ -18,7 +18,7 @@ def documents():
     return {key: json.dumps({"order": key, "words": rng.choices(words, k=20)}) for key in range(ROWS)}
 
 
-@pytest.mark.parametrize("engine", ["lsm", "fjall"])
+@pytest.mark.parametrize("engine", ["sstable", "lsm", "fjall"])
 def test_rows_survive_snapshots_backups_streams_and_a_kill(start, connect, binary, tmp_path, engine):
     with start(2, backend=engine) as cluster:
         staying, leaving = cluster.nodes
@@ -41,7 +41,8 @@ def test_rows_survive_snapshots_backups_streams_and_a_kill(start, connect, binar
             for node in cluster.nodes:
                 node.nodetool("flush")
                 node.nodetool("compact")
-                assert "trained a compression dictionary" in node.log()
+                # That engine compresses blocks instead.
+                assert ("trained a compression dictionary" in node.log()) == (engine != "sstable")
                 node.nodetool("snapshot", "-t", "monday")
             run("backup", tmp_path / "backup")
             run("restore", "--snapshot", "monday", "--only", "k", "--as", "from_snapshot")

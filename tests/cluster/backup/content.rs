@@ -101,7 +101,7 @@ async fn everything_comes_back_on_another_engine_and_under_other_names() {
         ]
     };
     let (old, new) = (
-        single(&options("--backend=lsm")).await,
+        single(&options("--backend=sstable")).await,
         single(&options("--backend=fjall")).await,
     );
     let (hash, directory) = (cheap_hash("secret"), location(&old));

@@ -140,9 +140,10 @@ async fn an_undo_goes_on_without_a_damaged_replica() {
     .await;
     messina(&nodes[2], "nodetool compact").await.unwrap();
     assert!(nodes[2].terminate().await.success());
-    let tables = files(nodes[2].workdir().join("data/engine/tables"));
+    let tables = files(nodes[2].workdir().join("data/engine"));
     let largest = tables
         .iter()
+        .filter(|path| path.extension().is_some_and(|end| end == "sst"))
         .max_by_key(|path| path.metadata().unwrap().len())
         .unwrap();
     let mut bytes = fs::read(largest).unwrap();

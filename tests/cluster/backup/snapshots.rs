@@ -8,7 +8,7 @@ use crate::cluster::{post, until_rows};
 #[rstest]
 #[tokio::test]
 async fn a_snapshot_outlives_its_table_and_a_crash(
-    #[values("--backend=lsm", "--backend=fjall")] backend: &str,
+    #[values("--backend=sstable", "--backend=lsm", "--backend=fjall")] backend: &str,
 ) {
     let mut node = with_rows(&[backend, "--auto-snapshot=false"]).await;
     messina(&node, "nodetool snapshot -t monday k")
