@@ -279,6 +279,8 @@ fn is_even(key: &[u8]) -> bool {
 
 pub(super) fn discarded_ranges_come_back(under_test: &dyn EngineUnderTest) -> Checked {
     needs(under_test, Capability::Discards)?;
+    // An engine that narrows the bounds of an SSTable can only estimate the entries within them.
+    let error_max = 20 * u64::from(under_test.factory().supports_range_options());
     let engine = open(under_test)?;
     for generation in 0..3 {
         put_numbers(&*engine, 0..1_000, generation, 1_000)?;
@@ -297,7 +299,7 @@ pub(super) fn discarded_ranges_come_back(under_test: &dyn EngineUnderTest) -> Ch
         after.pending_discards
     );
     ensure!(
-        after.disk_bytes < full.disk_bytes / 3 && after.entries == 200,
+        after.disk_bytes < full.disk_bytes / 3 && after.entries.abs_diff(200) <= error_max,
         "{} bytes of {} and {} entries are left, where a fifth is alive",
         after.disk_bytes,
         full.disk_bytes,
@@ -316,7 +318,7 @@ pub(super) fn discarded_ranges_come_back(under_test: &dyn EngineUnderTest) -> Ch
     engine.discard_range(&key(900), None)?;
     settle(&*engine)?;
     ensure!(
-        engine.stats().entries == 100,
+        engine.stats().entries.abs_diff(100) <= error_max,
         "{} entries are left below an open range",
         engine.stats().entries
     );

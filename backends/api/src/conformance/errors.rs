@@ -69,7 +69,18 @@ pub(super) fn full_disk_compaction_resumes(under_test: &dyn EngineUnderTest) -> 
         let before = contents(&*engine.snapshot())?;
         faults.refuse_writes(WriteFault::NoSpace);
         for attempt in 0..3 {
-            match engine.compact(goal) {
+            // Steps that only edit the engine's metadata, such as splits, may need no space.
+            let mut steps = (0..100).map(|_| engine.compact(goal));
+            let writing = steps.find(|step| {
+                !matches!(
+                    step,
+                    Ok(Progress::Worked {
+                        written_bytes: 0,
+                        ..
+                    })
+                )
+            });
+            match writing.unwrap_or(Ok(Progress::Idle)) {
                 Err(error) => ensure!(error.is_no_space(), "{goal:?}, attempt {attempt}: {error}"),
                 Ok(done) => {
                     let reason = format!("{goal:?}, attempt {attempt}: {done:?} without a disk");
