@@ -10,6 +10,8 @@ use std::sync::{Arc, Weak};
 use backend::Error;
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::file_tree::FileTree;
+use crate::mix::{Dice, mix};
 use crate::run::Version;
 
 /// Something an engine asks of the disk; the sync points at which faults strike.
@@ -21,7 +23,7 @@ pub enum Operation {
     Install,
     /// A compaction writes its result.
     Compact,
-    /// A value is read.
+    /// A value is read, or with `sstable` a part of a file.
     Read,
 }
 
@@ -39,6 +41,8 @@ pub enum Fault {
     },
 }
 
+const KEYS_OF_FILES: &str = "only the memory engine loses chosen keys; use it, or call `damage`";
+
 type Observer = Arc<dyn Fn(Operation) + Send + Sync>;
 
 /// A disk in memory; clones are handles of the same one.
@@ -51,12 +55,16 @@ pub struct MemoryDisk {
 }
 
 #[derive(Default)]
-struct State {
+pub(crate) struct State {
+    /// What `sstable` engines store.
+    pub(crate) files: FileTree,
+    /// Decides where in an operation on files a fault strikes.
+    pub(crate) dice: Dice,
     directories: BTreeMap<PathBuf, Directory>,
     /// Grows with each crash; handles of an older one are dead.
-    epoch: u64,
+    pub(crate) epoch: u64,
     capacity_bytes: Option<u64>,
-    refusing: Option<Fault>,
+    pub(crate) refusing: Option<Fault>,
     /// Faults to come: after so many more operations of that kind.
     faults: Vec<(Operation, u64, Fault)>,
     /// Every so many nonblocking reads, one misses the cache; and how many have come since the last miss.
@@ -104,7 +112,7 @@ impl MemoryDisk {
         Self::default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
 
@@ -112,6 +120,7 @@ impl MemoryDisk {
     #[must_use]
     pub fn copy(&self) -> Self {
         let copy = Self::new();
+        copy.lock().files = self.lock().files.copy();
         for (path, directory) in &self.lock().directories {
             let directory = Directory {
                 version: Arc::clone(&directory.version),
@@ -120,6 +129,15 @@ impl MemoryDisk {
             copy.lock().directories.insert(path.clone(), directory);
         }
         copy
+    }
+
+    /// Removes a directory with all below it, as a node does with a checkpoint.
+    pub fn remove_directory(&self, directory: &Path) {
+        let mut state = self.lock();
+        state
+            .directories
+            .retain(|path, _| !path.starts_with(directory));
+        state.files.remove_directory(directory);
     }
 
     /// Limits the bytes of all directories together, ingests in progress included; `None` lifts the limit.
@@ -135,7 +153,7 @@ impl MemoryDisk {
 
     /// Lets every write fail in this way until it is called with `None`.
     ///
-    /// [`Fault::Crash`] strikes once.
+    /// [`Fault::Crash`] strikes once. [`Fault::NoSpace`] spares writes into space that a file has.
     pub fn refuse_writes(&self, fault: Option<Fault>) {
         self.lock().refusing = fault;
     }
@@ -178,17 +196,30 @@ impl MemoryDisk {
         *self.observer.lock() = Some(Arc::new(observer));
     }
 
+    pub(crate) fn notify(&self, operation: Operation) {
+        let observer = self.observer.lock().clone();
+        if let Some(observer) = observer {
+            observer(operation);
+        }
+    }
+
     /// Loses power: engines, snapshots and ingests of before are dead, what was not installed is gone.
     ///
-    /// The seed decides how much of an ingest in progress takes up space until the next open.
+    /// The seed decides how much of an ingest in progress takes up space until the next open, and which
+    /// of the writes and names that were not synced are lost or torn.
     pub fn crash(&self, seed: u64) {
         self.lock().crash(seed);
     }
 
-    /// Turns one stored bit of a directory over; false when there is none.
+    /// Turns one stored bit of a directory over; false when there is none. Of files, it takes those with
+    /// SSTables.
     #[must_use]
     pub fn damage(&self, directory: &Path, seed: u64) -> bool {
         let mut state = self.lock();
+        if state.files.has_directory(directory) {
+            let has_sstables = |name: &str| name.ends_with(".sst");
+            return state.files.damage(directory, has_sstables, &mut Dice(seed));
+        }
         let Some(directory) = state.directories.get_mut(directory) else {
             return false;
         };
@@ -216,9 +247,13 @@ impl MemoryDisk {
     }
 
     /// Turns one bit of the newest entry of a key over; false when there is none.
+    ///
+    /// # Panics
+    /// If the directory holds files, in which only the engine can find a key.
     #[must_use]
     pub fn damage_key(&self, directory: &Path, key: &[u8]) -> bool {
         let mut state = self.lock();
+        assert!(!state.files.has_directory(directory), "{KEYS_OF_FILES}");
         let Some(directory) = state.directories.get_mut(directory) else {
             return false;
         };
@@ -233,7 +268,14 @@ impl MemoryDisk {
     }
 
     /// Loses the entries of `keys`, as with a damaged block. Reads of them fail until they are marked as restored.
+    ///
+    /// # Panics
+    /// As [`damage_key`](Self::damage_key).
     pub fn lose(&self, directory: &Path, keys: Range<Vec<u8>>) {
+        assert!(
+            !self.lock().files.has_directory(directory),
+            "{KEYS_OF_FILES}"
+        );
         if let Some(directory) = self.lock().directories.get_mut(directory) {
             directory.version = Arc::new(directory.version.losing(keys));
         }
@@ -285,10 +327,7 @@ impl MemoryDisk {
 
     /// Announces an operation; the fault that is due strikes.
     pub(crate) fn operate(&self, lease: &Lease, operation: Operation) -> Result<(), Error> {
-        let observer = self.observer.lock().clone();
-        if let Some(observer) = observer {
-            observer(operation);
-        }
+        self.notify(operation);
         let mut state = self.lock();
         state.alive(lease)?;
         match state.due(operation) {
@@ -339,10 +378,7 @@ impl MemoryDisk {
         extra_bytes: u64,
         change: impl FnOnce(&Version) -> Version,
     ) -> Result<(), Error> {
-        let observer = self.observer.lock().clone();
-        if let Some(observer) = observer {
-            observer(operation);
-        }
+        self.notify(operation);
         let _install = self.install.lock();
         let mut state = self.lock();
         state.alive(lease)?;
@@ -409,7 +445,8 @@ impl State {
         }
     }
 
-    fn crash(&mut self, seed: u64) {
+    pub(crate) fn crash(&mut self, seed: u64) {
+        self.files.crash(&mut Dice(seed));
         self.epoch += 1;
         self.faults.clear();
         self.refusing = None;
@@ -423,18 +460,21 @@ impl State {
         let bytes = |directory: &Directory| {
             directory.version.bytes() + directory.unfinished_bytes + directory.torn_bytes
         };
-        self.directories.values().map(bytes).sum()
+        self.directories.values().map(bytes).sum::<u64>() + self.files.used_bytes()
+    }
+
+    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
+        self.capacity_bytes
+            .is_none_or(|capacity| self.used_bytes() + bytes <= capacity)
     }
 
     fn fits(&self, bytes: u64, operation: Operation) -> Result<(), Error> {
-        match self.capacity_bytes {
-            Some(capacity) if self.used_bytes() + bytes > capacity => Err(no_space(operation)),
-            Some(_) | None => Ok(()),
-        }
+        let fits = self.has_room_for(bytes).then_some(());
+        fits.ok_or_else(|| no_space(operation))
     }
 
-    /// The fault that strikes this operation, if any.
-    fn due(&mut self, operation: Operation) -> Option<Fault> {
+    /// The injected fault whose turn has come with this operation, if any.
+    pub(crate) fn planned(&mut self, operation: Operation) -> Option<Fault> {
         let mut due = None;
         self.faults.retain_mut(|(kind, skip, fault)| {
             if *kind != operation {
@@ -447,6 +487,12 @@ impl State {
             due = Some(*fault);
             false
         });
+        due
+    }
+
+    /// The fault that strikes this operation, if any.
+    fn due(&mut self, operation: Operation) -> Option<Fault> {
+        let due = self.planned(operation);
         match operation {
             Operation::Read => due,
             Operation::Put | Operation::Install | Operation::Compact => due.or(self.refusing),
@@ -472,11 +518,4 @@ fn no_space(operation: Operation) -> Error {
 
 fn io_error(operation: Operation) -> Error {
     Error::io(doing(operation), io::Error::other("simulated I/O error"))
-}
-
-/// Spreads a seed over all bits (the finalizer of splitmix64).
-fn mix(seed: u64) -> u64 {
-    let mixed = (seed ^ (seed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
 }

@@ -2,6 +2,7 @@
 //!
 //! A [`MemoryDisk`] holds the databases of one simulated machine; [`MemoryFactory`] opens engines on it.
 //! The disk outlives the engines, so a simulation can crash a node and open its data again.
+//! It also holds files, on which [`SimulatedSstableFactory`] runs the real `sstable` engine with the same faults.
 //!
 //! ```text
 //!   MemoryFactory ─► MemoryEngine ─┬─ reads ──► Version: runs, newest first
@@ -19,11 +20,21 @@ mod compaction;
 mod disk;
 mod engine;
 mod factory;
+mod file;
+mod file_faults;
+mod file_system;
+mod file_tree;
 mod ingest;
+mod kind;
 mod losses;
+mod mix;
 mod run;
 mod snapshot;
+mod sstable;
 
 pub use disk::{Fault, MemoryDisk, Operation};
 pub use engine::MemoryEngine;
 pub use factory::MemoryFactory;
+pub use file_system::MemoryFiles;
+pub use kind::EngineKind;
+pub use sstable::SimulatedSstableFactory;

@@ -1,26 +1,41 @@
-//! The storage contract, checked on the memory engine.
+//! The storage contract, checked on the engines of a simulated disk.
 
 use std::path::{Path, PathBuf};
 
 use backend::conformance::{EngineUnderTest, FaultKind, Faults, WriteFault};
 use backend::{Engine, Factory};
-use backend_memory::{Fault, MemoryDisk, MemoryFactory, Operation};
+use backend_memory::{Fault, MemoryDisk, MemoryFactory, Operation, SimulatedSstableFactory};
+use backend_sstable::Sizes;
 
 /// A disk of its own for each check.
-#[derive(Default)]
 struct MemoryUnderTest {
-    factory: MemoryFactory,
+    disk: MemoryDisk,
+    factory: Box<dyn Factory>,
 }
 
 impl MemoryUnderTest {
+    fn new(factory: impl FnOnce(MemoryDisk) -> Box<dyn Factory>) -> Self {
+        let disk = MemoryDisk::new();
+        let factory = factory(disk.clone());
+        Self { disk, factory }
+    }
+
+    fn memory() -> Self {
+        Self::new(|disk| Box::new(MemoryFactory::new(disk)))
+    }
+
+    fn sstable(sizes: Sizes) -> Self {
+        Self::new(|disk| Box::new(SimulatedSstableFactory::with_sizes(disk, sizes)))
+    }
+
     fn disk(&self) -> &MemoryDisk {
-        self.factory.disk()
+        &self.disk
     }
 }
 
 impl EngineUnderTest for MemoryUnderTest {
     fn factory(&self) -> &dyn Factory {
-        &self.factory
+        &*self.factory
     }
 
     fn directory(&self, n: u32) -> PathBuf {
@@ -72,11 +87,18 @@ impl Faults for MemoryUnderTest {
     }
 }
 
-backend::backend_conformance!(MemoryUnderTest::default());
+backend::backend_conformance!(MemoryUnderTest::memory());
+
+/// Groups of 32 KiB split in many of the checks.
+mod sstable {
+    use super::{MemoryUnderTest, Sizes};
+
+    backend::backend_conformance!(MemoryUnderTest::sstable(Sizes::divided_by(1 << 13)));
+}
 
 #[test]
 fn the_report_reads_well() {
-    let report = backend::conformance::run(&|| Box::new(MemoryUnderTest::default()));
+    let report = backend::conformance::run(&|| Box::new(MemoryUnderTest::memory()));
     assert!(report.conforms(), "{report}");
     assert!(
         report

@@ -2,4 +2,5 @@
 
 mod conformance;
 mod disk;
+mod files;
 mod suite_can_fail;
