@@ -7,6 +7,9 @@
     reason = "tests"
 )]
 
+#[macro_use]
+mod engines;
+
 mod backlog;
 mod commitlog_faults;
 mod compression;

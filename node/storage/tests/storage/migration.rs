@@ -158,3 +158,10 @@ fn a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it() {
         });
     }
 }
+
+also_on_sstable!(
+    what_is_shared_is_read_before_and_after_its_flush,
+    a_shard_shares_what_holds_something_of_the_tablet_and_nothing_else,
+    tablets_move_no_quicker_than_flushes,
+    a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it,
+);

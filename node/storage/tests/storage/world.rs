@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::{MemoryDisk, MemoryFactory};
+use backend::Factory;
+use backend_memory::{EngineKind, MemoryDisk};
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Liveness, Mutation, Order, PageLimit, PartitionUpdate,
     PartitionUpdateBuilder, Partitions, RangeTombstone, ReadCommand, ReadResult, RowBuilder,
@@ -32,6 +33,7 @@ pub(crate) const SPACE: Space = Space(1025);
 /// A machine that lives through several runs of a node.
 pub(crate) struct World {
     pub(crate) machine: SimMachine,
+    pub(crate) engine: EngineKind,
     pub(crate) disk: MemoryDisk,
     pub(crate) rng: SeededRng,
     pub(crate) bugs: InjectedBugs,
@@ -57,7 +59,20 @@ pub(crate) struct Instance {
 
 impl World {
     pub(crate) fn new(seed: u64) -> Self {
-        Self::with_compactions_in(seed, Duration::from_micros(20)..Duration::from_micros(900))
+        Self::on(crate::engines::of_this_test(), seed)
+    }
+
+    /// A world on one engine, whichever the test would get.
+    pub(crate) fn on(engine: EngineKind, seed: u64) -> Self {
+        let background = Duration::from_micros(20)..Duration::from_micros(900);
+        Self {
+            engine,
+            ..Self::with_compactions_in(seed, background)
+        }
+    }
+
+    pub(crate) fn factory(&self) -> Box<dyn Factory> {
+        self.engine.factory(&self.disk)
     }
 
     /// A world in which each turn of the compactor waits for so long.
@@ -69,6 +84,7 @@ impl World {
         };
         Self {
             machine: SimMachine::new(seed, spawn),
+            engine: crate::engines::of_this_test(),
             disk: MemoryDisk::new(),
             rng: SeededRng::new(seed).fork("test"),
             bugs: InjectedBugs::NONE,
@@ -108,8 +124,7 @@ impl World {
         let shards = options.shards;
         let mut env = self.machine.boot();
         env.bugs = self.bugs;
-        let factory = MemoryFactory::new(self.disk.clone());
-        let storage = Storage::open(&env, options, &factory)?;
+        let storage = Storage::open(&env, options, &*self.factory())?;
         storage.set_indexes([(SPACE, Arc::clone(&self.table))]);
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
         let tasks = TaskGroup::new("storage");
