@@ -20,6 +20,7 @@
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
@@ -31,7 +32,7 @@
 //! and values in the engine) and [`node_index`] (attached indexes).
 //!
 //! The engine is never written on the path of a request: a write costs a copy into the commit log's buffer and a search in a map.
-//! Flushes merge with the older row, so a read finds at most one stored version of a row.
+//! A read finds at most one stored version of a row: the engine merges its operands, or else a flush merges it with the older row.
 //!
 //! A *space* is not a keyspace. It is the number that prefixes all engine keys of one incarnation of a table. Numbers are never
 //! reused, so `DROP` and `TRUNCATE` only mark a space dead, and compaction reclaims it.
@@ -43,7 +44,8 @@
 //! * The bytes charged to a shard's memory budget equal those of its active and sealed memtables.
 //! * Only the flush worker writes the engine, one job at a time; rows and the flushed position of their log are ingested together.
 //! * A tombstone is purged only if it is older than the gc grace of its table and below the purge watermark of its space
-//!   ([`watermark`]); range and partition tombstones also need a scan that finds nothing older.
+//!   ([`watermark`]); range and partition tombstones also need a scan that finds nothing older. In an operand it must also be
+//!   older than all that other SSTables have for its key.
 //!
 //! The bytes on disk are in `docs/internals/storage-format.md`.
 
@@ -69,6 +71,7 @@ mod node;
 mod operands;
 mod options;
 mod panic_safe;
+mod properties;
 mod purge;
 mod read;
 mod repair;
@@ -109,6 +112,7 @@ pub use import::ImportBatch;
 pub use index::catalog::IndexStatus;
 pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
+pub use properties::format::fuzz_properties;
 pub use purge::compaction_filter::offline_hooks;
 pub use purge::rules::{SpaceOptions, TombstoneHold};
 pub use purge::watermark;

@@ -34,7 +34,8 @@ use crate::layout::value::decode_number;
 use crate::memtable::{Memtable, Origin};
 use crate::options::StorageOptions;
 use crate::panic_safe::{PanicSafeEngine, catch_panic};
-use crate::purge::compaction_filter::{CompactionFilter, FilterContext};
+use crate::purge::compaction_filter::CompactionFilter;
+use crate::purge::context::FilterContext;
 use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::row_cache::RowCache;
@@ -132,6 +133,7 @@ impl Node {
         let cpu_priority = Arc::new(CpuPriority::default());
         let backlog = Arc::new(CompactionBacklog::default());
         let filter = FilterContext {
+            bugs: env.bugs,
             backlog: Arc::clone(&backlog),
             cpu_priority: Arc::clone(&cpu_priority),
             spaces: Arc::clone(&spaces),

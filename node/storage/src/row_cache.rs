@@ -301,7 +301,6 @@ impl RowCache {
 
     /// Merges an operand into the entry of the key that was noted last, or leaves the entry to be removed. Reads must see the
     /// memtable of `operand` until the install.
-    #[cfg_attr(not(test), expect(dead_code, reason = "flushes do not use it yet"))]
     pub(crate) fn merge_operand(&self, changed: &mut ChangedKeys, key: &[u8], operand: RowRef<'_>) {
         self.rewrite(changed, key, |writer, cached, merged| {
             if injected_bug!(self.bugs, RowCacheWithoutOperand) {

@@ -59,6 +59,8 @@ counters! {
         merges: Counter = "messina_merger_jobs_total",
         /// Rows merged into the engine.
         rows_merged: Counter = "messina_merger_rows_total",
+        /// Flushed rows that were written as merge operands, without reading an older version.
+        operands: Counter = "messina_flush_operands_total",
         /// Flushed rows that were merged with an older version.
         rows_with_older: Counter = "messina_merger_rows_with_older_total",
         /// Rows that flushes dropped because they were entirely deleted or expired.

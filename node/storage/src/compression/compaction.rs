@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Gc, GcRun};
+use backend::{Gc, GcRun, OtherVersions};
 
 use super::catalog::{CompressionCatalog, Compressors};
 use super::codec::{is_compressed, is_compressible};
@@ -45,6 +45,14 @@ impl<R> Recompression<R> {
 }
 
 impl<R: PlainRun> GcRun for Recompression<R> {
+    /// Operands could not be merged with a compressed row, so an engine that has them stores all rows plain.
+    fn visit_partial(&mut self, key: &[u8], stored: &[u8], others: &mut dyn OtherVersions) -> Gc {
+        if is_compressed(key, stored) && !self.run.is_dead(key) {
+            return Gc::Keep;
+        }
+        self.run.visit_partial(key, stored, others)
+    }
+
     fn visit(&mut self, key: &[u8], stored: &[u8]) -> Gc {
         let was_compressed = is_compressed(key, stored);
         if !was_compressed && self.compressors.spaces.is_empty() || self.run.is_dead(key) {

@@ -89,6 +89,17 @@ impl Bucket {
         }
     }
 
+    /// What a compaction would remove of it.
+    pub(super) fn purgeable_bytes(&self, policy: &PurgePolicy) -> u64 {
+        if self.expires_at > policy.now {
+            0
+        } else if policy.can_purge(self.timestamp, self.written_at) {
+            self.total_bytes()
+        } else {
+            self.value_bytes
+        }
+    }
+
     fn ttl_s(&self) -> i64 {
         self.expires_at.0.saturating_sub(self.written_at.0).max(1)
     }
@@ -139,21 +150,8 @@ impl ExpiryHistogram {
         }
         let spaces = self.spaces.len() + 1;
         let buckets = self.spaces.entry(space).or_default();
-        let at = buckets.partition_point(|other| other.expires_at < bucket.expires_at);
-        if let Some(same) = buckets
-            .get_mut(at)
-            .filter(|other| other.expires_at == bucket.expires_at)
-        {
-            *same = same.joined(bucket);
-            return;
-        }
-        buckets.insert(at, bucket);
-        // Joining the smallest neighbours postpones the fewest bytes.
-        while buckets.len() > (BUCKETS / spaces).clamp(SPACE_BUCKETS.0, SPACE_BUCKETS.1)
-            && let Some((at, joined)) = smallest_pair(buckets)
-        {
-            buckets.splice(at..at + 2, [joined]);
-        }
+        let most = (BUCKETS / spaces).clamp(SPACE_BUCKETS.0, SPACE_BUCKETS.1);
+        add_to_buckets(buckets, bucket, most);
     }
 
     pub(crate) fn add_all(&mut self, other: &Self) {
@@ -223,6 +221,27 @@ impl ExpiryHistogram {
             }
         }
         purgeable
+    }
+}
+
+/// Adds to buckets that ascend by expiry, and keeps at most so many.
+pub(crate) fn add_to_buckets(buckets: &mut Vec<Bucket>, bucket: Bucket, most: usize) {
+    let at = buckets.partition_point(|other| other.expires_at < bucket.expires_at);
+    match buckets.get_mut(at) {
+        Some(same) if same.expires_at == bucket.expires_at => *same = same.joined(bucket),
+        Some(_) | None => {
+            buckets.insert(at, bucket);
+            join_buckets(buckets, most);
+        }
+    }
+}
+
+/// Joining the smallest neighbours postpones the fewest bytes.
+pub(crate) fn join_buckets(buckets: &mut Vec<Bucket>, most: usize) {
+    while buckets.len() > most
+        && let Some((at, joined)) = smallest_pair(buckets)
+    {
+        buckets.splice(at..at + 2, [joined]);
     }
 }
 

@@ -5,18 +5,28 @@ use std::time::Duration;
 use super::histogram::ExpiryHistogram;
 
 /// Less is worth no compaction.
-const PURGEABLE_MIN_BYTES: u64 = 256 << 10;
+pub(super) const PURGEABLE_MIN_BYTES: u64 = 256 << 10;
 
 /// With one byte in so many purgeable, it runs at once: it rewrites three bytes for each that it frees.
 const URGENT_SHARE: u64 = 4;
 
 /// With one in so many, it runs as often as [`PATIENT_BYTES_PER_S`] allows.
-const PATIENT_SHARE: u64 = 32;
+pub(super) const PATIENT_SHARE: u64 = 32;
 const PATIENT_BYTES_PER_S: u64 = 256 << 10;
 const PATIENT_PAUSE_MIN_S: u64 = 300;
 
 /// With one byte in so many about to expire, ordinary compactions are to keep up with it.
 const STEADY_SHARE: u64 = 8;
+
+/// Whether a compaction frees so much that it runs at once. Both sizes are on disk.
+pub(super) const fn is_urgent(freed_bytes: u64, disk_bytes: u64) -> bool {
+    freed_bytes >= disk_bytes / URGENT_SHARE
+}
+
+/// How long after the last one a compaction that frees little may rewrite so many bytes.
+pub(super) fn patient_pause_s(disk_bytes: u64) -> u64 {
+    PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S)
+}
 
 /// Whether so much is about to expire that the engine should minimize space amplification. Both sizes are on disk.
 pub(crate) fn is_expiring_steadily(soon_bytes: u64, disk_bytes: u64) -> bool {
@@ -105,8 +115,7 @@ impl Reclaimer {
     ) -> Option<u64> {
         let reaches = |share| purgeable_bytes >= PURGEABLE_MIN_BYTES.max(disk_bytes / share);
         let has_waited = !self.is_incremental
-            && now.saturating_sub(self.last_major_ended).as_secs()
-                >= PATIENT_PAUSE_MIN_S.max(disk_bytes / PATIENT_BYTES_PER_S);
+            && now.saturating_sub(self.last_major_ended).as_secs() >= patient_pause_s(disk_bytes);
         let pays =
             reaches(URGENT_SHARE) || has_waited && (self.has_dropped || reaches(PATIENT_SHARE));
         (pays && now >= self.paused_until).then(|| disk_bytes.saturating_sub(purgeable_bytes))

@@ -1,4 +1,5 @@
-//! Writes stored rows of another node into the engine. Only those that have an older version here are decoded.
+//! Writes stored rows of another node into the engine. They become operands where they may. Of the others, only
+//! those that have an older version here are decoded.
 //!
 //! The ingest holds nothing but these rows, not even the position of the schema log, which would make it overlap every other
 //! table of the engine. Group 0 notices a node that has lost the entries of a transition.
@@ -106,7 +107,8 @@ pub(super) struct RowCopy {
     rows: CopiedRows,
     /// The chunk, and the offset in it, of the next row.
     next: (usize, usize),
-    older: OlderRows,
+    /// They are looked for when the first row of a chunk needs them.
+    older: Option<OlderRows>,
     sink: Sink,
     /// Takes the rows that must be merged in parts, and goes back to the caller at the end.
     large: Option<(Memtable, oneshot::Sender<Memtable>)>,
@@ -121,7 +123,7 @@ impl RowCopy {
         Self {
             rows,
             next: (0, 0),
-            older: OlderRows::Lookups,
+            older: None,
             sink: Sink::new(context),
             large: Some(large),
         }
@@ -156,7 +158,7 @@ impl FlushJob for RowCopy {
             return self.finish(context);
         };
         if *at == 0 {
-            self.older = OlderRows::new(&self.sink, *space, rows);
+            self.older = None;
         }
         let rules = context.spaces.rules();
         let policy = rules.policy(*space, context.clock.purge_seconds(), WriteTime::MIN);
@@ -172,9 +174,15 @@ impl FlushJob for RowCopy {
                 continue;
             }
             row.engine_key(*space, &mut key);
-            let older = self.older.get(&key, &mut self.sink)?;
-            let stored = older.as_ref().map(|older| RowRef::trusted(older));
             let newer = RowRef::trusted(row.value);
+            if self.sink.try_operand(&key, newer, false)? {
+                continue;
+            }
+            let older = self
+                .older
+                .get_or_insert_with(|| OlderRows::new(&self.sink, *space, rows));
+            let older = older.get(&key, &mut self.sink)?;
+            let stored = older.as_ref().map(|older| RowRef::trusted(older));
             if needs_parts(stored, newer, context.part_bytes) {
                 add_to(large, *space, row)?;
             } else if older.is_none() {

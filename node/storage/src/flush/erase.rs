@@ -1,4 +1,5 @@
-//! Deletes the entries of a lost range that are older than the damage, before repair restores the range.
+//! Deletes the entries of a lost range that are older than the damage, before repair restores the range. Operands that are
+//! newer than the damage stay: they may be the only copy of an acknowledged write.
 
 use std::ops::Range;
 
@@ -42,7 +43,11 @@ impl FlushJob for EraseOutdated {
             budget.spend(value.len());
             match self.strict.get(&key) {
                 Err(StorageError::Engine(backend::Error::Lost { .. })) => {
-                    self.sink.replace(&key, Some(&value), None)?
+                    match self.strict.get_since_loss(&key)? {
+                        // Only a put makes the key readable.
+                        Some(same) if same == value => self.sink.put(&key, &value)?,
+                        newer => self.sink.replace(&key, Some(&value), newer.as_deref())?,
+                    }
                 }
                 read => drop(read?),
             }

@@ -189,6 +189,12 @@ impl MemtableFlush {
             }
             let key = prefix.row(clustering);
             let is_bare = clustering.is_empty();
+            let is_cached = is_bare && matches!(self.memtable.origin(), Origin::Log(_));
+            if self.sink.try_operand(&key, row.as_ref(), is_cached)? {
+                step_budget.spend(0);
+                last = Some(clustering);
+                continue;
+            }
             let older = if is_bare {
                 self.sink.older_bare_row(&key, row.as_ref())?
             } else {
@@ -206,7 +212,7 @@ impl MemtableFlush {
                 newer: row.as_ref(),
                 deletion: None,
             };
-            if is_bare && matches!(self.memtable.origin(), Origin::Log(_)) {
+            if is_cached {
                 self.sink
                     .visible_bare_row(space_token.space(), policy, change)?;
             } else {

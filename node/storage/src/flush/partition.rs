@@ -286,9 +286,16 @@ impl OpenPartition {
             if is_over {
                 break;
             }
-            let older = sink.older(&key)?;
-            step_budget.spend(older.as_ref().map_or(0, |older| older.len()));
-            self.row(clustering, &key, older.as_ref(), row, policy, sink)?;
+            // Under a deletion the older row must be read, to take away what that shadows.
+            if self.deletion_at(clustering).is_none()
+                && sink.try_operand(&key, row.as_ref(), false)?
+            {
+                step_budget.spend(0);
+            } else {
+                let older = sink.older(&key)?;
+                step_budget.spend(older.as_ref().map_or(0, |older| older.len()));
+                self.row(clustering, &key, older.as_ref(), row, policy, sink)?;
+            }
             last = Some(clustering);
         }
         self.after = last.cloned().or(after);

@@ -1,4 +1,5 @@
 //! Where a merge writes: rows are merged with their older version, shadowed, purged, and put, deleted or left alone.
+//! Where the engine takes them, ordinary rows go in as operands instead, and nothing is read.
 //!
 //! Everything goes into the engine's ingest at once, which lives from the first entry to the end of the merge: nothing
 //! waits in memory but postings and entries of the tombstone GC index, and nothing is visible before [`Sink::finish`].
@@ -24,6 +25,7 @@ use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::{Reader, Writer};
 use crate::layout::metadata_keys::encode_damaged;
 use crate::layout::value::encode_number;
+use crate::operands::rule::OperandRule;
 use crate::purge::rules::SpaceRules;
 use crate::row_cache::{ChangedKeys, RowCache};
 use crate::statistics::observer::Observer;
@@ -37,6 +39,8 @@ pub(super) struct Sink {
     bypassing: Option<Reader>,
     /// While some range is lost: a reader that fails for the entries that a damaged block may have superseded.
     strict: Option<(Reader, Arc<SpaceRules>)>,
+    /// There is none if the engine takes no operands, or has lost keys, which only a put makes readable again.
+    operands: Option<OperandRule>,
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
@@ -61,6 +65,8 @@ pub(super) struct Sink {
 pub(super) struct MergeStats {
     /// Rows merged.
     pub(super) rows: u64,
+    /// Rows among them that were written as operands.
+    operands: u64,
     /// Rows among them of which the engine had an older version.
     pub(super) with_older: u64,
     /// Rows of which nothing was left.
@@ -78,6 +84,7 @@ pub(super) struct MergeStats {
 impl MergeStats {
     fn count(self, counters: &NodeCounters) {
         counters.rows_merged.add(self.rows);
+        counters.operands.add(self.operands);
         counters.rows_with_older.add(self.with_older);
         counters.rows_dropped.add(self.dropped);
         counters.rows_shadowed.add(self.shadowed);
@@ -98,18 +105,30 @@ pub(super) struct RowChange<'a> {
 impl Sink {
     /// Takes the snapshot of the engine; the job must have its lock.
     pub(super) fn new(context: &FlushContext) -> Self {
+        let reader = Reader::for_flush(&*context.engine);
+        let has_losses = context.spaces.check_losses(&*context.engine);
+        let postings = PostingsBuffer::new(&context.indexes, context.bugs);
+        let operands = (context.statistics.supports_merge && !has_losses).then(|| {
+            let thresholds = context.statistics.large_data.lock().thresholds();
+            let indexes = Arc::clone(&postings.indexes);
+            OperandRule::new(
+                reader.clone(),
+                indexes,
+                context.part_bytes,
+                thresholds,
+                context.bugs,
+            )
+        });
         Self {
-            reader: Reader::for_flush(&*context.engine),
+            reader,
             bypassing: None,
-            strict: context
-                .spaces
-                .check_losses(&*context.engine)
-                .then(|| (Reader::new(&*context.engine), context.spaces.rules())),
+            strict: has_losses.then(|| (Reader::new(&*context.engine), context.spaces.rules())),
+            operands,
             engine: Arc::clone(&context.engine),
             writer: None,
             row_cache: Arc::clone(&context.row_cache),
             changed: ChangedKeys::default(),
-            postings: PostingsBuffer::new(&context.indexes, context.bugs),
+            postings,
             last: BTreeMap::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
@@ -140,10 +159,12 @@ impl Sink {
     /// The stored value of a key, if it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.slice.count_entry();
-        if self.is_outdated(key) {
-            return Ok(None);
-        }
-        match self.reader.get(key) {
+        let read = match &self.strict {
+            // Operands that came after the damaged block are as current as they seem.
+            Some((strict, _)) if self.is_outdated(key) => strict.get_since_loss(key),
+            Some(_) | None => self.reader.get(key),
+        };
+        match read {
             Err(error) if error.is_damage() => {
                 self.damaged(key, None, &error);
                 Ok(None)
@@ -206,17 +227,50 @@ impl Sink {
         self.last.insert(entry, None);
     }
 
+    fn writer(&mut self) -> Result<&mut Writer, StorageError> {
+        Ok(match &mut self.writer {
+            Some(writer) => writer,
+            none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
+        })
+    }
+
+    /// Writes a row as an operand, if it may be one; keys ascend. `is_visible` says that reads see its memtable until the
+    /// install, so that it can stay in the row cache.
+    #[inline]
+    pub(super) fn try_operand(
+        &mut self,
+        key: &[u8],
+        row: RowRef<'_>,
+        is_visible: bool,
+    ) -> Result<bool, StorageError> {
+        if !self
+            .operands
+            .as_mut()
+            .is_some_and(|rule| rule.admits(key, row))
+        {
+            return Ok(false);
+        }
+        self.slice.count_entry();
+        self.writer()?.merge(key, row.as_bytes())?;
+        self.row_cache.note(&mut self.changed, key);
+        if is_visible {
+            self.row_cache.merge_operand(&mut self.changed, key, row);
+        }
+        self.observer.observe_entry(key, None, Some(row.as_bytes()));
+        self.stats.rows += 1;
+        self.stats.operands += 1;
+        self.stats.bytes += (key.len() + row.as_bytes().len()) as u64;
+        Ok(true)
+    }
+
     fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
         self.slice.count_entry();
         if let Some(value) = value.filter(|value| value.len() > VALUE_MAX) {
             self.set_aside(key, value);
             return Ok(());
         }
-        let writer = match &mut self.writer {
-            Some(writer) => writer,
-            none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
-        };
         self.row_cache.note(&mut self.changed, key);
+        let writer = self.writer()?;
         let written = match value {
             Some(value) => writer.put(key, value),
             None => writer.delete(key),
@@ -244,11 +298,7 @@ impl Sink {
         if !context.is_concurrent || injected_bug!(context.bugs, SharedKeysWithoutMaximum) {
             return self.put(key, &encode_number(number));
         }
-        let writer = match &mut self.writer {
-            Some(writer) => writer,
-            none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
-        };
-        writer.merge(key, &encode_number(number))
+        self.writer()?.merge(key, &encode_number(number))
     }
 
     /// Removes a key that has no postings; keys ascend.

@@ -95,6 +95,10 @@ impl Tracker {
         }
     }
 
+    pub(crate) const fn thresholds(&self) -> Option<LargeThresholds> {
+        self.thresholds
+    }
+
     pub(crate) fn set_thresholds(&mut self, thresholds: LargeThresholds) {
         if self
             .thresholds
@@ -154,7 +158,7 @@ impl Tracker {
         ))
     }
 
-    pub(crate) fn add_candidates(&mut self, detector: Detector) {
+    pub(crate) fn add_candidates(&mut self, detector: Detector, has_operands: bool) {
         let Some(thresholds) = self.thresholds else {
             return;
         };
@@ -166,8 +170,11 @@ impl Tracker {
                     tracked.is_stale |=
                         candidate.reason == Reason::Row || !tracked.measured.records.is_empty();
                     let (size, growth) = (tracked.measured.size, tracked.growth);
+                    // An operand counts as a new row, though it may delete one of any size.
+                    let has_changed_much = growth.bytes.saturating_abs() > size.bytes / 4
+                        || has_operands && growth.rows > size.rows / 4;
                     thresholds.exceeded_by(size) != thresholds.exceeded_by(size.plus(growth))
-                        || tracked.is_stale && growth.bytes.saturating_abs() > size.bytes / 4
+                        || tracked.is_stale && has_changed_much
                 }
             };
             if is_urgent {

@@ -8,6 +8,8 @@ use crate::layout::key::{parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
+use crate::properties::format::{Properties, space_of};
+use crate::properties::summary::RowSummary;
 
 /// Space, token and partition key. Filters are stored, so another rule needs another id.
 pub(crate) const PARTITION_PREFIX: PrefixExtractor = PrefixExtractor {
@@ -41,6 +43,22 @@ impl MergeOperator for RowMerge {
         }
         merge(older, newer, out);
         Merged::Written
+    }
+
+    fn supersedes(&self, key: &[u8], value: &[u8], older: &mut dyn Iterator<Item = &[u8]>) -> bool {
+        let space = space_of(key);
+        if !space.is_for_data() {
+            return false;
+        }
+        let row = RowSummary::of(RowRef::trusted(value));
+        for properties in older {
+            if !Properties::parse(properties)
+                .is_some_and(|older| row.overwrites(&older.rows(space)))
+            {
+                return false;
+            }
+        }
+        true
     }
 }
 

@@ -1,7 +1,8 @@
 //! The compaction filter. It drops dead spaces, purgeable tombstones inside rows, and rows that a partition tombstone shadows.
 //!
-//! A stored row is whole, so a tombstone inside of it protects nothing in older tables; only what a log can still bring
-//! counts, which is the purge watermark. The same holds for static rows, which lie in the header of their partition.
+//! In an engine without operands a stored row is whole, so a tombstone inside of it protects nothing in older tables; only what a
+//! log can still bring counts, which is the purge watermark. The same holds for static rows, which lie in the header of their
+//! partition, and for the parts of large rows. With operands, the other SSTables count too: see [`row_purger`](super::row_purger).
 //! The pieces of a long value are rows with its times: they go by the same rules as the reference to it, each for itself.
 //! Deletions of ranges and partitions are never dropped here: the rows that they shadow lie elsewhere, and only a scan
 //! can prove that they are gone.
@@ -10,33 +11,27 @@
 //! came later and are older than that deletion. So a deletion takes rows along only while nobody can have purged it yet.
 //! In a space with postings it takes none: tombstone GC removes their postings with them.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use backend::{Gc, GcHooks, GcRun, MergeOperator, PrefixExtractor};
-use cql_mutation::{
-    Deletion, PartitionHeader, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, purge, purge_dropped,
-    shadow,
-};
+use backend::{Gc, GcHooks, GcRun, MergeOperator, OtherVersions, PrefixExtractor, PropertyHooks};
+use cql_mutation::{Deletion, PartitionHeader, Purged, RowBuf, RowRef, Shadowed, shadow};
 use cql_types::{Seconds, Space};
-use node_env::NodeClock;
 
-use crate::backpressure::CompactionBacklog;
 use crate::compaction_log::CompactionLog;
 use crate::compression::catalog::CompressionCatalog;
 use crate::compression::compaction::{PlainRun, Recompression};
-use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
-use crate::index::catalog::{IndexCatalog, Indexes};
+use crate::cpu_priority::{TimeSlice, Urgency};
+use crate::index::catalog::Indexes;
 use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::value::CUT_LIST;
 use crate::operands::operator::{PARTITION_PREFIX, RowMerge};
-use crate::purge::rules::{OLDEST_READ_S, PurgeRules, SpaceRules};
-use crate::purge::watermark::PurgeWatermarks;
+use crate::properties::hooks::SstableHooks;
+use crate::purge::context::FilterContext;
+use crate::purge::row_purger::RowPurger;
+use crate::purge::rules::{OLDEST_READ_S, SpaceRules};
 use crate::statistics::observer::Observer;
-use crate::statistics::shared::Statistics;
-use crate::stats::NodeCounters;
 use crate::tablets::TabletBoundaries;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
@@ -45,19 +40,7 @@ pub(crate) struct CompactionFilter {
     pub(crate) log: Arc<CompactionLog>,
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) tablets: Arc<TabletBoundaries>,
-    parts: OnceLock<FilterContext>,
-}
-
-#[derive(Clone)]
-pub(crate) struct FilterContext {
-    pub(crate) backlog: Arc<CompactionBacklog>,
-    pub(crate) spaces: Arc<PurgeRules>,
-    pub(crate) cpu_priority: Arc<CpuPriority>,
-    pub(crate) indexes: Arc<IndexCatalog>,
-    pub(crate) watermarks: Arc<PurgeWatermarks>,
-    pub(crate) statistics: Arc<Statistics>,
-    pub(crate) clock: Arc<NodeClock>,
-    pub(crate) counters: Arc<NodeCounters>,
+    parts: Arc<OnceLock<FilterContext>>,
 }
 
 impl CompactionFilter {
@@ -79,6 +62,10 @@ impl GcHooks for CompactionFilter {
         Some(Arc::new(RowMerge))
     }
 
+    fn property_hooks(&self) -> Option<Arc<dyn PropertyHooks>> {
+        Some(Arc::new(SstableHooks(Arc::clone(&self.parts))))
+    }
+
     fn prefix_extractor(&self) -> Option<PrefixExtractor> {
         Some(PARTITION_PREFIX)
     }
@@ -87,14 +74,15 @@ impl GcHooks for CompactionFilter {
         let Some(parts) = self.parts.get() else {
             return Box::new(backend::KeepAll);
         };
+        let (rules, now) = (parts.spaces.rules(), parts.clock.purge_seconds());
         let run = Run {
             log: Arc::clone(&self.log),
-            rules: parts.spaces.rules(),
             indexes: parts.indexes.load(),
-            now: parts.clock.purge_seconds(),
+            now,
             parts: parts.clone(),
-            policies: BTreeMap::new(),
+            purger: RowPurger::new(Space::STORE, &rules, now),
             observer: Observer::of_compaction(&parts.statistics, last_level),
+            rules,
             deleted: None,
             // The thread has a low priority besides.
             slice: TimeSlice::new(&parts.cpu_priority, Urgency::LOW),
@@ -102,6 +90,9 @@ impl GcHooks for CompactionFilter {
         Box::new(Recompression::new(run, &self.compression, &parts.backlog))
     }
 }
+
+/// The versions of a key outside of the compaction, if its value may be partial.
+type Others<'a, 'b> = Option<&'a mut (dyn OtherVersions + 'b)>;
 
 struct Run {
     log: Arc<CompactionLog>,
@@ -111,43 +102,13 @@ struct Run {
     indexes: Arc<Indexes>,
     now: Seconds,
     slice: TimeSlice,
-    policies: BTreeMap<Space, PurgePolicy>,
+    /// It is that of the last space with rows.
+    purger: RowPurger,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
     deleted: Option<(Vec<u8>, Deletion)>,
 }
 
 impl Run {
-    fn policy(&mut self, space: Space) -> PurgePolicy {
-        let known = self.policies.entry(space);
-        // The watermark is taken again for each row: writes may have come since the run began.
-        let watermark = self.parts.watermarks.watermark(space);
-        let policy = known.or_insert_with(|| self.rules.policy(space, self.now, watermark));
-        policy.floor = watermark;
-        *policy
-    }
-
-    fn purge(&mut self, space: Space, kind: Kind, row: RowRef<'_>) -> Purged {
-        let policy = self.policy(space);
-        if kind == Kind::Part {
-            // It may be a piece of a long value, which says column 0 whatever column it belongs to.
-            return purge(row, &policy);
-        }
-        if let Some(settled) = self.rules.paxos_settled_before(space)
-            && !row.is_head()
-            && row.max_timestamp() < Some(settled.min(policy.floor))
-        {
-            return Purged::Nothing;
-        }
-        match purge_dropped(row, self.rules.dropped_columns(space)) {
-            Purged::Unchanged => purge(row, &policy),
-            Purged::Nothing => Purged::Nothing,
-            Purged::Changed(rest) => match purge(rest.as_ref(), &policy) {
-                Purged::Unchanged => Purged::Changed(rest),
-                less => less,
-            },
-        }
-    }
-
     /// A posting goes when its cell has expired for every read, or its index or row is dropped.
     fn posting(&self, key: &[u8], value: &[u8]) -> Gc {
         let Some(id) = IndexId::of_key(key) else {
@@ -186,7 +147,7 @@ impl Run {
         let Some(row) = header.static_row else {
             return Gc::Keep;
         };
-        let left = match self.purge(space, Kind::Header, row) {
+        let left = match self.purger.purge(Kind::Header, row, None, &self.parts) {
             Purged::Unchanged => return Gc::Keep,
             Purged::Changed(row) => Some(row),
             Purged::Nothing => None,
@@ -204,7 +165,7 @@ impl Run {
         Gc::Replace(bytes)
     }
 
-    fn row(&mut self, space: Space, kind: Kind, key: &[u8], row: RowRef<'_>) -> Gc {
+    fn row(&mut self, kind: Kind, key: &[u8], row: RowRef<'_>, others: Others<'_, '_>) -> Gc {
         let deletion = match &self.deleted {
             Some((prefix, deletion)) if key.starts_with(prefix) => Some(*deletion),
             Some(_) | None => None,
@@ -217,10 +178,8 @@ impl Run {
             Some(Shadowed::Partly(rest)) => Some(rest),
             Some(Shadowed::Untouched) | None => None,
         };
-        match (
-            self.purge(space, kind, rest.as_ref().map_or(row, RowBuf::as_ref)),
-            rest,
-        ) {
+        let row = rest.as_ref().map_or(row, RowBuf::as_ref);
+        match (self.purger.purge(kind, row, others, &self.parts), rest) {
             (Purged::Unchanged, None) => Gc::Keep,
             (Purged::Unchanged, Some(rest)) => {
                 self.parts.counters.rows_shadowed.add(1);
@@ -236,16 +195,8 @@ impl Run {
             }
         }
     }
-}
 
-impl PlainRun for Run {
-    fn is_dead(&self, key: &[u8]) -> bool {
-        parse_space_token(key).is_some_and(|(space, token)| self.rules.is_dead(space, token))
-    }
-}
-
-impl GcRun for Run {
-    fn visit(&mut self, key: &[u8], value: &[u8]) -> Gc {
+    fn entry(&mut self, key: &[u8], value: &[u8], others: Others<'_, '_>) -> Gc {
         self.slice.count_entry();
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
@@ -261,18 +212,22 @@ impl GcRun for Run {
             self.parts.counters.reclaimed_entries.add(1);
             return Gc::Remove;
         }
-        if key.len() >= CUT_KEY_BYTES && value.first() == Some(&CUT_LIST)
-            || self.rules.gc_grace_s(space).is_none()
-        {
+        if self.purger.space != space {
+            self.purger = RowPurger::new(space, &self.rules, self.now);
+            if !self.purger.is_described {
+                self.parts.statistics.unpurged.note_undescribed(space);
+            }
+        }
+        let is_cut_list = key.len() >= CUT_KEY_BYTES && value.first() == Some(&CUT_LIST);
+        if is_cut_list || !self.purger.is_described {
             return Gc::Keep;
         }
         let split = prefix_len(key).and_then(|at| key.split_at_checked(at));
         let kind = split.and_then(|(_, rest)| Kind::from_byte(*rest.first()?));
         let verdict = match (split, kind) {
             (Some((prefix, _)), Some(Kind::Header)) => self.header(space, prefix, value),
-            (Some(_), Some(kind @ (Kind::Row | Kind::Part))) => {
-                self.row(space, kind, key, RowRef::trusted(value))
-            }
+            (Some(_), Some(Kind::Row)) => self.row(Kind::Row, key, RowRef::trusted(value), others),
+            (Some(_), Some(Kind::Part)) => self.row(Kind::Part, key, RowRef::trusted(value), None),
             (_, Some(Kind::Chunk) | None) | (None, _) => Gc::Keep,
         };
         let left = match &verdict {
@@ -282,6 +237,22 @@ impl GcRun for Run {
         };
         self.observer.observe_entry(key, Some(value), left);
         verdict
+    }
+}
+
+impl PlainRun for Run {
+    fn is_dead(&self, key: &[u8]) -> bool {
+        parse_space_token(key).is_some_and(|(space, token)| self.rules.is_dead(space, token))
+    }
+}
+
+impl GcRun for Run {
+    fn visit(&mut self, key: &[u8], value: &[u8]) -> Gc {
+        self.entry(key, value, None)
+    }
+
+    fn visit_partial(&mut self, key: &[u8], value: &[u8], others: &mut dyn OtherVersions) -> Gc {
+        self.entry(key, value, Some(others))
     }
 }
 

@@ -3,6 +3,7 @@
 //! The rules are an immutable value, replaced whole; merges and compactions load them once and use them to their end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -164,6 +165,34 @@ impl SpaceRules {
             floor: watermark,
             now: now.before(OLDEST_READ_S),
         }
+    }
+
+    /// What may be purged in each of these spaces whose table is known; nothing if there is none.
+    pub(crate) fn strictest_policy(
+        &self,
+        spaces: &RangeInclusive<Space>,
+        now: Seconds,
+        watermark: WriteTime,
+    ) -> PurgePolicy {
+        let (first, last) = (*spaces.start(), *spaces.end());
+        // A range may end among the companions, which have the grace of their tables.
+        let primaries = self.grace.range(first..).map(|(space, _)| *space);
+        let owners = self.grace.range(
+            if first == first.primary() {
+                Space::STORE
+            } else {
+                first.primary()
+            }..,
+        );
+        let companions = owners.map(|(space, _)| space.companion());
+        let is_inside = |space: &Space| *space <= last;
+        let known = primaries
+            .take_while(is_inside)
+            .chain(companions.take_while(is_inside));
+        let policies = known.map(|space| self.policy(space, now, watermark));
+        policies
+            .min_by_key(|policy| policy.gc_before)
+            .unwrap_or(PurgePolicy::NOTHING)
     }
 }
 

@@ -9,6 +9,7 @@
 //! Cost: a pin lowers its time by a relaxed store; a watermark is the minimum over the memtables of a node.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
@@ -74,16 +75,25 @@ impl PurgeWatermarks {
 
     /// As [`PurgeWatermarks::watermark`], leaving out one pin.
     pub(crate) fn watermark_without(&self, space: Space, except: Option<u64>) -> WriteTime {
+        self.lowest_without(&(space..=space), except)
+    }
+
+    fn lowest_without(&self, spaces: &RangeInclusive<Space>, except: Option<u64>) -> WriteTime {
         if self.are_all_pinned() {
             return WriteTime::MIN;
         }
         let pins = self.lock();
-        let of_space = pins.range((space, 0)..=(space, u64::MAX));
+        let of_space = pins.range((*spaces.start(), 0)..=(*spaces.end(), u64::MAX));
         let others = of_space.filter(|((_, id), _)| Some(*id) != except);
         others
             .map(|(_, time)| WriteTime(time.load(Ordering::Acquire)))
             .min()
             .unwrap_or(WriteTime::MAX)
+    }
+
+    /// The lowest watermark of some spaces.
+    pub(crate) fn lowest(&self, spaces: &RangeInclusive<Space>) -> WriteTime {
+        self.lowest_without(spaces, None)
     }
 
     /// Whether anything of the space waits for a flush, or may.

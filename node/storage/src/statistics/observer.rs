@@ -1,6 +1,7 @@
 //! Gathers the statistics of one ingest or compaction, without a lock, and reports them at its end.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use cql_mutation::{PartitionHeader, RowRef};
 use cql_types::Space;
@@ -52,7 +53,8 @@ impl Observer {
             detector.observe(change);
         }
         let is_ingest = self.writer == Writer::Ingest;
-        if !is_ingest && older.map(<[u8]>::len) == newer.map(<[u8]>::len) {
+        let is_same = !is_ingest && older.map(<[u8]>::len) == newer.map(<[u8]>::len);
+        if is_same || self.statistics.supports_merge {
             return;
         }
         let counts_tombstones = is_ingest || newer.is_none() && self.frees_keys;
@@ -75,7 +77,10 @@ impl Observer {
     /// After an ingest is installed, or a compaction has seen its last entry.
     pub(crate) fn submit(&mut self) {
         if let Some(detector) = self.detector.take() {
-            self.statistics.large_data.lock().add_candidates(detector);
+            self.statistics
+                .large_data
+                .lock()
+                .add_candidates(detector, self.statistics.supports_merge);
         }
         let (added, mut removed) = (
             std::mem::take(&mut self.added),
@@ -87,6 +92,11 @@ impl Observer {
                 removed.subtract_all(&added);
                 self.statistics.reclaimer.lock().filtered(&removed);
             }
+        }
+        if self.statistics.supports_merge && self.writer == Writer::Ingest {
+            self.statistics
+                .has_new_sstables
+                .store(true, Ordering::Release);
         }
         self.statistics.wake_worker();
     }

@@ -1,6 +1,6 @@
 //! The statistics, as writers, readers and the worker share them.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
 use super::file::Saved;
+use crate::expiry::garbage::UnpurgedSpaces;
 use crate::expiry::histogram::ExpiryHistogram;
 use crate::expiry::reclaimer::Reclaimer;
 use crate::large_data::tracker::Tracker;
@@ -35,9 +36,14 @@ pub(crate) struct Statistics {
     /// Memtables that were sealed for that.
     pub(crate) requested_flushes: AtomicU64,
     pub(super) worker: OnceLock<Waker>,
-    pub(super) spaces: Arc<PurgeRules>,
-    pub(super) watermarks: Arc<PurgeWatermarks>,
-    clock: Arc<NodeClock>,
+    pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) watermarks: Arc<PurgeWatermarks>,
+    pub(crate) clock: Arc<NodeClock>,
+    /// The engine takes operands, and its table properties stand in for the histogram of the reclaimer.
+    pub(crate) supports_merge: bool,
+    /// The worker has not looked at the properties since the start, or since an ingest.
+    pub(super) has_new_sstables: AtomicBool,
+    pub(crate) unpurged: UnpurgedSpaces,
     engine_discards: bool,
     engine_limits_filters: bool,
 }
@@ -52,11 +58,16 @@ impl Statistics {
         watermarks: &Arc<PurgeWatermarks>,
     ) -> Arc<Self> {
         let can = |capability| factory.capabilities().contains(&capability);
-        let saved = if can(Capability::Persistent) {
+        let supports_merge = factory.supports_merge();
+        let mut saved = if can(Capability::Persistent) {
             Saved::load(&*env.files, &options.directory)
         } else {
             Saved::default()
         };
+        if supports_merge {
+            // It may have been counted before a conversion.
+            saved.expiry = ExpiryHistogram::default();
+        }
         let statistics = Self {
             large_data: Mutex::new(Tracker::new(saved.records, env.rng("large data"))),
             reclaimer: Mutex::new(Reclaimer::new(saved.expiry, env.clock.monotonic())),
@@ -68,6 +79,9 @@ impl Statistics {
             spaces: Arc::clone(spaces),
             watermarks: Arc::clone(watermarks),
             clock: Arc::clone(&env.clock),
+            supports_merge,
+            has_new_sstables: AtomicBool::new(supports_merge),
+            unpurged: UnpurgedSpaces::default(),
             engine_discards: can(Capability::Discards),
             engine_limits_filters: factory.limits_filter_memory(),
         };
@@ -86,6 +100,7 @@ impl Statistics {
     pub(crate) fn range_died(&self, range: SpaceRange) {
         self.large_data.lock().forget_range(range);
         if range == SpaceRange::whole(range.space) {
+            self.unpurged.forget(range.space);
             let reclaimer = &mut *self.reclaimer.lock();
             reclaimer.is_unsaved |= reclaimer.stored.forget_space(range.space);
             reclaimer.has_dropped |= !self.engine_discards;

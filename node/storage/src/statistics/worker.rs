@@ -14,6 +14,7 @@ use super::file::Saved;
 use super::shared::Statistics;
 use crate::cpu_priority::CpuPriority;
 use crate::estimate;
+use crate::expiry::garbage::{GarbageEstimate, NodeGarbage};
 use crate::expiry::headroom::{FlushRate, freed_bytes};
 use crate::expiry::histogram::ExpiryHistogram;
 use crate::expiry::reclaimer::is_expiring_steadily;
@@ -44,6 +45,9 @@ const STEADY_FLUSH_RUNS_MAX: u64 = 10;
 /// For so long after a major compaction, reads may hold the files that it replaced. Only the next call deletes those.
 const READS_END: Duration = Duration::from_secs(60);
 
+/// How often compaction looks at SSTables whose garbage has not changed: a small share of it becomes due by waiting.
+const GARBAGE_WAKE_EVERY: Duration = Duration::from_secs(30);
+
 /// Steps of measuring what the last flush has found, when the node stops. The rest is left to compactions.
 const STOPPING_STEPS: usize = 2_048;
 
@@ -62,6 +66,9 @@ pub(crate) struct StatisticsWorker {
     last_steady_flush: Duration,
     next_expiry_check: Duration,
     wakes_compactor_until: Duration,
+    garbage: NodeGarbage,
+    next_garbage_check: Duration,
+    next_garbage_wake: Duration,
     reclaimed_filter_bytes: u64,
     has_reserve: bool,
     lacks_space: bool,
@@ -86,6 +93,9 @@ impl StatisticsWorker {
             last_steady_flush: Duration::ZERO,
             next_expiry_check: Duration::ZERO,
             wakes_compactor_until: Duration::ZERO,
+            garbage: NodeGarbage::default(),
+            next_garbage_check: Duration::ZERO,
+            next_garbage_wake: Duration::ZERO,
             reclaimed_filter_bytes: 0,
             has_reserve: context.disk.has_reserve(),
             lacks_space: false,
@@ -220,6 +230,28 @@ impl StatisticsWorker {
         }
     }
 
+    /// The engine asks the properties by itself, but only when somebody wakes compaction.
+    fn check_garbage(&mut self, now: Duration) {
+        let statistics = &*self.statistics;
+        statistics.has_new_sstables.swap(false, Ordering::AcqRel);
+        let garbage = GarbageEstimate::new(statistics).of_node(&Reader::new(&*self.engine));
+        self.next_garbage_check =
+            now + self.env.clock.monotonic().saturating_sub(now) * CHECK_PAUSE_FACTOR;
+        if garbage.needs_flush && now >= self.next_flush {
+            self.next_flush = now + FLUSH_EVERY;
+            statistics.flush_wanted.notify_waiters();
+        }
+        if garbage.exists && (garbage != self.garbage || now >= self.next_garbage_wake) {
+            self.next_garbage_wake = now + GARBAGE_WAKE_EVERY;
+            self.compactor.wake();
+        }
+        self.garbage = garbage;
+    }
+
+    fn awaits_garbage(&self) -> bool {
+        self.garbage.exists || self.statistics.has_new_sstables.load(Ordering::Acquire)
+    }
+
     fn awaits_expiry(&self, now: Duration) -> bool {
         let reclaimer = self.statistics.reclaimer.lock();
         reclaimer.may_become_due() || reclaimer.is_unsaved || now < self.wakes_compactor_until
@@ -286,6 +318,9 @@ impl Loop for StatisticsWorker {
             if now >= self.next_expiry_check && self.awaits_expiry(now) {
                 self.check_expiry(now);
             }
+            if now >= self.next_garbage_check && self.awaits_garbage() {
+                self.check_garbage(now);
+            }
             self.save_changes();
         }
         if is_busy {
@@ -296,7 +331,7 @@ impl Loop for StatisticsWorker {
             self.save_changes();
         }
         drop(waiters);
-        let awaits_expiry = self.awaits_expiry(now);
+        let awaits_expiry = self.awaits_expiry(now) || self.awaits_garbage();
         let large_data = self.statistics.large_data.lock();
         if awaits_expiry || large_data.is_unsaved || large_data.has_refreshes() {
             LoopPoll::IdleFor(self.next_tick.saturating_sub(now))

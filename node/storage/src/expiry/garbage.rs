@@ -1,0 +1,242 @@
+//! Estimates from table properties how much a compaction would free, for engines that keep them.
+//!
+//! Compaction must end, so tombstones and expired cells count only if a merge of all their SSTables is sure to purge them, and
+//! deleted rows only while they lie in another SSTable than their tombstones.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use backend::Sstable;
+use cql_mutation::PurgePolicy;
+use cql_types::{Seconds, Space, WriteTime};
+use parking_lot::Mutex;
+
+use super::reclaimer::{PATIENT_SHARE, PURGEABLE_MIN_BYTES, is_urgent, patient_pause_s};
+use crate::layout::long_keys::Reader;
+use crate::properties::format::{BucketRecord, Properties, SpaceRecord, spaces_of};
+use crate::purge::rules::SpaceRules;
+use crate::statistics::shared::Statistics;
+
+/// Less is not worth a compaction, however long it has waited.
+const PATIENT_MIN_BYTES: u64 = 4 << 10;
+
+/// For so long a space starts no compaction after one had to keep its tombstones for lost keys.
+const LOSS_PAUSE_S: u32 = 600;
+
+/// The spaces in which a compaction could not purge what the properties promised.
+#[derive(Debug, Default)]
+pub(crate) struct UnpurgedSpaces(Mutex<BTreeMap<Space, Seconds>>);
+
+impl UnpurgedSpaces {
+    /// Nobody has said what its table wants. It counts again once somebody has.
+    pub(crate) fn note_undescribed(&self, space: Space) {
+        self.0.lock().entry(space).or_insert(Seconds::MIN);
+    }
+
+    pub(crate) fn note_loss(&self, space: Space, now: Seconds) {
+        self.0.lock().insert(space, now.after(LOSS_PAUSE_S));
+    }
+
+    pub(crate) fn forget(&self, space: Space) {
+        self.0.lock().remove(&space);
+    }
+
+    fn has_any(&self, spaces: &RangeInclusive<Space>, rules: &SpaceRules, now: Seconds) -> bool {
+        let unpurged = self.0.lock();
+        let mut found = unpurged.range(spaces.clone());
+        found.any(|(space, until)| now < *until || rules.gc_grace_s(*space).is_none())
+    }
+}
+
+/// Bytes before compression, and about as much on disk.
+#[derive(Clone, Copy, Debug, Default)]
+struct Size {
+    bytes: u64,
+    disk_bytes: u64,
+}
+
+impl Size {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            bytes: self.bytes.saturating_add(other.bytes),
+            disk_bytes: self.disk_bytes.saturating_add(other.disk_bytes),
+        }
+    }
+
+    fn share(self, part: u64, whole: u64) -> Self {
+        let scale = |bytes: u64| {
+            let scaled = u128::from(bytes) * u128::from(part.min(whole)) / u128::from(whole.max(1));
+            u64::try_from(scaled).unwrap_or(bytes)
+        };
+        Self {
+            bytes: scale(self.bytes),
+            disk_bytes: scale(self.disk_bytes),
+        }
+    }
+}
+
+/// An SSTable whose properties are known.
+struct Known<'a> {
+    sstable: Sstable<'a>,
+    properties: Properties<'a>,
+    size: Size,
+}
+
+impl<'a> Known<'a> {
+    fn new(sstable: Sstable<'a>) -> Option<Self> {
+        let properties = Properties::parse(sstable.properties)?;
+        let records = properties.spaces(spaces_of(&sstable));
+        let size = Size {
+            bytes: records
+                .map(|record| record.bytes)
+                .fold(0, u64::saturating_add),
+            disk_bytes: sstable.disk_bytes,
+        };
+        Some(Self {
+            sstable,
+            properties,
+            size,
+        })
+    }
+
+    fn records(&self) -> impl Iterator<Item = SpaceRecord> {
+        self.properties.spaces(spaces_of(&self.sstable))
+    }
+
+    fn buckets(&self) -> impl Iterator<Item = BucketRecord> {
+        self.properties.buckets(spaces_of(&self.sstable))
+    }
+
+    fn share(&self, bytes: u64) -> Size {
+        self.size.share(bytes, self.size.bytes)
+    }
+
+    /// What its deletions hide in the `older` SSTables, if each hides one row of average size.
+    fn deleted_in(&self, older: &[Self]) -> Size {
+        let overlaps = |other: &&Self| {
+            other.sstable.first_key <= self.sstable.last_key
+                && self.sstable.first_key <= other.sstable.last_key
+        };
+        let of_record = |record: SpaceRecord| {
+            let (mut rows, mut size) = (0_u64, Size::default());
+            for other in older.iter().filter(overlaps) {
+                for found in other.properties.spaces(record.spaces.clone()) {
+                    let live = found.entries.saturating_sub(found.deletions);
+                    rows = rows.saturating_add(live);
+                    size = size.plus(other.share(found.bytes).share(live, found.entries));
+                }
+            }
+            size.share(record.deletions, rows)
+        };
+        let records = self.records().filter(has_deletions);
+        records.map(of_record).fold(Size::default(), Size::plus)
+    }
+}
+
+/// The node's own tables start no compaction.
+fn has_deletions(record: &SpaceRecord) -> bool {
+    record.deletions > 0 && record.spaces.end().primary() >= Space::FIRST_DYNAMIC
+}
+
+/// What all SSTables of a node hold for later.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct NodeGarbage {
+    /// Whether time alone can make a compaction due.
+    pub(crate) exists: bool,
+    /// It counts bytes before compression.
+    pub(crate) purgeable_bytes: u64,
+    /// Whether unflushed writes keep much of it from being purged.
+    pub(crate) needs_flush: bool,
+}
+
+/// The rules of one moment.
+pub(crate) struct GarbageEstimate<'a> {
+    statistics: &'a Statistics,
+    rules: Arc<SpaceRules>,
+    now: Seconds,
+    /// Neighbouring buckets and SSTables mostly have the same spaces.
+    last_policy: Option<(RangeInclusive<Space>, PurgePolicy)>,
+}
+
+impl<'a> GarbageEstimate<'a> {
+    pub(crate) fn new(statistics: &'a Statistics) -> Self {
+        Self {
+            statistics,
+            rules: statistics.spaces.rules(),
+            now: statistics.clock.purge_seconds(),
+            last_policy: None,
+        }
+    }
+
+    fn policy(&mut self, spaces: &RangeInclusive<Space>) -> PurgePolicy {
+        if let Some((_, policy)) = self.last_policy.as_ref().filter(|(last, _)| last == spaces) {
+            return *policy;
+        }
+        let policy = if self
+            .statistics
+            .unpurged
+            .has_any(spaces, &self.rules, self.now)
+        {
+            PurgePolicy::NOTHING
+        } else {
+            let watermark = self.statistics.watermarks.lowest(spaces);
+            self.rules.strictest_policy(spaces, self.now, watermark)
+        };
+        self.last_policy.insert((spaces.clone(), policy)).1
+    }
+
+    /// The bytes that can be purged now, and those that could without a watermark.
+    fn purgeable_bytes(&mut self, known: &Known<'_>) -> (u64, u64) {
+        let (mut now, mut unpinned) = (0_u64, 0_u64);
+        for BucketRecord { spaces, bucket } in known.buckets() {
+            if bucket.expires_at <= self.now {
+                let mut policy = self.policy(&spaces);
+                now = now.saturating_add(bucket.purgeable_bytes(&policy));
+                policy.floor = WriteTime::MAX;
+                unpinned = unpinned.saturating_add(bucket.purgeable_bytes(&policy));
+            }
+        }
+        (now, unpinned)
+    }
+
+    /// Whether a merge of all SSTables of a key range pays. They come newest first.
+    pub(crate) fn is_worth_compacting(&mut self, sstables: &[Sstable<'_>]) -> bool {
+        let known = Vec::from_iter(sstables.iter().copied().filter_map(Known::new));
+        let mut freed = Size::default();
+        let mut older = known.as_slice();
+        while let Some(one) = older.split_off_first() {
+            let purgeable = one.share(self.purgeable_bytes(one).0);
+            freed = freed.plus(purgeable).plus(one.deleted_in(older));
+        }
+        let disk_bytes = sstables.iter().map(|sstable| sstable.disk_bytes).sum();
+        let oldest = known.iter().map(|one| one.properties.written_at).min();
+        let age_s =
+            oldest.and_then(|second| u64::try_from(self.now.0.saturating_sub(second.0)).ok());
+        let has_waited = age_s >= Some(patient_pause_s(disk_bytes));
+        freed.bytes >= PURGEABLE_MIN_BYTES && is_urgent(freed.disk_bytes, disk_bytes)
+            || has_waited
+                && freed.bytes >= PATIENT_MIN_BYTES
+                && freed.disk_bytes >= disk_bytes / PATIENT_SHARE
+    }
+
+    pub(crate) fn of_node(&mut self, reader: &Reader) -> NodeGarbage {
+        let (mut garbage, mut pinned_bytes) = (NodeGarbage::default(), 0_u64);
+        let [start, end] =
+            [Space::FIRST_DYNAMIC, Space::POSTINGS].map(|space| space.0.to_be_bytes());
+        reader.visit_sstables(&start, &end, &mut |_, sstable| {
+            let Some(known) = Known::new(sstable) else {
+                return;
+            };
+            garbage.exists |= known.buckets().next().is_some()
+                || known.records().any(|record| has_deletions(&record));
+            let (now, unpinned) = self.purgeable_bytes(&known);
+            garbage.purgeable_bytes = garbage.purgeable_bytes.saturating_add(now);
+            if unpinned - now >= known.size.bytes / PATIENT_SHARE {
+                pinned_bytes = pinned_bytes.saturating_add(unpinned - now);
+            }
+        });
+        garbage.needs_flush = pinned_bytes >= PURGEABLE_MIN_BYTES;
+        garbage
+    }
+}

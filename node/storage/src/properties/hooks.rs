@@ -1,0 +1,88 @@
+//! What the engine asks about whole SSTables: their time window, whether they have expired, and whether to compact them.
+
+use std::sync::{Arc, OnceLock};
+
+use backend::{OverlappingSstables, PropertyCollector, PropertyHooks, Sstable};
+use cql_types::{Seconds, WriteTime};
+use node_env::injected_bug;
+
+use super::collector::Collector;
+use super::format::{Properties, SpaceRecord, spaces_of};
+use crate::expiry::garbage::GarbageEstimate;
+use crate::purge::context::FilterContext;
+
+/// Until the storage is set up, it collects properties and lets nothing go.
+pub(crate) struct SstableHooks(pub(crate) Arc<OnceLock<FilterContext>>);
+
+impl SstableHooks {
+    fn now(&self) -> Option<Seconds> {
+        Some(self.0.get()?.clock.expiry_seconds())
+    }
+}
+
+impl PropertyHooks for SstableHooks {
+    fn collector(&self) -> Box<dyn PropertyCollector> {
+        Box::new(Collector::new(self.now()))
+    }
+
+    /// A write time from the future would keep its SSTable in the newest window, where it is merged again and again.
+    fn time_window(&self, sstable: Sstable<'_>, window_seconds: u64) -> Option<i64> {
+        let properties = Properties::parse(sstable.properties)?;
+        let records = properties.spaces(spaces_of(&sstable));
+        let latest = records.map(|record| record.window_timestamp).max()?;
+        let written_at = Some(properties.written_at).filter(|second| *second != Seconds::MIN);
+        let latest = (latest != WriteTime::MIN).then(|| latest.seconds());
+        let second = latest
+            .into_iter()
+            .chain(written_at.or_else(|| self.now()))
+            .min()?;
+        second
+            .0
+            .checked_div_euclid(i64::try_from(window_seconds).ok()?)
+    }
+
+    fn is_expired(&self, sstable: Sstable<'_>, overlapping: &mut dyn OverlappingSstables) -> bool {
+        let (Some(context), Some(properties)) =
+            (self.0.get(), Properties::parse(sstable.properties))
+        else {
+            return false;
+        };
+        let now = context.clock.purge_seconds();
+        let mut records = properties.spaces(spaces_of(&sstable)).peekable();
+        records.peek().is_some()
+            && records.all(|record| is_purgeable(&record, context, now, overlapping))
+    }
+
+    fn is_worth_compacting(&self, sstables: &[Sstable<'_>]) -> bool {
+        self.0.get().is_some_and(|context| {
+            GarbageEstimate::new(&context.statistics).is_worth_compacting(sstables)
+        })
+    }
+}
+
+/// Whether a compaction would purge every row of the record.
+fn is_purgeable(
+    SpaceRecord { spaces, rows, .. }: &SpaceRecord,
+    context: &FilterContext,
+    now: Seconds,
+    overlapping: &mut dyn OverlappingSstables,
+) -> bool {
+    // Among several spaces there may be one whose table nobody has described yet.
+    let space = *spaces.start();
+    if space != *spaces.end() || rows.latest_expiry > now {
+        return false;
+    }
+    // The watermark comes first: a flush that has dropped its pin since is among the overlapping SSTables.
+    let watermark = context.watermarks.watermark(space);
+    let policy = context.spaces.rules().policy(space, now, watermark);
+    let mut has_shadowed_rows = |other: Sstable<'_>| {
+        Properties::parse(other.properties).is_none_or(|other| {
+            let other = other.rows(space);
+            other.reaches_back_to(rows.max_timestamp) && other.latest_expiry > policy.now
+        })
+    };
+    rows.latest_expiry <= policy.now
+        && policy.can_purge(rows.max_timestamp, rows.latest_deletion)
+        && (injected_bug!(context.bugs, ExpireWithoutOverlaps)
+            || !overlapping.any(&mut has_shadowed_rows))
+}
