@@ -190,7 +190,8 @@ impl Engine for SstableEngine {
             runs: most_runs(&version),
             runs_limit: Some(RUNS_LIMIT),
             cache_bytes: cache.cache_bytes(),
-            pinned_bytes: cache.filter_memory().used_bytes,
+            // Filters and indexes count towards the cache.
+            pinned_bytes: 0,
             pending_discards: self.compactor.pending_discards(),
             ingests,
             compactions: self.compactions.load(Ordering::Relaxed),

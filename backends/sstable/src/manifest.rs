@@ -340,14 +340,18 @@ impl Current {
     }
 }
 
-/// Reads both halves page by page, and takes the other half's page for one that the disk refuses.
+/// Reads page by page. A page that the disk refuses becomes zeros, so that it is restored like other
+/// damage, unless the disk refuses its copy too.
 fn read_around_bad_pages(
     read: impl Fn(u64, &mut [u8]) -> io::Result<()>,
     bytes: &mut [u8],
 ) -> io::Result<()> {
     let (size, half_bytes) = (bytes.len() as u64, bytes.len() as u64 / 2);
     for (offset, page) in (0..).step_by(PAGE_BYTES).zip(bytes.chunks_mut(PAGE_BYTES)) {
-        read(offset, page).or_else(|_| read((offset + half_bytes) % size, page))?;
+        if read(offset, page).is_err() {
+            read((offset + half_bytes) % size, page)?;
+            page.fill(0);
+        }
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::edits::{Replay, encode_edit, encode_snapshot};
+use super::log::PAGE_BYTES;
 use crate::change::Change;
 use crate::data_files::DataFiles;
 use crate::key_range::KeyRange;
@@ -116,6 +117,26 @@ fn check_sums(version: &Version) {
         Vec::from_iter(version.groups_by_runs().map(|it| it.runs.len())),
         runs
     );
+}
+
+#[test]
+fn a_page_that_the_disk_refuses_is_zeros_unless_its_copy_is_refused_too() {
+    let read = |refused: &[u64]| {
+        let mut bytes = vec![1; 4 * PAGE_BYTES];
+        let read_page = |offset, page: &mut [u8]| {
+            page.fill(7);
+            let is_refused = refused.contains(&(offset / PAGE_BYTES as u64));
+            if is_refused {
+                Err(std::io::ErrorKind::Other.into())
+            } else {
+                Ok(())
+            }
+        };
+        super::read_around_bad_pages(read_page, &mut bytes).ok()?;
+        Some(Vec::from_iter(bytes.into_iter().step_by(PAGE_BYTES)))
+    };
+    assert_eq!(read(&[0, 3]), Some(vec![0, 7, 7, 0]));
+    assert_eq!(read(&[1, 3]), None);
 }
 
 fn steps() -> impl Strategy<Value = Vec<(u8, u8, u8)>> {
