@@ -139,9 +139,7 @@ impl Compactor {
             }),
             Work::Join(_claim, join) => join.install(state).map(|()| EDITED),
         };
-        let mut planner = self.planner.lock();
-        planner.failing.retain(|it| *it != stage);
-        planner.failing.extend(result.is_err().then_some(stage));
+        self.planner.lock().note_outcome(stage, result.is_ok());
         result
     }
 
@@ -195,7 +193,14 @@ impl Compactor {
             Err(Error::Corrupt { .. }) if salvage::is_due(state, &area) => Ok(Outcome::Outdated),
             outcome => outcome,
         };
+        let unreadable = outcome
+            .is_err()
+            .then(|| step::unreadable_files(state, &area));
         let mut planner = self.planner.lock();
+        planner
+            .jobs
+            .unreadable
+            .extend(unreadable.unwrap_or_default());
         if reason == Reason::Scheduled {
             planner.scheduled.running.retain(|it| *it != area);
             if !matches!(outcome, Ok(Outcome::Done { .. })) {

@@ -5,6 +5,9 @@ pub(crate) const MANIFEST: &str = "manifest";
 /// A manifest that is not complete yet.
 pub(crate) const NEW_MANIFEST: &str = "manifest.new";
 
+/// An operator makes this file so that the lost keys are read again, without what was lost.
+pub(crate) const ACCEPT_LOSSES: &str = "accept-losses";
+
 /// The name of a file of SSTables.
 pub(crate) fn data(number: u64) -> String {
     format!("{number:08}.sst")

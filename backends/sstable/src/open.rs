@@ -63,6 +63,9 @@ pub(crate) fn open(
     };
     let state = State::new(hooks, sizes, files, manifest, view);
     state.remove_unused_files();
+    if names.iter().any(|name| name == file_names::ACCEPT_LOSSES) {
+        crate::salvage::accept_losses(&state)?;
+    }
     Ok(state)
 }
 

@@ -79,6 +79,18 @@ pub(crate) fn salvage(
     })
 }
 
+/// Ends all losses, and removes the file that has asked for it, so that later ones are reported.
+pub(crate) fn accept_losses(state: &State) -> Result<(), Error> {
+    state.install(|change| {
+        change.set_losses(Vec::new());
+        Ok(())
+    })?;
+    let (file_system, directory) = (&state.files.file_system, &state.files.directory);
+    let removed = file_system.remove(&directory.join(file_names::ACCEPT_LOSSES));
+    let removed = removed.and_then(|()| file_system.sync_directory(directory));
+    removed.map_err(|error| Error::io("remove the file accept-losses", error))
+}
+
 /// Copies the entries that can be read, and returns the losses in key order.
 fn copy_readable(
     claim: &Claim<'_>,

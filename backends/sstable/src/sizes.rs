@@ -12,7 +12,7 @@ pub(crate) const RUNS_LIMIT: u64 = 128;
 pub struct Sizes {
     /// A compaction group above this is split, if its keys allow it.
     pub group_bytes: u64,
-    /// A compaction step writes about this much.
+    /// Files have about this size. Those that compact a small database have down to a quarter of it.
     pub file_bytes: u64,
 }
 
@@ -23,6 +23,12 @@ impl Default for Sizes {
 }
 
 impl Sizes {
+    /// About how much a compaction step writes in a database of `live_bytes`. A full disk can free
+    /// space only by whole files, and what a node keeps in reserve for that grows with its data.
+    pub(crate) fn step_bytes(self, live_bytes: u64) -> u64 {
+        (live_bytes / 1024).clamp(self.file_bytes.div_ceil(4), self.file_bytes)
+    }
+
     /// The default sizes, each divided by `factor`.
     #[must_use]
     pub fn divided_by(factor: u64) -> Self {

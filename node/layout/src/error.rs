@@ -278,7 +278,8 @@ fn engine_error(error: &backend::Error, f: &mut fmt::Formatter<'_>) -> fmt::Resu
         return write!(
             f,
             "stored data is lost: a damaged block held rows of partitions with tokens from {first} to {last}; repair \
-             restores them if there are other replicas; otherwise write them again from a backup, then stop the node and remove the file data/engine/lost"
+             restores them if there are other replicas; otherwise write them again from a backup, then follow \
+             docs/operations/troubleshooting.md#corrupt-data-block"
         );
     }
     write!(f, "{error}")

@@ -64,7 +64,8 @@ fn compact_group(
         };
         let mut rest = Some(keys.clone());
         while let Some(range) = rest {
-            let (version, file_bytes) = (state.version()?, state.sizes.file_bytes);
+            let version = state.version()?;
+            let file_bytes = state.sizes.step_bytes(version.totals().live_bytes);
             let piece = Piece::first(&version, &all.with_keys(range.clone()), file_bytes, false);
             let limit = Limit::CutAt(piece.cut_bytes(file_bytes));
             let Piece { area, action, .. } = piece;

@@ -3,6 +3,7 @@
 //! They live only in memory. Each step leaves a valid version, so after a restart the strategy just
 //! chooses again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::claims::{Area, Claim, Claims, Held};
@@ -94,6 +95,9 @@ pub(super) struct Jobs {
     pub(super) open: Vec<Job>,
     /// The areas whose steps have outgrown a loan, with the loan that was to be had.
     refusals: Vec<(Area, u64)>,
+    /// The files that steps have failed to read. They are left out until nothing else is due, so
+    /// that the other runs are still merged.
+    pub(super) unreadable: BTreeSet<u64>,
 }
 
 impl Jobs {
@@ -138,7 +142,11 @@ impl Jobs {
             area: job.area.with_keys(keys),
             reason: job.reason,
         };
-        let target_bytes = scene.state.sizes.file_bytes.min(scene.room.loan_bytes);
+        let step_bytes = scene
+            .state
+            .sizes
+            .step_bytes(scene.version.totals().live_bytes);
+        let target_bytes = step_bytes.min(scene.room.loan_bytes);
         let may_move = job.reason == Reason::Runs;
         let mut left: Vec<Job> = Vec::new();
         let mut rest = Some(job.area.keys.clone());
@@ -165,11 +173,11 @@ impl Jobs {
     }
 
     fn claim<'c>(&self, scene: &Scene<'_, 'c>, piece: &Piece<'_>, job: Job) -> Option<Step<'c>> {
-        let awaits_salvage = piece
-            .inputs
-            .iter()
-            .any(|it| it.physical.table.damage().is_some());
-        if awaits_salvage || !scene.is_free(&job.area) {
+        let is_unusable = |it: &&VirtualSstable| {
+            it.physical.table.damage().is_some()
+                || self.unreadable.contains(&it.physical.file.number)
+        };
+        if piece.inputs.iter().any(is_unusable) || !scene.is_free(&job.area) {
             return None;
         }
         let loan_bytes = scene.room.loan_bytes;

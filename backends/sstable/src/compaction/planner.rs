@@ -55,7 +55,7 @@ pub(super) struct Planner {
     pub(super) jobs: Jobs,
     pub(super) scheduled: Scheduled,
     /// The stages whose last work has failed. They come last, so that the others go on.
-    pub(super) failing: Vec<Stage>,
+    failing: Vec<Stage>,
     /// The groups whose ratings are outdated, because their options or their surroundings changed.
     pub(super) misrated: Vec<Bytes>,
     dead_files: DeadFiles,
@@ -106,7 +106,7 @@ impl Planner {
         ];
         stages.sort_by_key(|stage| self.failing.iter().position(|it| it == stage));
         let are_urgent = DeadFiles::are_urgent(scene);
-        stages.into_iter().find_map(|stage| {
+        let chosen = stages.into_iter().find_map(|stage| {
             let work = match stage {
                 Stage::Damage => claim_damaged(scene),
                 Stage::Discards => match discards.unremoved(scene.version) {
@@ -129,7 +129,20 @@ impl Planner {
                 Stage::Sweep => self.sweep(scene),
             };
             Some((stage, work?))
-        })
+        });
+        if chosen.is_none() {
+            self.failing.clear();
+            self.jobs.unreadable.clear();
+        }
+        chosen
+    }
+
+    pub(super) fn note_outcome(&mut self, stage: Stage, is_ok: bool) {
+        self.failing.retain(|it| *it != stage);
+        // A group whose work has failed leaves the queue instead.
+        if !is_ok && stage != Stage::ChangedGroups {
+            self.failing.push(stage);
+        }
     }
 
     fn review_changed<'c>(&mut self, scene: &Scene<'_, 'c>) -> Option<Work<'c>> {

@@ -65,7 +65,7 @@ impl Room {
         if self.is_short && !request.is_urgent && is_linked() {
             return None;
         }
-        let file_bytes = state.sizes.file_bytes;
+        let file_bytes = state.sizes.step_bytes(version.totals().live_bytes);
         // The index and the filter are written after the cut.
         let usable = self.spare_bytes - self.spare_bytes / 8;
         let cut = piece.cut_bytes(file_bytes).min(usable);

@@ -136,6 +136,23 @@ fn sstables_of(version: &Version, area: &Area) -> Vec<(RunId, Vec<VirtualSstable
     runs.into_iter().collect()
 }
 
+/// The files of an area in which the first read fails.
+pub(super) fn unreadable_files(state: &State, area: &Area) -> Vec<u64> {
+    let runs = state.version().map(|version| sstables_of(&version, area));
+    let sstables = runs
+        .unwrap_or_default()
+        .into_iter()
+        .flat_map(|(_, sstables)| sstables);
+    let failing = sstables.filter(|it| {
+        it.physical
+            .table
+            .sequential_cursor()
+            .seek(&it.start)
+            .is_err()
+    });
+    failing.map(|it| it.physical.file.number).collect()
+}
+
 fn are_disjoint(sstables: &[VirtualSstable]) -> bool {
     let mut sorted = Vec::from_iter(sstables);
     sorted.sort_by_key(|it| &it.start);

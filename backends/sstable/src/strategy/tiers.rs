@@ -86,3 +86,6 @@ impl Tiers {
         tiers
     }
 }
+
+#[cfg(test)]
+mod tests;

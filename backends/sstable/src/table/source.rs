@@ -86,6 +86,14 @@ impl Source {
         let read = self
             .file
             .read_at(self.descriptor.offset + offset, out, nonblocking);
+        // Only an error that repeats is taken for a bad sector, whose keys are given up.
+        let read = match read {
+            Err(error) if is_bad_sector(&error) => {
+                self.file
+                    .read_at(self.descriptor.offset + offset, out, nonblocking)
+            }
+            read => read,
+        };
         read.map_err(|error| {
             if error.kind() == io::ErrorKind::WouldBlock {
                 Error::would_block()
@@ -95,6 +103,8 @@ impl Source {
                     offset,
                     Fault::Damaged("reaches beyond the end of the file"),
                 )
+            } else if is_bad_sector(&error) {
+                self.fault(part, offset, Fault::Damaged("cannot be read from the disk"))
             } else if is_out_of_descriptors(&error) {
                 // The message gives the remedy only if the error keeps its number.
                 Error::io("open an SSTable", error)
@@ -157,6 +167,11 @@ impl Drop for Source {
             self.cache().damaged.lock().remove(&self.id);
         }
     }
+}
+
+fn is_bad_sector(error: &io::Error) -> bool {
+    use rustix::io::Errno;
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG))
 }
 
 fn is_out_of_descriptors(error: &io::Error) -> bool {

@@ -4,6 +4,7 @@
     reason = "the tests damage their own files"
 )]
 
+mod compaction;
 mod conformance;
 mod costs;
 mod damaged_files;

@@ -240,6 +240,20 @@ fn an_io_error_loses_nothing_and_names_the_file() {
 }
 
 #[test]
+fn a_sector_is_bad_only_if_its_read_fails_twice() {
+    let rows = random_rows(3);
+    let (disk, descriptor) = small_blocks(&rows);
+    let table = disk.table(&descriptor);
+    disk.0.lock().bad_reads = 1;
+    assert!(table.sequential_cursor().seek(&[]).unwrap());
+    assert_eq!(table.damage(), None);
+    disk.0.lock().bad_reads = usize::MAX;
+    let mut salvage = table.salvage(&[]);
+    assert!(matches!(salvage.next(), Ok(Some(Salvaged::Lost { .. }))));
+    assert!(table.damage().is_some());
+}
+
+#[test]
 fn features_of_later_releases_are_refused_and_not_taken_for_damage() {
     let rows = random_rows(1);
     for (at, expected) in [

@@ -36,6 +36,8 @@ pub(super) struct DiskState {
     /// Nothing is in the page cache.
     pub(super) is_cold: bool,
     pub(super) fails: bool,
+    /// So many reads fail as those of a bad sector do.
+    pub(super) bad_reads: usize,
 }
 
 /// One file under every name.
@@ -153,6 +155,10 @@ impl ReadFile for Disk {
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let state = &mut *self.0.lock();
         state.reads += 1;
+        if state.bad_reads > 0 {
+            state.bad_reads -= 1;
+            return Err(rustix::io::Errno::IO.into());
+        }
         if state.fails {
             return Err(io::Error::other("the disk fails"));
         }

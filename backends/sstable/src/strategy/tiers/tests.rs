@@ -1,0 +1,99 @@
+//! A model of one group, in which runs have only sizes and all keys are unique.
+
+use proptest::prelude::*;
+use rstest::rstest;
+
+use super::*;
+use crate::strategy::PERCENT;
+
+const MIB: u64 = 1 << 20;
+
+fn tiers(fanout: usize) -> Tiers {
+    Tiers {
+        fanout,
+        floor_bytes: MIB / 16,
+        last_run: Some(LastRun {
+            percent: PERCENT,
+            eager_bytes: 256 * MIB,
+        }),
+    }
+}
+
+/// Adds a run, merges until nothing is due, and returns the bytes written, with the flush.
+fn flush(tiers: &Tiers, sizes: &mut Vec<u64>, bytes: u64) -> u64 {
+    sizes.insert(0, bytes);
+    let mut written = bytes;
+    while let Some(runs) = tiers.choose(sizes) {
+        assert!(runs.len() > 1, "a merge of {runs:?} would never end");
+        let merged = sizes.drain(runs.clone()).sum();
+        sizes.insert(runs.start, merged);
+        written += merged;
+    }
+    written
+}
+
+/// The worst write amplification is taken over the last third of the flushes, since it peaks after
+/// each merge into the last run.
+#[rstest]
+#[case::of_64_gb_on_32_shards(128, 16, 7.0, 4)]
+#[case::of_64_gb_on_4_shards(32, 128, 7.0, 7)]
+#[case::of_10_tb_on_32_shards(2, 2560, 10.0, 14)]
+fn a_tablet_meets_the_targets(
+    #[case] flush_mib: u64,
+    #[case] flushes: u64,
+    #[case] amplification_max: f64,
+    #[case] runs_max: usize,
+) {
+    let (mut sizes, mut written) = (Vec::new(), 0);
+    for count in 1..=flushes {
+        written += flush(&tiers(4), &mut sizes, flush_mib * MIB);
+        assert!(sizes.len() <= runs_max, "{sizes:?}");
+        if count * 3 > flushes * 2 {
+            let all = count * flush_mib * MIB;
+            let amplification = written as f64 / all as f64;
+            assert!(
+                amplification <= amplification_max,
+                "{amplification} after {count}"
+            );
+            assert!(
+                sizes.last().is_some_and(|last| all * 3 <= last * 4),
+                "{sizes:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_small_last_run_waits_for_as_many_runs_as_the_fanout() {
+    assert_eq!(tiers(4).choose(&[30 * MIB, 30 * MIB, 90 * MIB]), None);
+    assert_eq!(
+        tiers(4).choose(&[MIB, MIB, 30 * MIB, 30 * MIB, 90 * MIB]),
+        Some(0..5)
+    );
+    assert_eq!(tiers(4).choose(&[300 * MIB, 900 * MIB]), Some(0..2));
+}
+
+#[test]
+fn a_merge_includes_the_tier_that_its_result_would_fill() {
+    let sizes = [1, 1, 1, 1, 4, 4, 4, 16, 1000].map(|size| size * MIB);
+    assert_eq!(tiers(4).choose(&sizes), Some(0..7));
+}
+
+proptest! {
+    #[test]
+    fn runs_of_any_sizes_never_pile_up(
+        fanout in 2..64_usize,
+        exponents in prop::collection::vec(0..40_u32, 1..200),
+        is_shrinking: bool,
+    ) {
+        let mut exponents = exponents;
+        if is_shrinking {
+            exponents.sort_unstable_by(|left, right| right.cmp(left));
+        }
+        let mut sizes = Vec::new();
+        for exponent in exponents {
+            flush(&tiers(fanout), &mut sizes, 1 << exponent);
+            prop_assert!(sizes.len() < RUNS_MAX.max(fanout.min(FANOUT_MAX)));
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Damaged, unreadable and missing files.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::*;
+
+/// An older run of puts, and a newer one of operands, whose file is returned.
+fn with_two_runs() -> (Rig, PathBuf, Map) {
+    let mut rig = Rig::new();
+    rig.write(Write::Put, &rows(1, 0, 0..300));
+    let older = rig.model.clone();
+    rig.write(Write::Merge, &rows(1, 0, 0..300));
+    let file = rig.database.data_files().pop().expect("a file");
+    (rig, file, older)
+}
+
+fn damage_the_middle(path: &Path) {
+    let mut bytes = std::fs::read(path).expect("a file");
+    let middle = bytes.len() / 2;
+    bytes
+        .iter_mut()
+        .skip(middle)
+        .take(4)
+        .for_each(|byte| *byte ^= 0xff);
+    std::fs::write(path, bytes).expect("it is written");
+}
+
+fn lost_keys(rig: &Rig) -> Vec<Vec<u8>> {
+    let mut lost = Vec::new();
+    for (key, value) in &rig.model {
+        match rig.engine.get(key) {
+            Err(Error::Lost { .. }) => lost.push(key.clone()),
+            read => assert_eq!(read.expect("a read").as_deref(), Some(value.as_slice())),
+        }
+    }
+    lost
+}
+
+#[test]
+fn a_loss_keeps_its_place_among_the_versions_until_it_is_restored() {
+    let (mut rig, file, older) = with_two_runs();
+    damage_the_middle(&file);
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    assert!(file.with_extension("damaged").exists());
+    let lost = lost_keys(&rig);
+    assert!((3..100).contains(&lost.len()), "{}", lost.len());
+    let [put, deleted, merged] = lost.first_chunk().unwrap();
+    rig.write(Write::Put, std::slice::from_ref(put));
+    rig.write(Write::Delete, std::slice::from_ref(deleted));
+    (0..5).for_each(|_| rig.write(Write::Merge, std::slice::from_ref(merged)));
+    rig.settle();
+    rig.engine.schedule_rewrite();
+    rig.settle();
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    rig.reopen();
+    assert_eq!(Some(&*lost_keys(&rig)), lost.get(2..));
+    assert_eq!(rig.engine.get(deleted).unwrap(), None);
+    let since = rig.model[merged].split_at(200).1;
+    assert_eq!(
+        rig.engine
+            .snapshot()
+            .get_since_loss(merged)
+            .unwrap()
+            .unwrap(),
+        since
+    );
+    let left = [&older[merged], since].concat();
+    assert_eq!(rig.engine.survivors().get(merged).unwrap().unwrap(), left);
+    // The keys around the loss are one run all the same.
+    assert_eq!(rig.engine.stats().entries, 303);
+
+    let damage = rig.engine.damage();
+    assert!(!damage.awaits_compaction);
+    damage
+        .lost
+        .iter()
+        .for_each(|lost| rig.engine.mark_restored(lost, lost).unwrap());
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    assert_eq!(rig.engine.get(merged).unwrap().unwrap(), left);
+    assert_eq!(rig.engine.stats().entries, 299);
+}
+
+#[test]
+fn a_delete_stays_above_lost_keys_although_no_sstable_has_them() {
+    let mut rig = Rig::new();
+    rig.write(Write::Put, &rows(1, 0, 0..100));
+    std::fs::write(rig.database.data_files().remove(0), b"").unwrap();
+    assert!(rig.engine.get(&key(1, 0, 5)).is_err());
+    assert!(rig.engine.damage().awaits_compaction);
+    rig.settle();
+    rig.write(Write::Delete, &rows(1, 0, [5]));
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    rig.hooks.0.expired_below.store(60, SeqCst);
+    rig.settle();
+    assert_eq!(rig.engine.get(&key(1, 0, 5)).unwrap(), None);
+    assert_eq!(lost_keys(&rig).len(), 99);
+    rig.engine.discard_range(&[1], Some(&[2])).unwrap();
+    assert_eq!(rig.engine.damage(), backend::Damage::default());
+}
+
+#[test]
+fn the_operator_can_accept_losses_once() {
+    let (mut rig, file, _) = with_two_runs();
+    damage_the_middle(&file);
+    rig.write(Write::Merge, &rows(1, 0, 0..300));
+    rig.settle();
+    assert!(!lost_keys(&rig).is_empty());
+    let marker = rig.database.path().join("accept-losses");
+    std::fs::write(&marker, b"").unwrap();
+    for _ in 0..2 {
+        rig.reopen();
+        assert!(!marker.exists());
+        assert_eq!(contents(&*rig.engine.snapshot()).unwrap().len(), 300);
+    }
+}
+
+#[test]
+fn a_file_that_cannot_be_opened_costs_no_key_and_stops_no_other_merge() {
+    let mut rig = Rig::new();
+    rig.write(Write::Put, &rows(1, 0, 0..5));
+    rig.database.files.fail(|call, name| {
+        (call == "open" && name == "00000001.sst").then_some(ErrorKind::NotFound)
+    });
+    let mut failures = 0;
+    for _ in 0..30 {
+        rig.write(Write::Put, &rows(1, 0, 0..4));
+        failures += (0..3)
+            .filter(|_| rig.engine.compact(CompactionGoal::Due).is_err())
+            .count();
+    }
+    assert!(
+        failures > 0 && rig.engine.stats().runs <= 5,
+        "{failures}, {:?}",
+        rig.groups()
+    );
+    rig.database.files.heal();
+    rig.settle();
+    rig.check();
+}
