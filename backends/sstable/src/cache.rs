@@ -68,11 +68,6 @@ impl TableCache {
         self.lookups.take()
     }
 
-    /// All lookups so far. It only grows.
-    pub(crate) fn total_lookups(&self) -> CacheLookups {
-        self.lookups.total()
-    }
-
     /// As [`backend::Engine::limit_filter_memory`]. It covers each living SSTable, also later ones.
     pub(crate) fn limit_filter_memory(&self, bytes: u64) {
         self.filters.set_limit(bytes);

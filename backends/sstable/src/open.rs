@@ -1,6 +1,5 @@
 //! Opening a directory: its manifest, and the files that the manifest lacks or that lack it.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -45,12 +44,7 @@ pub(crate) fn open(
     };
 
     let numbers = names.iter().filter_map(|name| file_names::parse_data(name));
-    let present: BTreeSet<u64> = numbers.collect();
-    refuse_missing_files(&version, &present)?;
-    for orphan in present
-        .into_iter()
-        .filter(|number| version.file(*number).is_none())
-    {
+    for orphan in find_orphans(&version, numbers.collect())? {
         files.retire(files.handle(orphan));
     }
     if names.iter().any(|name| name == NEW_MANIFEST) {
@@ -92,14 +86,27 @@ fn refuse_files_without_manifest(directory: &Path, names: &[String]) -> Result<(
     }
 }
 
-/// A missing file may only have been moved, so its keys are not given up without being asked.
-fn refuse_missing_files(version: &Version, present: &BTreeSet<u64>) -> Result<(), Error> {
-    let files = version.files().map(|used| &used.file);
-    let mut missing = files.filter(|file| !present.contains(&file.number));
-    let Some(first) = missing.next() else {
-        return Ok(());
+/// The files among `present` that the version lacks.
+///
+/// # Errors
+/// A file of the version is missing. It may only have been moved, so its keys are not given up.
+fn find_orphans(version: &Version, mut present: Vec<u64>) -> Result<Vec<u64>, Error> {
+    present.sort_unstable();
+    let mut present = present.into_iter().peekable();
+    let (mut orphans, mut missing) = (Vec::new(), Vec::new());
+    for file in version.files().map(|used| &used.file) {
+        orphans.extend(std::iter::from_fn(|| {
+            present.next_if(|it| *it < file.number)
+        }));
+        if present.next_if_eq(&file.number).is_none() {
+            missing.push(file);
+        }
+    }
+    let Some((first, others)) = missing.split_first() else {
+        orphans.extend(present);
+        return Ok(orphans);
     };
-    let others = match missing.count() {
+    let others = match others.len() {
         0 => String::new(),
         count => format!(", and so are {count} more"),
     };

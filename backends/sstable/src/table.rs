@@ -25,7 +25,7 @@ pub(crate) use self::descriptor::Descriptor;
 pub(crate) use self::file::TableFile;
 pub(crate) use self::lookup::Lookup;
 pub(crate) use self::reader::Table;
-pub(crate) use self::salvage::{Salvage, Salvaged};
+pub(crate) use self::salvage::Salvaged;
 pub(crate) use self::writer::{Purpose, TableWriter};
 pub(crate) use crate::block::data::Kind;
 pub(crate) use crate::cache::TableCache;

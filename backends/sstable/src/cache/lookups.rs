@@ -12,16 +12,10 @@ const SLOTS: usize = 128;
 /// A slot counts no further prefixes until its counts are taken.
 const PREFIXES_MAX: usize = 1 << 14;
 
-#[derive(Default)]
-struct Counts {
-    by_prefix: BTreeMap<u32, CacheLookups>,
-    total: CacheLookups,
-}
-
 /// It is aligned to two cache lines, which processors fetch in pairs.
 #[derive(Default)]
 #[repr(align(128))]
-struct Slot(Mutex<Counts>);
+struct Slot(Mutex<BTreeMap<u32, CacheLookups>>);
 
 pub(crate) struct LookupCounters(Box<[Slot]>);
 
@@ -51,12 +45,11 @@ impl LookupCounters {
             misses: (!is_hit).into(),
         };
         let counts = &mut *slot.0.lock();
-        add(&mut counts.total, lookup);
         if let Some(prefix) = key.first_chunk().map(|prefix| u32::from_be_bytes(*prefix)) {
-            if let Some(sum) = counts.by_prefix.get_mut(&prefix) {
+            if let Some(sum) = counts.get_mut(&prefix) {
                 add(sum, lookup);
-            } else if counts.by_prefix.len() < PREFIXES_MAX {
-                counts.by_prefix.insert(prefix, lookup);
+            } else if counts.len() < PREFIXES_MAX {
+                counts.insert(prefix, lookup);
             }
         }
     }
@@ -64,19 +57,11 @@ impl LookupCounters {
     pub(crate) fn take(&self) -> Vec<([u8; 4], CacheLookups)> {
         let mut all = BTreeMap::new();
         for slot in &self.0 {
-            let taken = std::mem::take(&mut slot.0.lock().by_prefix);
+            let taken = std::mem::take(&mut *slot.0.lock());
             for (prefix, lookups) in taken {
                 add(all.entry(prefix.to_be_bytes()).or_default(), lookups);
             }
         }
         all.into_iter().collect()
-    }
-
-    pub(crate) fn total(&self) -> CacheLookups {
-        let mut total = CacheLookups::default();
-        self.0
-            .iter()
-            .for_each(|slot| add(&mut total, slot.0.lock().total));
-        total
     }
 }

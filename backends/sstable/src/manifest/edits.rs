@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use backend::MAX_PROPERTIES_BYTES;
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::data_files::DataFiles;
 use crate::table::{Descriptor, Table};
@@ -73,12 +74,14 @@ pub(super) fn encode_snapshot(version: &Version) -> Vec<u8> {
     out
 }
 
+/// A file, and its SSTables by ascending offsets.
+type KnownFile = (Arc<DataFile>, SmallVec<[Arc<PhysicalSstable>; 1]>);
+
 /// Builds a version from records, without touching the disk.
 pub(super) struct Replay<'a> {
     data_files: &'a DataFiles,
-    /// Each edit describes its file and SSTable in full; these make the edits share them.
-    files: BTreeMap<u64, Arc<DataFile>>,
-    sstables: BTreeMap<(u64, u64), Arc<PhysicalSstable>>,
+    /// Each edit describes its file and SSTable in full; this makes the edits share them.
+    files: BTreeMap<u64, KnownFile>,
     pub(super) version: Version,
 }
 
@@ -87,7 +90,6 @@ impl<'a> Replay<'a> {
         Self {
             data_files,
             files: BTreeMap::new(),
-            sstables: BTreeMap::new(),
             version: Version::default(),
         }
     }
@@ -145,23 +147,29 @@ impl<'a> Replay<'a> {
         let (number, bytes) = (take_number(input)?, take_number(input)?);
         let descriptor = Descriptor::decode(input)?;
         let properties = take_bytes(input).filter(|it| it.len() <= MAX_PROPERTIES_BYTES)?;
-        let physical = self.sstables.entry((number, descriptor.offset));
-        let physical = physical.or_insert_with(|| {
-            let file = self.files.entry(number).or_insert_with(|| {
-                let handle = self.data_files.handle(number);
+        let (file, sstables) = self.files.entry(number).or_insert_with(|| {
+            let handle = self.data_files.handle(number);
+            (
                 Arc::new(DataFile {
                     number,
                     bytes,
                     handle,
-                })
-            });
-            Arc::new(PhysicalSstable {
+                }),
+                SmallVec::new(),
+            )
+        });
+        let known =
+            sstables.binary_search_by_key(&descriptor.offset, |it| it.table.descriptor().offset);
+        let position = known.unwrap_or_else(|position| {
+            let physical = PhysicalSstable {
                 file: Arc::clone(file),
                 table: Table::new(Arc::clone(&file.handle), descriptor),
                 properties: Bytes::copy_from_slice(properties),
-            })
+            };
+            sstables.insert(position, Arc::new(physical));
+            position
         });
-        Some(Arc::clone(physical))
+        sstables.get(position).cloned()
     }
 }
 

@@ -55,6 +55,7 @@ impl Table {
 }
 
 impl Cursor {
+    #[cfg(test)]
     pub(crate) fn set_options(&mut self, options: ReadOptions) {
         self.options = options;
     }
@@ -69,6 +70,7 @@ impl Cursor {
     }
 
     /// Goes to the last key at or below `key`.
+    #[cfg(test)]
     pub(crate) fn seek_for_prev(&mut self, key: &[u8]) -> Result<bool, Error> {
         self.seek_backward(key, true)
     }
@@ -78,6 +80,7 @@ impl Cursor {
         self.seek_backward(key, false)
     }
 
+    #[cfg(test)]
     pub(crate) fn seek_to_last(&mut self) -> Result<bool, Error> {
         self.seek_for_prev(&self.table.descriptor().last_key.clone())
     }
@@ -204,6 +207,7 @@ impl Cursor {
     }
 
     #[inline]
+    #[cfg(test)]
     pub(crate) fn is_valid(&self) -> bool {
         self.is_valid
     }
@@ -234,6 +238,7 @@ impl Cursor {
     }
 
     /// The bytes of data blocks that it has read from the file.
+    #[cfg(test)]
     pub(crate) fn bytes_read(&self) -> u64 {
         self.read_ahead.bytes_read
     }

@@ -1,9 +1,8 @@
 //! A file of SSTables.
 
-use std::any::Any;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use crate::cache::TableCache;
 
@@ -16,7 +15,6 @@ pub(crate) struct TableFile {
     id: u64,
     number: u64,
     path: PathBuf,
-    guard: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
 impl TableFile {
@@ -26,7 +24,6 @@ impl TableFile {
             id: cache.new_id(),
             number,
             path,
-            guard: OnceLock::new(),
         })
     }
 
@@ -36,11 +33,6 @@ impl TableFile {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Keeps `guard` until the file is closed for the last time; its `Drop` may remove the file. Only the first call counts.
-    pub(crate) fn hold(&self, guard: Box<dyn Any + Send + Sync>) {
-        self.guard.get_or_init(|| guard);
     }
 
     pub(super) fn read_at(&self, offset: u64, out: &mut [u8], nonblocking: bool) -> io::Result<()> {

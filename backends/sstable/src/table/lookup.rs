@@ -31,11 +31,6 @@ impl<'a> Lookup<'a> {
         }
     }
 
-    /// The length of the key's prefix, if it has one.
-    pub(crate) fn prefix_len(&self) -> Option<usize> {
-        self.prefix.map(|(prefix, _)| prefix.len())
-    }
-
     /// The hash that the filter of an SSTable has if that has the key; `None` if it cannot be known.
     #[inline]
     pub(super) fn hash_in(&self, table: &Descriptor) -> Option<u64> {

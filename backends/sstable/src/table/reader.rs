@@ -47,10 +47,6 @@ impl Table {
         &self.source.descriptor
     }
 
-    pub(crate) fn file(&self) -> &Arc<TableFile> {
-        &self.source.file
-    }
-
     /// The first damage that any read has met, also if it got past it. The SSTable should then be rewritten.
     pub(crate) fn damage(&self) -> Option<&str> {
         self.source.damage()

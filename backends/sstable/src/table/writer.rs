@@ -197,13 +197,6 @@ impl TableWriter {
         Some(self.last_key.as_slice()).filter(|key| !key.is_empty())
     }
 
-    /// About how many bytes the open SSTable has on disk.
-    pub(crate) fn table_bytes(&self) -> u64 {
-        self.last_key().map_or(0, |_| {
-            self.output.table_end() + self.block.builder.len() as u64
-        })
-    }
-
     /// About how long the file is, with what is buffered; exact between SSTables.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.output.end()

@@ -147,10 +147,7 @@ fn a_point_read_costs_one_block_and_is_counted() {
     }
     let lookups = CacheLookups { hits: 2, misses: 3 };
     assert_eq!(cache.take_lookups(), [([0, 0, 4, 0], lookups)]);
-    assert_eq!(
-        (cache.take_lookups(), cache.total_lookups()),
-        (vec![], lookups)
-    );
+    assert_eq!(cache.take_lookups(), []);
 }
 
 #[test]
