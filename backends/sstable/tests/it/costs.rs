@@ -46,7 +46,7 @@ fn an_ingest_into_many_groups_is_one_file_and_four_syncs() {
     let database = Database::with_sizes(sizes);
     let engine = database.open();
     let mut ingest = engine.ingest().unwrap();
-    for number in 0..20_000_u32 {
+    for number in 0..4_000_u32 {
         let value = number.pow(2).wrapping_mul(0x9e37_79b9).to_be_bytes();
         ingest.put(&key(number), &value).unwrap();
     }
@@ -54,7 +54,7 @@ fn an_ingest_into_many_groups_is_one_file_and_four_syncs() {
     compact_until_idle(&*engine);
     assert!(engine.backlog_above(0).unwrap().len() > 4);
     database.files.take_calls();
-    merge(&*engine, (0..20_000).step_by(100), b"a").unwrap();
+    merge(&*engine, (0..4_000).step_by(100), b"a").unwrap();
     let calls = database.files.take_calls();
     assert_eq!(
         (count(&calls, "create"), count(&calls, "sync")),

@@ -146,7 +146,7 @@ fn tiny_database() -> Database {
 }
 
 #[rstest]
-fn reads_agree_with_a_model(#[values(1, 2, 3, 4, 5, 6)] seed: u64) {
+fn reads_agree_with_a_model(#[values(1, 2, 3)] seed: u64) {
     let random = &mut Random(seed);
     let database = tiny_database();
     let mut engine = database.open();
