@@ -67,7 +67,15 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("rand::rng", &[]),
     ("thread_rng", &[]),
     ("Uuid::new_v4", &[]),
-    ("thread_local!", &[]),
+    // These keep a thread's slot or scratch space, on which no result depends.
+    (
+        "thread_local!",
+        &[
+            "backends/api/src/published.rs",
+            "backends/sstable/src/block/frame.rs",
+            "backends/sstable/src/cache/lookups.rs",
+        ],
+    ),
     ("lazy_static", &[]),
     ("futures::select!", &[]),
 ];

@@ -10,6 +10,11 @@ use crate::block::input::{Malformed, common_prefix, narrow, put_length, take, ta
 /// Every so many entries, one has its whole key.
 const RESTART_INTERVAL: usize = 16;
 
+/// So has every fourth that is this far behind the last restart point, since each step over a long
+/// entry misses the processor's cache. Both rules are part of the format: decoding a split block
+/// repeats them.
+const RESTART_BYTES: usize = 768;
+
 /// What an entry is: a number below [`Kind::COUNT`]. An SSTable stores a value with any kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Kind(pub(crate) u8);
@@ -42,7 +47,10 @@ impl DataBuilder {
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], common: usize, kind: Kind, value: &[u8]) {
         let mut shared = common;
-        if self.entries.is_multiple_of(RESTART_INTERVAL) {
+        let is_far = |last: &u32| self.bytes.len() - *last as usize >= RESTART_BYTES;
+        if self.entries.is_multiple_of(RESTART_INTERVAL)
+            || (self.entries.is_multiple_of(4) && self.restarts.last().is_some_and(is_far))
+        {
             self.restarts.push(narrow(self.bytes.len()));
             shared = 0;
         }

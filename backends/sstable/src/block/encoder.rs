@@ -45,11 +45,9 @@ impl Compressor {
         }
         let length = match compression {
             Compression::None => None,
-            Compression::Lz4 if input.len() >= usize::from(u16::MAX) => {
-                lz4_flex::block::compress_into(input, out).ok()
-            }
             Compression::Lz4 => {
-                let table = self.lz4.get_or_insert_with(CompressTable::small);
+                // The large table hashes five bytes instead of four, and so finds longer matches.
+                let table = self.lz4.get_or_insert_with(CompressTable::large);
                 compress_into_with_table(input, out, table).ok()
             }
             Compression::Zstd { level } => {
