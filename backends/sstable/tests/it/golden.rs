@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
 use backend::{CompactionGoal, Error};
-use backend_sstable::Sizes;
+use backend_sstable::{Sizes, SstableFactory};
 
 use crate::support::{Database, Map, compact_until_idle, contents, copy_directory, key, merge};
 
@@ -26,7 +26,7 @@ fn value(number: u32) -> Vec<u8> {
 fn write() -> Result<Database, Box<dyn std::error::Error>> {
     let mut sizes = Sizes::default();
     sizes.group_bytes = 2_000;
-    let database = Database::with_sizes(sizes);
+    let mut database = Database::with_sizes(sizes);
     let engine = database.open();
     merge(&*engine, 1_000..1_010, b"lost")?;
     drop(engine);
@@ -38,6 +38,11 @@ fn write() -> Result<Database, Box<dyn std::error::Error>> {
     ingest.finish()?;
     compact_until_idle(&*engine);
     engine.discard_range(&key(100), Some(&key(400)))?;
+    compact_until_idle(&*engine);
+    // With larger sizes, groups are joined again.
+    drop(engine);
+    database.factory = SstableFactory::default();
+    let engine = database.open();
     compact_until_idle(&*engine);
     merge(
         &*engine,
