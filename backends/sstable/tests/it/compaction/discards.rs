@@ -15,7 +15,9 @@ fn with_a_large_table() -> Rig {
         );
         rig.settle();
     }
-    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    rig.engine
+        .compact(CompactionGoal::Everything)
+        .expect("a compaction");
     rig
 }
 
@@ -23,7 +25,7 @@ fn drop_table(rig: &mut Rig, table: u8) -> u64 {
     rig.model.retain(|key, _| key.first() != Some(&table));
     rig.engine
         .discard_range(&[table], Some(&[table + 1]))
-        .unwrap()
+        .expect("a discard")
         .bytes
 }
 

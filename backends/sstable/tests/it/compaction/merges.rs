@@ -8,7 +8,9 @@ use super::*;
 fn with_a_large_merge_due() -> Rig {
     let mut rig = Rig::new();
     rig.write(Write::Put, &rows(1, 0, 0..3000));
-    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    rig.engine
+        .compact(CompactionGoal::Everything)
+        .expect("a compaction");
     rig.write(Write::Put, &rows(1, 0, 0..3000));
     rig
 }
