@@ -87,7 +87,8 @@
 //! - **C34 concurrent ingests**: any number of ingests may live at a time, instead of C13. They apply in the order in which they
 //!   are installed. The caller keeps them on disjoint keys, or on operands whose order does not matter.
 //! - **C35 concurrent compaction**: calls of `compact` on several threads do different steps side by side. One that finds only
-//!   work which another has taken is `Idle`. `Stats::runs` counts the key range with the most runs, and leaves out time windows
+//!   work which another has taken is `Idle`. `compact_within` takes what the running steps may write out of its budget.
+//!   `Stats::runs` counts the key range with the most runs, and leaves out time windows
 //!   that need no more compaction.
 //! - **C36 operands**: the value of a key is the merge, from old to new, of its last put and the operands after it, or of the
 //!   operands after its last delete. Every read gives that one value, and `supersedes` only saves it work.

@@ -9,14 +9,14 @@ use node_storage::Storage;
 
 pub(crate) fn status(storage: &Storage, state: &ClusterState) -> CompactionStatus {
     let (log, stats) = (storage.compaction_log(), storage.engine().stats());
-    let running = log.in_progress().map(|one| {
+    let running = log.in_progress().into_iter().map(|one| {
         let (ks, cf) = names(state, user_spaces(state).get(&one.space));
         let (sstables, total) = one.major_input.unzip();
         Compaction {
             id: one.id.to_string(),
             ks,
             cf,
-            task_type: kind(total.is_some()),
+            task_type: kind(one.is_major),
             completed: one.entries,
             total,
             unit: "keys".to_owned(),

@@ -3,12 +3,21 @@
 //! A write is delayed the longer the more is unflushed, or the more runs wait to be compacted, so that writers slow down
 //! smoothly to what flushes and compactions can take, instead of running into a wall. When memory is full they wait for a
 //! flush, at most [`ADMISSION_TIMEOUT`]. Without the second rule flushes would at some number of runs wait for a whole compaction,
-//! for seconds, and all writers with them.
+//! for seconds, and all writers with them. If the engine tells which key ranges are behind, only the shards that write to them
+//! are delayed.
 
+use std::cell::Cell;
+use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use backend::Engine;
+use backend::{Backlog, Engine, Published};
+use cql_types::{Space, Token};
+use parking_lot::Mutex;
+
+use crate::layout::key::SpaceToken;
+use crate::tablets::position_of;
 
 /// Nothing is delayed below this part of a limit, in permille.
 pub(crate) const UNTHROTTLED: u64 = 500;
@@ -31,17 +40,82 @@ pub(crate) enum Admission {
 }
 
 /// How far compactions are behind, in permille of what makes flushes wait for them.
+#[derive(Debug)]
+pub(crate) struct CompactionBacklog {
+    /// That of the worst range.
+    permille: AtomicU64,
+    /// It is up to date only while writes are delayed.
+    congestion: Published<Arc<Congestion>, Arc<Congestion>>,
+    /// Without it, an older look could be stored last, and delay writes until the next flush.
+    updating: Mutex<()>,
+}
+
+/// The key ranges that delay writes, each with its backlog.
 #[derive(Debug, Default)]
-pub(crate) struct CompactionBacklog(AtomicU64);
+struct Congestion {
+    /// The backlog of the keys that any flush may write.
+    everywhere: u64,
+    /// They are disjoint, and ascend.
+    ranges: Vec<(Range<SpaceToken>, u64)>,
+}
+
+impl Congestion {
+    fn of(backlogs: Vec<Backlog>, runs_limit: u64) -> Self {
+        let mut congestion = Self::default();
+        for Backlog { start, end, runs } in backlogs {
+            let (start, behind) = (position_of(&start), permille(runs, runs_limit));
+            if start.space().is_for_data() {
+                let end = end.map_or(SpaceToken::after(Space::CLEANUP), |end| position_of(&end));
+                congestion.ranges.push((start..end, behind));
+            } else {
+                congestion.everywhere = congestion.everywhere.max(behind);
+            }
+        }
+        congestion
+    }
+
+    fn at(&self, position: Option<SpaceToken>) -> u64 {
+        let behind = position.and_then(|at| {
+            let index = self.ranges.partition_point(|(range, _)| range.end <= at);
+            let (range, behind) = self.ranges.get(index)?;
+            range.contains(&at).then_some(*behind)
+        });
+        self.everywhere.max(behind.unwrap_or(0))
+    }
+}
+
+impl Default for CompactionBacklog {
+    fn default() -> Self {
+        Self {
+            permille: AtomicU64::new(0),
+            congestion: Published::new(Arc::default()),
+            updating: Mutex::new(()),
+        }
+    }
+}
 
 impl CompactionBacklog {
     /// Looks again; code that changes the runs of the engine calls it.
     pub(crate) fn update(&self, engine: &dyn Engine) {
+        let _alone = self.updating.lock();
         let stats = engine.stats();
-        let behind = stats
-            .runs_limit
-            .map_or(0, |limit| permille(stats.runs, limit));
-        self.0.store(behind, Ordering::Relaxed);
+        let limit = stats.runs_limit.unwrap_or(u64::MAX);
+        self.set(stats.runs, limit, |runs| engine.backlog_above(runs));
+    }
+
+    fn set(&self, runs: u64, limit: u64, above: impl FnOnce(u64) -> Option<Vec<Backlog>>) {
+        let behind = permille(runs, limit);
+        if behind > UNTHROTTLED {
+            let congestion = match above(limit.saturating_mul(UNTHROTTLED) / 1000) {
+                Some(backlogs) => Congestion::of(backlogs, limit),
+                None => Congestion {
+                    everywhere: behind,
+                    ranges: Vec::new(),
+                },
+            };
+            self.congestion.replace(Arc::new(congestion));
+        }
+        self.permille.store(behind, Ordering::Release);
     }
 
     pub(crate) fn delays_writes(&self) -> bool {
@@ -49,7 +123,38 @@ impl CompactionBacklog {
     }
 
     pub(crate) fn permille(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.permille.load(Ordering::Acquire)
+    }
+}
+
+/// The most congested place that the active memtable of a shard has a row for.
+#[derive(Default)]
+pub(crate) struct ShardBacklog(Cell<Option<SpaceToken>>);
+
+impl ShardBacklog {
+    #[inline]
+    pub(crate) fn note_write(&self, node: &CompactionBacklog, space: Space, token: Token) {
+        if node.delays_writes() {
+            let written = Some(SpaceToken::new(space, token));
+            let is_worse = |all: &Arc<Congestion>| all.at(written) > all.at(self.0.get());
+            if node.congestion.with(Arc::clone, is_worse) {
+                self.0.set(written);
+            }
+        }
+    }
+
+    /// The shard begins a new memtable.
+    pub(crate) fn clear(&self) {
+        self.0.set(None);
+    }
+
+    /// The backlog by which the shard's writes are delayed.
+    #[inline]
+    pub(crate) fn permille(&self, node: &CompactionBacklog) -> u64 {
+        if !node.delays_writes() {
+            return 0;
+        }
+        node.congestion.with(Arc::clone, |all| all.at(self.0.get()))
     }
 }
 
@@ -92,6 +197,7 @@ fn permille(part: u64, whole: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::key::first_key;
 
     #[test]
     fn delays_grow_smoothly_up_to_the_limit() {
@@ -114,6 +220,33 @@ mod tests {
         assert_eq!(delay(9_000, 800), delay(9_000, 0), "the larger one counts");
         assert_eq!(delay(0, 5_000), DELAY_MAX);
         assert_eq!(budget.admission(10_000, 0), Admission::Wait);
+    }
+
+    #[test]
+    fn only_the_shards_that_write_to_a_congested_range_are_delayed() {
+        const TABLE: Space = Space(2_000);
+        let key = |space, token| first_key(SpaceToken::new(space, Token(token)));
+        let backlog = |start, end, runs| Backlog { start, end, runs };
+        let tablet = backlog(key(TABLE, 10), Some(key(TABLE, 20)), 30);
+        let metadata = backlog(Vec::new(), Some(key(Space::FIRST_DYNAMIC, 0)), 24);
+        let cases = [
+            (Some(vec![tablet.clone()]), [0, 750, 750, 0]),
+            (Some(vec![metadata, tablet]), [600, 750, 750, 600]),
+            (None, [750; 4]),
+        ];
+        for (congested, delays) in cases {
+            let node = CompactionBacklog::default();
+            node.set(30, 40, |runs| congested.filter(|_| runs == 20));
+            let shards = [9, 10, 19, 20].map(|token| {
+                let shard = ShardBacklog::default();
+                shard.note_write(&node, TABLE, Token(token));
+                shard.note_write(&node, TABLE, Token(0));
+                shard
+            });
+            assert_eq!(shards.each_ref().map(|one| one.permille(&node)), delays);
+            node.set(20, 40, |_| None);
+            assert_eq!(shards.each_ref().map(|one| one.permille(&node)), [0; 4]);
+        }
     }
 
     #[test]

@@ -147,7 +147,7 @@ fn open(factory: &dyn Factory, directory: &Path) -> Result<Arc<dyn Engine>, back
         cache_bytes: CACHE_BYTES,
     };
     let engine = catch_panic(|| factory.open(&options, Arc::new(ConversionHooks::new())))?;
-    Ok(Arc::new(PanicSafeEngine(engine)))
+    Ok(Arc::new(PanicSafeEngine::new(engine)))
 }
 
 fn copy_and_compare(

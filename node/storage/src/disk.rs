@@ -17,6 +17,7 @@
 //! * Its last part, the floor, is lent only to snapshots' records, so retries of other writes cannot hand all of it to another program.
 //! * The state follows from the sizes alone, so the node accepts writes again as soon as there is space.
 
+mod budget;
 mod reserve_file;
 mod sizes;
 pub(crate) mod watcher;
@@ -34,6 +35,7 @@ pub use sizes::{DiskState, Reserve};
 use crate::commitlog::LogDisk;
 use crate::error::WriteError;
 use crate::options::StorageOptions;
+use budget::Budget;
 use reserve_file::{Floor, ReserveFile};
 use sizes::Sizes;
 
@@ -87,7 +89,7 @@ pub struct DiskSpace {
     unflushed_bytes: AtomicU64,
     unflushed_peak_bytes: AtomicU64,
     data_bytes: AtomicU64,
-    /// What a running compaction step may write and will give back, and the free and reserved space before it.
+    /// What running compaction steps may write and will give back, and the free and reserved space before them.
     loan_bytes: AtomicU64,
     spare_before_loan_bytes: AtomicU64,
     /// A write of the engine may have failed for lack of space.
@@ -282,7 +284,7 @@ impl DiskSpace {
         let sizes = self
             .has_reserve()
             .then(|| self.sizes(&self.data.lock()))??;
-        Some(Budget { disk: self, sizes })
+        Some(Budget::new(self, sizes))
     }
 }
 
@@ -304,43 +306,5 @@ impl LogDisk for DiskSpace {
 
     fn log_free_bytes(&self) -> u64 {
         self.log.lock().known_free_bytes(&*self.files)
-    }
-}
-
-/// The space for one compaction step, until it is dropped.
-pub(crate) struct Budget<'a> {
-    disk: &'a DiskSpace,
-    sizes: Sizes,
-}
-
-impl backend::DiskBudget for Budget<'_> {
-    fn is_short(&self) -> bool {
-        self.disk.state() != DiskState::Ok
-    }
-
-    fn spare_bytes(&self) -> u64 {
-        // The rest is for the writes that arrive during the step.
-        self.sizes.writable() / 2
-    }
-
-    fn loan_bytes_max(&self) -> u64 {
-        self.sizes.loan_max().max(self.spare_bytes())
-    }
-
-    fn borrow(&self, bytes: u64) {
-        let disk = self.disk;
-        disk.spare_before_loan_bytes
-            .store(self.sizes.spare(), Relaxed);
-        disk.loan_bytes.store(bytes, Relaxed);
-        // A flush that has begun counts on free space too.
-        disk.make_room(self.sizes.unflushed);
-    }
-}
-
-impl Drop for Budget<'_> {
-    fn drop(&mut self) {
-        if self.disk.loan_bytes.swap(0, Relaxed) > 0 {
-            self.disk.wake_watcher();
-        }
     }
 }

@@ -50,11 +50,12 @@ use std::sync::{Arc, OnceLock};
 
 use backend::Engine;
 use cql_types::WriteTime;
-use node_env::{InjectedBugs, NodeClock, Waker};
+use node_env::{InjectedBugs, NodeClock};
 use parking_lot::Mutex;
 
 use crate::backpressure::CompactionBacklog;
 use crate::commitlog::{LogPosition, SharedLog};
+use crate::compaction::threads::CompactionThreads;
 use crate::compression::catalog::CompressionCatalog;
 use crate::cpu_priority::CpuPriority;
 use crate::directories::FormatUpgrade;
@@ -128,7 +129,7 @@ pub(crate) struct FlushContext {
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Compaction is due after every ingest.
-    pub(crate) compactor: Waker,
+    pub(crate) compactor: CompactionThreads,
     pub(crate) disk: Arc<DiskSpace>,
     /// The largest assigned write time that this worker knows to be stored.
     pub(crate) assigned: WriteTime,

@@ -19,7 +19,7 @@
 //! | `replay` | applies what the commit logs hold at startup |
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
-//! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
 //! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |

@@ -17,7 +17,7 @@ use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
 use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
-use crate::compaction::Compactor;
+use crate::compaction::{CompactionContext, Compactor};
 use crate::compression::catalog::CompressionCatalog;
 use crate::compression::engine::CompressingEngine;
 use crate::conversion::files::ConversionFiles;
@@ -143,7 +143,12 @@ impl Node {
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
         };
-        let compactor = start_compactions(env, &hooks, &engine, &disk, filter);
+        let compactor = Compactor::start(
+            env,
+            &options,
+            factory,
+            compaction_context(&hooks, &engine, &disk, filter),
+        );
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
         let row_cache = Arc::new(RowCache::new(
@@ -167,7 +172,7 @@ impl Node {
             format: Arc::new(Mutex::new(FormatUpgrade::new(&env.files, &options))),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
-            compactor: compactor.thread().waker(),
+            compactor: compactor.threads().clone(),
             disk: Arc::clone(&disk),
             assigned: found.assigned,
             part_bytes: options.part_bytes,
@@ -215,12 +220,14 @@ impl Node {
 
     /// The loops that serve the whole node, in the order in which they end after the flush workers.
     pub(crate) fn workers(&self) -> impl Iterator<Item = &LoopHandle> {
-        self.disk_watcher.iter().chain([
-            self.segments.thread(),
-            // Before the compactor, which may outlast the deadline.
-            &self.statistics_worker,
-            self.compactor.thread(),
-        ])
+        self.disk_watcher
+            .iter()
+            .chain([
+                self.segments.thread(),
+                // Before the compactor, which may outlast the deadline.
+                &self.statistics_worker,
+            ])
+            .chain(self.compactor.threads().started())
     }
 
     /// Lets another process use the directories.
@@ -336,7 +343,7 @@ impl Node {
                 .try_for_each(|range| discard(&*engine, range))
         })
         .await??;
-        self.compactor.thread().waker().wake();
+        self.compactor.wake();
         Ok(())
     }
 
@@ -399,28 +406,26 @@ fn disk_actions(
     watcher::Actions {
         flush: Box::new(move || statistics.flush_wanted.notify_waiters()),
         probe: Box::new(move || flush_workers.probe()),
-        compactor: compactor.thread().waker(),
+        compactor: compactor.threads().clone(),
     }
 }
 
-fn start_compactions(
-    env: &Env,
+fn compaction_context(
     hooks: &CompactionFilter,
     engine: &Arc<dyn Engine>,
     disk: &Arc<DiskSpace>,
     filter: FilterContext,
-) -> Compactor {
+) -> CompactionContext {
     hooks.set(filter.clone());
-    let (log, engine) = (Arc::clone(&hooks.log), Arc::clone(engine));
-    Compactor::start(
-        env,
-        log,
-        engine,
-        Arc::clone(disk),
-        filter.statistics,
-        filter.backlog,
-        filter.counters,
-    )
+    CompactionContext {
+        log: Arc::clone(&hooks.log),
+        engine: Arc::clone(engine),
+        disk: Arc::clone(disk),
+        statistics: filter.statistics,
+        backlog: filter.backlog,
+        counters: filter.counters,
+        clock: filter.clock,
+    }
 }
 
 fn open_engine(
@@ -434,7 +439,7 @@ fn open_engine(
     };
     let engine = catch_panic(|| factory.open(&options, Arc::clone(hooks) as Arc<_>))?;
     CompressingEngine::open(
-        Arc::new(PanicSafeEngine(engine)),
+        Arc::new(PanicSafeEngine::new(engine)),
         Arc::clone(&hooks.compression),
     )
 }

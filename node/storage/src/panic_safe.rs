@@ -10,7 +10,7 @@ use std::ops::{Bound, Range};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
     Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
@@ -20,8 +20,14 @@ use backend::{
 use node_env::spawn::panic_text;
 pub(crate) use node_layout::panic::{catch_panic, panicked};
 
-/// An engine whose calls do not panic.
-pub(crate) struct PanicSafeEngine(pub(crate) Arc<dyn Engine>);
+/// An engine whose calls do not panic, and whether its last `schedule_rewrite` has.
+pub(crate) struct PanicSafeEngine(Arc<dyn Engine>, AtomicBool);
+
+impl PanicSafeEngine {
+    pub(crate) fn new(engine: Arc<dyn Engine>) -> Self {
+        Self(engine, AtomicBool::new(false))
+    }
+}
 
 fn snapshot(take: impl FnOnce() -> Arc<dyn Snapshot>) -> Arc<dyn Snapshot> {
     catch_unwind(AssertUnwindSafe(take))
@@ -72,11 +78,16 @@ impl Engine for PanicSafeEngine {
     }
 
     fn schedule_rewrite(&self) {
-        // The hook has logged a panic, and nothing is scheduled.
-        let _ = catch_unwind(AssertUnwindSafe(|| self.0.schedule_rewrite()));
+        // The hook has logged a panic.
+        let scheduled = catch_unwind(AssertUnwindSafe(|| self.0.schedule_rewrite()));
+        self.1.store(scheduled.is_err(), Ordering::SeqCst);
     }
 
     fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        // If nothing was scheduled, an empty backlog would pass for a finished rewrite.
+        if self.1.load(Ordering::SeqCst) {
+            return None;
+        }
         catch_panic(|| Ok(self.0.rewrite_backlog_bytes())).ok()?
     }
 

@@ -105,7 +105,7 @@ impl RepairStorage {
     /// Whether a compaction is about to find the range of some damage, so that [`Self::lost_ranges`] will grow.
     #[must_use]
     pub fn is_locating_damage(&self) -> bool {
-        self.0.engine.damage().awaits_compaction && !self.0.compactor.log.is_paused()
+        self.0.engine.damage().awaits_compaction && !self.0.compactor.log().is_paused()
     }
 
     /// The ranges that are lost. Damage whose range is not known yet starts the compaction that finds it.
@@ -113,7 +113,7 @@ impl RepairStorage {
     pub fn lost_ranges(&self) -> Vec<LostRange> {
         let damage = self.0.engine.damage();
         if damage.awaits_compaction {
-            self.0.compactor.thread().waker().wake();
+            self.0.compactor.wake();
         }
         damage.lost.into_iter().map(LostRange).collect()
     }

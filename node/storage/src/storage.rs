@@ -95,6 +95,7 @@ impl Storage {
         &self,
         owner: impl Fn(Space, TableId, Token) -> Owner + Send + Sync + 'static,
     ) -> Result<(Vec<Replayed>, ReplayReport), StorageError> {
+        self.node.compactor.release();
         let logs = self.old_logs(|log| log.shard != LogId::LOCAL);
         let shards = self.node.options.shards as usize;
         let replayed = replay(&self.node, logs, shards, Box::new(owner)).await?;
@@ -388,6 +389,8 @@ impl Storage {
             Gauge "messina_disk_full" = self.node.disk.is_full(),
             /// Bytes of data files that wait for compaction.
             Gauge "messina_compaction_backlog_bytes" = self.compaction_backlog_bytes(),
+            /// Compactions in progress.
+            Gauge "messina_compactions_running" = self.compaction_log().in_progress().len() as u64,
             /// Bytes in the row cache.
             Gauge "messina_row_cache_bytes" = self.row_cache_usage().0,
             /// Attached indexes that are not built yet, counted once for each space of their table.
@@ -440,8 +443,8 @@ impl Storage {
     }
 
     /// Rewrites everything that is stored, so that what is dead gives back its disk space. One such compaction runs at a
-    /// time, on the thread of compactions; a caller that asks meanwhile waits for the next. Without room for a second copy,
-    /// it goes file by file.
+    /// time, on the compaction threads; a caller that asks meanwhile waits for the next. In a pool of threads, or without
+    /// room for a second copy, it goes file by file.
     ///
     /// # Errors
     /// [`StorageError::Compaction`]; [`StorageError::Stopped`] when the node is going down.
@@ -460,13 +463,13 @@ impl Storage {
     /// The running and the latest compactions.
     #[must_use]
     pub fn compaction_log(&self) -> &CompactionLog {
-        &self.node.compactor.log
+        self.node.compactor.log()
     }
 
     /// Pauses or resumes automatic compactions; see [`CompactionLog::is_paused`]. A running one completes.
     pub fn pause_compactions(&self, is_paused: bool) {
-        self.node.compactor.log.set_paused(is_paused);
-        self.node.compactor.thread().waker().wake();
+        self.node.compactor.log().set_paused(is_paused);
+        self.node.compactor.wake();
     }
 
     /// Stops flush workers and compactor after the work they have begun, closes the engine and lets go of the directories. Close the

@@ -37,7 +37,7 @@ use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
-use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget};
+use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
 use crate::cpu_priority::Urgency;
@@ -141,6 +141,7 @@ impl ShardStore {
             flushed: Cell::new(LogPosition::NONE),
             must_sync: RefCell::default(),
             waiters: Waiters::default(),
+            backlog: ShardBacklog::default(),
             to_sync: Notify::new(),
             to_flush: Notify::new(),
             was_flushed: Notify::new(),

@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use backend::{Engine, Health};
-use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
 use super::sizes::{Sizes, resized};
 use super::{DiskSpace, DiskState, DiskStatus};
+use crate::compaction::threads::CompactionThreads;
 
 const TICK: Duration = Duration::from_secs(1);
 
@@ -21,7 +22,7 @@ pub(crate) struct Actions {
     pub(crate) flush: Box<dyn Fn() + Send>,
     /// Writes something small to the engine, which ends an error that it remembers.
     pub(crate) probe: Box<dyn Fn() + Send>,
-    pub(crate) compactor: Waker,
+    pub(crate) compactor: CompactionThreads,
 }
 
 struct Watcher {

@@ -17,7 +17,7 @@ use backend::{Gc, GcHooks, GcRun, MergeOperator, OtherVersions, PrefixExtractor,
 use cql_mutation::{Deletion, PartitionHeader, Purged, RowBuf, RowRef, Shadowed, shadow};
 use cql_types::{Seconds, Space};
 
-use crate::compaction_log::CompactionLog;
+use crate::compaction_log::{CompactionLog, StepProgress};
 use crate::compression::catalog::CompressionCatalog;
 use crate::compression::compaction::{PlainRun, Recompression};
 use crate::cpu_priority::{TimeSlice, Urgency};
@@ -76,7 +76,7 @@ impl GcHooks for CompactionFilter {
         };
         let (rules, now) = (parts.spaces.rules(), parts.clock.purge_seconds());
         let run = Run {
-            log: Arc::clone(&self.log),
+            step: self.log.merge_begins(),
             indexes: parts.indexes.load(),
             now,
             parts: parts.clone(),
@@ -95,7 +95,7 @@ impl GcHooks for CompactionFilter {
 type Others<'a, 'b> = Option<&'a mut (dyn OtherVersions + 'b)>;
 
 struct Run {
-    log: Arc<CompactionLog>,
+    step: Option<Arc<StepProgress>>,
     parts: FilterContext,
     observer: Observer,
     rules: Arc<SpaceRules>,
@@ -201,7 +201,9 @@ impl Run {
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
         };
-        self.log.count_visit(space);
+        if let Some(step) = &self.step {
+            step.count_visit(space);
+        }
         if space == Space::POSTINGS {
             return self.posting(key, value);
         }

@@ -8,10 +8,11 @@ use std::time::Duration;
 
 use backend::{Engine, Stats};
 use cql_types::WriteTime;
-use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+use node_env::{Env, Loop, LoopHandle, LoopPoll, Phase, Priority};
 
 use super::file::Saved;
 use super::shared::Statistics;
+use crate::compaction::threads::CompactionThreads;
 use crate::cpu_priority::CpuPriority;
 use crate::estimate;
 use crate::expiry::garbage::{GarbageEstimate, NodeGarbage};
@@ -59,7 +60,7 @@ pub(crate) struct StatisticsWorker {
     engine: Arc<dyn Engine>,
     counters: Arc<NodeCounters>,
     cpu_priority: Arc<CpuPriority>,
-    compactor: Waker,
+    compactor: CompactionThreads,
     measurement: Option<Measurement>,
     next_tick: Duration,
     next_flush: Duration,

@@ -69,7 +69,7 @@ impl Shard {
                         std::future::pending::<()>().await;
                     }
                     // If a block that the flush reads is damaged, the next compaction puts it out of the way.
-                    self.node.compactor.thread().waker().wake();
+                    self.node.compactor.wake();
                     tokio::time::sleep(RETRY).await;
                 }
             }

@@ -171,7 +171,7 @@ impl IndexRead {
             tracing::error!(keyspace = %table.keyspace, table = %table.name, %error, "an index cannot be read; rebuilding it, and scanning meanwhile");
         }
         // The compactor isolates the block, and the flush worker then ends the loss.
-        shard.node.compactor.thread().waker().wake();
+        shard.node.compactor.wake();
         shard.node.flush_workers.wake();
     }
 

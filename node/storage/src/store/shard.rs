@@ -14,7 +14,7 @@ use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
-use crate::backpressure::{Admission, MemtableBudget};
+use crate::backpressure::{Admission, MemtableBudget, ShardBacklog};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::cpu_priority::Urgency;
@@ -46,6 +46,7 @@ pub(super) struct Shard {
     pub(super) sync_waker: Waker,
     pub(super) sync: SyncMode,
     pub(super) budget: MemtableBudget,
+    pub(super) backlog: ShardBacklog,
     pub(super) active: RefCell<Memtable>,
     /// Oldest first.
     pub(super) sealed: RefCell<VecDeque<Sealed>>,
@@ -123,6 +124,7 @@ impl Shard {
                 // The tables of a shard are logs and queues, whose rows are soon deleted and would only fill the memtable.
                 let is_trimmed =
                     partitioner == Partitioner::FixedShard && !update.tombstones.is_empty();
+                self.backlog.note_write(&self.node.backlog, space, token);
                 active.merge(space, token, key, update, long, position);
                 if is_trimmed {
                     active.drop_shadowed_rows(space, token);
@@ -153,6 +155,7 @@ impl Shard {
             memtable,
             group: None,
         });
+        self.backlog.clear();
         self.counters.seals.add(1);
         self.to_flush.notify_one();
     }
@@ -183,7 +186,8 @@ impl Shard {
                 .cpu_priority(self.log.id().shard)
                 .raise(urgency);
         }
-        self.budget.admission(unflushed_bytes, backlog)
+        let own_backlog = self.backlog.permille(&self.node.backlog);
+        self.budget.admission(unflushed_bytes, own_backlog)
     }
 
     pub(super) async fn wait_for_flush(&self) {

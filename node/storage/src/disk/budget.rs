@@ -1,0 +1,103 @@
+//! The free space that a compaction step may use.
+//!
+//! Steps that run side by side each see all of it: the engine subtracts what the others may write (C35). Their loans add up.
+
+use std::cell::Cell;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::sizes::Sizes;
+use super::{DiskSpace, DiskState};
+
+/// The space for one compaction step, until it is dropped.
+pub(crate) struct Budget<'a> {
+    disk: &'a DiskSpace,
+    sizes: Sizes,
+    /// Its part of the disk's loans.
+    loan_bytes: Cell<u64>,
+}
+
+impl<'a> Budget<'a> {
+    pub(super) const fn new(disk: &'a DiskSpace, sizes: Sizes) -> Self {
+        Self {
+            disk,
+            sizes,
+            loan_bytes: Cell::new(0),
+        }
+    }
+}
+
+impl backend::DiskBudget for Budget<'_> {
+    fn is_short(&self) -> bool {
+        self.disk.state() != DiskState::Ok
+    }
+
+    fn spare_bytes(&self) -> u64 {
+        // The rest is for the writes that arrive during the step.
+        self.sizes.writable() / 2
+    }
+
+    fn loan_bytes_max(&self) -> u64 {
+        self.sizes.loan_max().max(self.spare_bytes())
+    }
+
+    fn borrow(&self, bytes: u64) {
+        let (disk, before) = (self.disk, self.loan_bytes.replace(bytes));
+        let all = disk
+            .loan_bytes
+            .fetch_add(bytes.wrapping_sub(before), Relaxed);
+        if all == before {
+            disk.spare_before_loan_bytes
+                .store(self.sizes.spare(), Relaxed);
+        } else {
+            // The other steps have written a part of their loans already.
+            disk.spare_before_loan_bytes
+                .fetch_max(self.sizes.spare(), Relaxed);
+        }
+        // A flush that has begun counts on free space too.
+        disk.make_room(self.sizes.unflushed);
+    }
+}
+
+impl Drop for Budget<'_> {
+    fn drop(&mut self) {
+        if self.loan_bytes.get() > 0 {
+            self.disk
+                .loan_bytes
+                .fetch_sub(self.loan_bytes.get(), Relaxed);
+            self.disk.wake_watcher();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::DiskBudget as _;
+    use node_env::SimMachine;
+    use node_env::simulation::run;
+    use node_env::spawn::SimSpawnOptions;
+
+    use super::*;
+    use crate::disk::Reserve;
+    use crate::options::StorageOptions;
+
+    #[test]
+    fn a_step_that_ends_leaves_the_loans_of_the_others() {
+        run(async {
+            let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
+            let options = StorageOptions {
+                reserve: Reserve::Fixed(1_000),
+                ..StorageOptions::new("/", 2)
+            };
+            let disk = DiskSpace::open(&env, &options);
+            let [first, second, idle] = [100, 20, 0].map(|bytes| {
+                let budget = disk.budget().unwrap();
+                budget.borrow(bytes);
+                budget
+            });
+            for (budget, left) in [(idle, 120), (first, 20), (second, 0)] {
+                drop(budget);
+                assert_eq!(disk.loan_bytes.load(Relaxed), left);
+            }
+        });
+    }
+}
