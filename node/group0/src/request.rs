@@ -115,6 +115,8 @@ pub struct Author {
     pub counters: Arc<GuardrailCounters>,
     /// For how long nodes have been down: new tables avoid those that may be lost.
     pub downtimes: BTreeMap<HostId, Duration>,
+    /// Whether this node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`.
+    pub supports_table_options: bool,
 }
 
 /// The outcome of a change, with its warnings.

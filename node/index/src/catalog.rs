@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use backend::Published;
 use cql_schema::{Index, Table};
 use cql_types::{Space, TableId};
 use parking_lot::Mutex;
@@ -151,7 +152,9 @@ pub struct IndexBudget {
 /// The indexes of a node, and their changes.
 #[derive(Debug)]
 pub struct IndexCatalog {
-    indexes: Mutex<Arc<Indexes>>,
+    indexes: Published<Arc<Indexes>, Arc<Arc<Indexes>>>,
+    /// It is held from the copy of `indexes` to their replacement.
+    changing: Mutex<()>,
     /// The flush worker may have something to build or to remove.
     is_changed: AtomicBool,
     /// Definitions have arrived.
@@ -172,7 +175,8 @@ impl IndexCatalog {
         let workers = budget.flush_workers.max(1);
         Self {
             is_changed: AtomicBool::new(!marks.is_empty()),
-            indexes: Mutex::new(Arc::new(Indexes {
+            changing: Mutex::new(()),
+            indexes: Published::new(Arc::new(Indexes {
                 marks,
                 ..Indexes::default()
             })),
@@ -186,11 +190,20 @@ impl IndexCatalog {
 
     /// The indexes as they are now.
     pub fn load(&self) -> Arc<Indexes> {
-        Arc::clone(&self.indexes.lock())
+        self.indexes.load()
+    }
+
+    /// As [`load`](Self::load), for the path of a row or a request: it writes nothing that other threads share.
+    pub fn load_for_thread(&self) -> Arc<Arc<Indexes>> {
+        self.indexes
+            .with(|all| Arc::new(Arc::clone(all)), Arc::clone)
     }
 
     fn change(&self, change: impl FnOnce(&mut Indexes)) {
-        change(Arc::make_mut(&mut self.indexes.lock()));
+        let _alone = self.changing.lock();
+        let mut indexes = Indexes::clone(&self.load());
+        change(&mut indexes);
+        self.indexes.replace(Arc::new(indexes));
         self.is_changed.store(true, Ordering::Release);
     }
 

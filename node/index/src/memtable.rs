@@ -74,7 +74,10 @@ impl MemtablePostings {
     /// Comes before the first cell of a space. An index that is created later has no set in this memtable.
     #[inline]
     pub fn begin_space(&mut self, space: Space) {
-        let indexes = self.catalog.as_ref().map(|catalog| catalog.load());
+        let indexes = self
+            .catalog
+            .as_ref()
+            .map(|catalog| catalog.load_for_thread());
         let Some(table) = indexes.as_ref().and_then(|indexes| indexes.table(space)) else {
             return;
         };

@@ -21,6 +21,7 @@
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
 //! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
+//! | `range_options`, `tablets` | the table options and tablet boundaries that an engine follows |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
@@ -73,6 +74,7 @@ mod options;
 mod panic_safe;
 mod properties;
 mod purge;
+mod range_options;
 mod read;
 mod repair;
 mod replay;

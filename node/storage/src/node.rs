@@ -38,13 +38,13 @@ use crate::purge::compaction_filter::CompactionFilter;
 use crate::purge::context::FilterContext;
 use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
+use crate::range_options::KeyRanges;
 use crate::row_cache::RowCache;
 use crate::space::SpaceRange;
 use crate::statistics::shared::Statistics;
 use crate::statistics::worker::StatisticsWorker;
 use crate::stats::NodeCounters;
 use crate::table_activity::TableActivity;
-use crate::tablets::TabletBoundaries;
 
 /// Numbers of spaces are made durable in blocks of this many.
 const SPACE_BLOCK: u32 = 64;
@@ -60,7 +60,11 @@ pub(crate) struct Node {
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
-    pub(crate) tablets: Arc<TabletBoundaries>,
+    pub(crate) ranges: Arc<KeyRanges>,
+    /// Whether the engine follows the options in `ranges`.
+    pub(crate) has_range_options: bool,
+    /// Whether Zstandard is applied to each row. An engine that merges or compresses by itself needs plain rows.
+    pub(crate) compresses_rows: bool,
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
@@ -196,7 +200,9 @@ impl Node {
             watermarks,
             spaces,
             indexes,
-            tablets: Arc::clone(&hooks.tablets),
+            ranges: Arc::clone(&hooks.ranges),
+            has_range_options: factory.supports_range_options(),
+            compresses_rows: !factory.supports_range_options() && !factory.supports_merge(),
             compression,
             counters,
             flush_workers,
@@ -334,7 +340,7 @@ impl Node {
         let whole = ranges
             .iter()
             .filter(|range| **range == SpaceRange::whole(range.space));
-        self.tablets
+        self.ranges
             .forget(&Vec::from_iter(whole.map(|range| range.space)));
         let engine = Arc::clone(&self.engine);
         offload(&self.env.spawn, "discard a dead range", move || {

@@ -170,11 +170,11 @@ impl Storage {
 
     /// Says where the tablets of some spaces end: their last tokens, ascending, up to the largest token.
     pub fn set_tablets(&self, spaces: impl IntoIterator<Item = (Space, Arc<[Token]>)>) {
-        self.node.tablets.set(spaces);
+        self.node.ranges.tablets.set(spaces);
     }
 
     /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.
-    /// These tables also give the level of compression, and the names and key types in records of large data.
+    /// These tables also give the options of compaction, compression and filters, and the names and key types in records of large data.
     ///
     /// Call it before [`Storage::replay`]: an index whose rows are flushed while it is not known must be built again.
     pub fn set_indexes(&self, tables: impl IntoIterator<Item = (Space, Arc<Table>)>) {
@@ -185,7 +185,13 @@ impl Storage {
                 .large_data
                 .lock()
                 .define_table(*space, table);
-            self.node.compression.define(*space, table);
+            if self.node.compresses_rows {
+                self.node.compression.define(*space, table);
+            }
+        }
+        let options = tables.iter().map(|(space, table)| (*space, &table.options));
+        if self.node.has_range_options && self.node.ranges.define(options) {
+            self.node.compactor.wake();
         }
         self.node.statistics.wake_worker();
         self.node.indexes.define(tables);

@@ -284,6 +284,12 @@ impl ShardStore {
         self.shard.node.cpu_priority.urgency() > Urgency::NONE
     }
 
+    /// Whether the node's engine follows the table options `compaction`, `compression` and `bloom_filter_fp_chance`.
+    #[must_use]
+    pub fn supports_table_options(&self) -> bool {
+        self.shard.node.has_range_options
+    }
+
     /// The most bytes that a batch may have.
     #[must_use]
     pub fn batch_max(&self) -> usize {

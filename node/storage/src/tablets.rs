@@ -1,4 +1,4 @@
-//! The tablet boundaries of each space, which say what a flush locks and where the engine may split its key space.
+//! The tablet boundaries of each space, which say where the engine may split its key space.
 //!
 //! They may lag behind the cluster state, so nothing but performance may depend on them.
 
@@ -19,7 +19,6 @@ pub(crate) struct TabletBoundaries(RwLock<Arc<TabletView>>);
 pub(crate) struct TabletView(BTreeMap<Space, Arc<[Token]>>);
 
 impl TabletBoundaries {
-    /// A job loads it once.
     pub(crate) fn load(&self) -> Arc<TabletView> {
         Arc::clone(&self.0.read())
     }
@@ -28,7 +27,7 @@ impl TabletBoundaries {
         let before = self.load();
         let is_new = |(space, tokens): &(Space, Arc<[Token]>)| before.0.get(space) != Some(tokens);
         let changed = Vec::from_iter(spaces.into_iter().filter(is_new));
-        // Without this reference, the map is copied only if a job has loaded it.
+        // Without this reference, the map is copied only if the engine has loaded it.
         drop(before);
         for (space, last_tokens) in &changed {
             assert!(
@@ -64,7 +63,6 @@ impl TabletView {
     }
 
     /// As [`backend::RangeHooks::split_key`]. It never separates the keys of a partition.
-    #[cfg_attr(not(test), expect(dead_code, reason = "engines do not use it yet"))]
     pub(crate) fn split_key(&self, first: &[u8], middle: &[u8], last: &[u8]) -> Option<Vec<u8>> {
         let is_inside = |key: &Vec<u8>| first < &key[..] && &key[..] <= last;
         let [low, mid, high] = [first, middle, last].map(position_of);

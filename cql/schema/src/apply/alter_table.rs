@@ -77,7 +77,12 @@ pub(super) fn alter(
             None => return Err(no_column(table, column)),
         },
         AlterTableAction::With { properties } => {
-            warnings = with(&mut parts, table, properties)?;
+            warnings = with(
+                &mut parts,
+                table,
+                properties,
+                transaction.proposer.supports_table_options(),
+            )?;
         }
     }
     if unchanged(&parts, table) {
@@ -322,13 +327,14 @@ fn with(
     parts: &mut TableParts,
     table: &Table,
     properties: &[(String, PropertyValue)],
+    supports_table_options: bool,
 ) -> Result<Vec<String>, SchemaError> {
     if properties.is_empty() {
         return Err(SchemaError::invalid(
             "ALTER TABLE WITH invoked, but no parameters found",
         ));
     }
-    let altered = table.options.with(properties)?;
+    let altered = table.options.with(properties, supports_table_options)?;
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a table").at("id"));
     }

@@ -22,6 +22,11 @@ pub trait Proposer {
     fn adds_missing_replicas(&self) -> bool {
         false
     }
+
+    /// Whether this node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`; decides their warnings.
+    fn supports_table_options(&self) -> bool {
+        false
+    }
 }
 
 /// A data center with nodes.

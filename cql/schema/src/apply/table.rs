@@ -47,7 +47,10 @@ pub(super) fn create(
             )
         }
     };
-    let mut altered = options.with(&create.properties)?;
+    let mut altered = options.with(
+        &create.properties,
+        transaction.proposer.supports_table_options(),
+    )?;
     let names_chance = create
         .properties
         .iter()

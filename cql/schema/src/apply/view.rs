@@ -57,7 +57,8 @@ pub(super) fn create(
     let key = key_columns(create, &base)?;
     let regulars = regulars(create, &base, &key)?;
     let clustering = clustering(create, &key)?;
-    let (altered, synchronous_updates) = options(&TableOptions::default(), &create.properties)?;
+    let (altered, synchronous_updates) =
+        options(&TableOptions::default(), &create.properties, transaction)?;
     let mut base_parts = base.to_parts();
     let parts = ViewParts {
         id: new_id(altered.id, transaction)?,
@@ -229,6 +230,7 @@ fn clustering(
 fn options(
     before: &TableOptions,
     properties: &Properties,
+    transaction: &Transaction<'_>,
 ) -> Result<(AlteredOptions, Option<bool>), SchemaError> {
     let synchronous = Reader::all(properties)?
         .into_iter()
@@ -239,7 +241,7 @@ fn options(
             .filter(|(name, _)| name != SYNCHRONOUS_UPDATES)
             .cloned(),
     );
-    let altered = before.with(&others)?;
+    let altered = before.with(&others, transaction.proposer.supports_table_options())?;
     if altered.options.default_time_to_live > 0 {
         return Err(SchemaError::invalid(
             "Cannot set default_time_to_live for a materialized view. Data in a materialized view always expires at the same time as the corresponding data in the base table.",
@@ -303,7 +305,7 @@ pub(super) fn alter(
     else {
         return Ok(transaction.nothing());
     };
-    let (altered, synchronous_updates) = options(&view.options, &alter.properties)?;
+    let (altered, synchronous_updates) = options(&view.options, &alter.properties, transaction)?;
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a materialized view").at("id"));
     }

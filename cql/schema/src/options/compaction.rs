@@ -1,12 +1,12 @@
 //! `compaction`: strategies, and what each of their options may be.
 //!
-//! One engine compacts all tables its own way; the options are checked and shown again, so that a slip is found here and
-//! not where the schema is used next.
+//! The options set the parameters of an engine's one strategy, if it takes any. All are checked and shown again, so that a slip
+//! is found here and not where the schema is used next.
 
 use crate::error::SchemaError;
-use crate::options::OptionMap;
 use crate::options::property::Reader;
 use crate::options::rule::{Rule, SubOption, check_all, number, size};
+use crate::options::{OptionMap, TableOptions};
 
 const PACKAGE: &str = "org.apache.cassandra.db.compaction.";
 
@@ -115,6 +115,96 @@ const STRATEGIES: [Strategy; 5] = [
         options: &[INCREMENTAL, SIZE_TIERED],
     },
 ];
+
+const FANOUT_DEFAULT: u8 = 4;
+
+/// More runs would make reads slow, and delay writes.
+const FANOUT_MAX: u8 = 32;
+
+/// The runs that a scaling parameter of the unified strategy merges at a time: `T4` and 2 mean four, and leveling two.
+fn scaled_fanout(parameter: &str) -> i64 {
+    let parameter = parameter.trim();
+    match parameter.strip_prefix('T') {
+        Some(fanout) => fanout.parse().unwrap_or(FANOUT_DEFAULT.into()),
+        None => parameter
+            .parse::<i32>()
+            .map_or(2, |w| i64::from(w.max(0)) + 2),
+    }
+}
+
+impl TableOptions {
+    fn has_strategy(&self, class: &str) -> bool {
+        self.compaction
+            .get("class")
+            .is_some_and(|own| own.ends_with(class))
+    }
+
+    /// `false` if compactions are to run only on request.
+    #[must_use]
+    pub fn is_compaction_enabled(&self) -> bool {
+        let enabled = self.compaction.get("enabled");
+        !enabled.is_some_and(|text| text.eq_ignore_ascii_case("false"))
+    }
+
+    /// How many sorted runs of similar size are merged at a time, from 2 to 32.
+    #[must_use]
+    pub fn compaction_fanout(&self) -> u8 {
+        let wanted = if self.has_strategy("LeveledCompactionStrategy") {
+            Some(2)
+        } else if let Some(parameters) = self.compaction.get("scaling_parameters") {
+            parameters.split(',').next().map(scaled_fanout)
+        } else {
+            let threshold = self.compaction.get("min_threshold");
+            threshold.and_then(|text| text.parse().ok())
+        };
+        let fanout = wanted.map(|wanted| wanted.clamp(2, FANOUT_MAX.into()));
+        fanout
+            .and_then(|fanout| u8::try_from(fanout).ok())
+            .unwrap_or(FANOUT_DEFAULT)
+    }
+
+    /// The length of a time window, if the strategy has them.
+    #[must_use]
+    pub fn compaction_window_seconds(&self) -> Option<u64> {
+        let unit = match self
+            .compaction
+            .get("compaction_window_unit")
+            .map(String::as_str)
+        {
+            Some("MINUTES") => 60,
+            Some("HOURS") => 3_600,
+            Some(_) | None => 86_400,
+        };
+        let size = self.compaction.get("compaction_window_size");
+        let size: u32 = size.and_then(|text| text.parse().ok()).unwrap_or(1);
+        self.has_strategy("TimeWindowCompactionStrategy")
+            .then(|| unit * u64::from(size.max(1)))
+    }
+
+    /// Why a sub-option changes nothing even with an engine that follows `compaction`, unless it has its default.
+    pub(super) fn why_compaction_ignores(&self, key: &str, value: &str) -> Option<String> {
+        let fanout = self.compaction_fanout();
+        let is_followed = match key {
+            "class" | "enabled" | "compaction_window_size" | "compaction_window_unit" => true,
+            "min_threshold" => value == "4" || value == fanout.to_string(),
+            "scaling_parameters" => {
+                let mut levels = value.trim_end_matches(',').split(',');
+                levels.all(|level| scaled_fanout(level) == i64::from(fanout))
+            }
+            "max_threshold" => value == "32",
+            "timestamp_resolution" => value == "MICROSECONDS",
+            _ => false,
+        };
+        let why = match key {
+            "min_threshold" | "scaling_parameters" => {
+                format!("{fanout} sorted runs are merged at a time")
+            }
+            "timestamp_resolution" => "time windows take write times for microseconds".to_owned(),
+            _ => "the storage engine has no such setting".to_owned(),
+        };
+        (!is_followed).then_some(why)
+    }
+}
 
 /// Checks `compaction` and gives its stored form.
 pub(crate) fn compaction(property: Reader<'_>) -> Result<OptionMap, SchemaError> {

@@ -31,7 +31,56 @@ const COMPRESSORS: [(&str, &[SubOption]); 7] = [
     ("ZstdWithDictsCompressor", ZSTD),
 ];
 
+const CHUNK_KIB_DEFAULT: u32 = 16;
+
+/// A read of one row decompresses its whole block.
+const CHUNK_KIB_MAX: u32 = 16 << 10;
+
 impl TableOptions {
+    /// Whether data files are to be compressed at all.
+    #[must_use]
+    pub fn is_compressed(&self) -> bool {
+        let class = self.compression.get("class");
+        class.is_some_and(|class| !class.ends_with("NoopCompressor"))
+    }
+
+    /// The bytes of a block before compression, unless `chunk_length_in_kb` has its default.
+    #[must_use]
+    pub fn chunk_bytes(&self) -> Option<u32> {
+        let kib: u32 = self
+            .compression
+            .get("chunk_length_in_kb")?
+            .trim()
+            .parse()
+            .ok()?;
+        (kib != CHUNK_KIB_DEFAULT).then(|| kib.min(CHUNK_KIB_MAX) << 10)
+    }
+
+    /// Why a sub-option changes nothing even with an engine that follows `compression`, unless it has its default.
+    pub(super) fn why_compression_ignores(key: &str, value: &str) -> Option<String> {
+        let is_too_long = || {
+            value
+                .trim()
+                .parse()
+                .is_ok_and(|kib: u32| kib > CHUNK_KIB_MAX)
+        };
+        let why = match (key, value.strip_prefix(PACKAGE).unwrap_or(value)) {
+            ("class", "DeflateCompressor" | "SnappyCompressor") => "blocks are compressed with LZ4",
+            ("class", "LZ4WithDictsCompressor") => {
+                "blocks are compressed with LZ4, without a dictionary"
+            }
+            ("class", "ZstdWithDictsCompressor") => {
+                "blocks are compressed with Zstandard, without a dictionary"
+            }
+            ("chunk_length_in_kb", _) if is_too_long() => "a block has at most 16 MiB",
+            ("class" | "enabled" | "compression_level" | "chunk_length_in_kb", _)
+            | ("lz4_compressor_type", "fast") => return None,
+            ("crc_check_chance", _) => "checksums are always verified",
+            _ => "the storage engine has no such setting",
+        };
+        Some(why.to_owned())
+    }
+
     /// The level, if rows are to be compressed with Zstandard.
     #[must_use]
     pub fn zstd_level(&self) -> Option<i8> {

@@ -70,6 +70,7 @@ impl TableOptions {
     pub(crate) fn with(
         &self,
         properties: &[(String, PropertyValue)],
+        supports_table_options: bool,
     ) -> Result<AlteredOptions, SchemaError> {
         let mut altered = AlteredOptions {
             options: self.clone(),
@@ -78,9 +79,11 @@ impl TableOptions {
         };
         for property in Reader::all(properties)? {
             altered.apply(property)?;
-            altered
-                .warnings
-                .extend(ignored::warning(property.name, &altered.options));
+            altered.warnings.extend(ignored::warnings(
+                property.name,
+                &altered.options,
+                supports_table_options,
+            ));
         }
         let TableOptions {
             min_index_interval: min,

@@ -68,9 +68,14 @@ struct Ids<'a> {
     requested_at: WriteTime,
     state_id: Uuid,
     rng: &'a mut SeededRng,
+    supports_table_options: bool,
 }
 
 impl Proposer for Ids<'_> {
+    fn supports_table_options(&self) -> bool {
+        self.supports_table_options
+    }
+
     fn table_id(&mut self) -> TableId {
         let [a, b, c, d, e, f, g, h] = self.rng.next_u64().to_be_bytes();
         let node = [a | 1, b, c, d, e, f];
@@ -142,6 +147,7 @@ pub(super) fn propose(
                 requested_at: request.at,
                 state_id,
                 rng,
+                supports_table_options: false,
             };
             let user = author
                 .login
@@ -318,6 +324,7 @@ pub fn preview_schema_change(
         requested_at: WriteTime(0),
         state_id: state.schema.version(),
         rng: &mut SeededRng::new(0),
+        supports_table_options: false,
     };
     Ok(apply(change, &state.schema, &mut ids)?)
 }
@@ -329,6 +336,7 @@ fn checked_delta(
     ids: &mut Ids<'_>,
 ) -> Result<Delta, Group0Error> {
     let state = ids.state;
+    ids.supports_table_options = author.supports_table_options;
     let mut delta = apply(change, &state.schema, ids)?;
     let mut warnings = std::mem::take(&mut delta.warnings);
     GuardrailCheck {

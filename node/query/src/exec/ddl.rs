@@ -105,6 +105,11 @@ impl DdlExecutor {
                     guardrails: Arc::clone(&self.clients.policy.load().guardrails),
                     counters: Arc::clone(&self.clients.guardrail_counters),
                     downtimes: self.downtimes(),
+                    supports_table_options: coordinator
+                        .local_shards()
+                        .replica()
+                        .store()
+                        .supports_table_options(),
                 };
                 log.follow(self.group0.change_schema(change, author, description))
                     .await

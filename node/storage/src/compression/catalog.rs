@@ -1,10 +1,11 @@
 //! The level and the dictionaries of each compressed space, and which spaces are due for training.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::Error;
+use backend::{Error, Published};
 use cql_schema::Table;
 use cql_types::Space;
 use parking_lot::Mutex;
@@ -44,13 +45,28 @@ pub(crate) struct CompressionCatalog {
     /// Until then, reads need not look for compressed rows.
     may_have_compressed_rows: AtomicBool,
     schedule: Mutex<Schedule>,
-    /// Idle ones; at most as many as threads have read at once.
-    contexts: Mutex<Vec<DCtx<'static>>>,
+    for_reads: ForReads,
+}
+
+/// The spaces as of the last change of their dictionaries. It changes under the lock of `spaces`, so it has all that a writer has.
+struct ForReads(Published<Arc<Spaces>, Arc<Arc<Spaces>>>);
+
+impl Default for ForReads {
+    fn default() -> Self {
+        Self(Published::new(Arc::default()))
+    }
 }
 
 impl CompressionCatalog {
     pub(crate) fn load(&self) -> Arc<Spaces> {
         Arc::clone(&self.spaces.lock())
+    }
+
+    /// The dictionaries for a read. It writes nothing that other threads share.
+    pub(crate) fn load_for_read(&self) -> Arc<Arc<Spaces>> {
+        self.for_reads
+            .0
+            .with(|all| Arc::new(Arc::clone(all)), Arc::clone)
     }
 
     pub(crate) fn may_have_compressed_rows(&self) -> bool {
@@ -91,6 +107,7 @@ impl CompressionCatalog {
         let mut spaces = self.spaces.lock();
         let entry = Arc::make_mut(&mut spaces).entry(space).or_default();
         (entry.dictionaries, entry.lacks_copy) = (dictionaries, false);
+        self.for_reads.0.replace(Arc::clone(&spaces));
     }
 
     pub(crate) fn note_missing_copy(&self, space: Space) {
@@ -104,7 +121,9 @@ impl CompressionCatalog {
 
     /// Nothing is left of these spaces.
     pub(crate) fn forget(&self, gone: &BTreeSet<Space>) {
-        Arc::make_mut(&mut self.spaces.lock()).retain(|space, _| !gone.contains(space));
+        let mut spaces = self.spaces.lock();
+        Arc::make_mut(&mut spaces).retain(|space, _| !gone.contains(space));
+        self.for_reads.0.replace(Arc::clone(&spaces));
         let mut schedule = self.schedule.lock();
         schedule.written.retain(|space, _| !gone.contains(space));
     }
@@ -142,22 +161,20 @@ impl CompressionCatalog {
             *written = 0;
         }
     }
+}
 
-    /// Replaces the content of `output` with the plain form of a compressed entry.
-    pub(crate) fn decompress(
-        &self,
-        spaces: &Spaces,
-        (key, stored): (&[u8], &[u8]),
-        output: &mut Vec<u8>,
-    ) -> Result<(), Error> {
-        let space = parse_space_token(key).and_then(|(space, _)| spaces.get(&space));
-        let dictionaries = space.map_or(&[][..], |space| &space.dictionaries);
-        let idle = self.contexts.lock().pop();
-        let mut context = idle.unwrap_or_default();
-        let decoded = codec::decompress(&mut context, dictionaries, stored, output);
-        self.contexts.lock().push(context);
-        decoded
+/// Replaces the content of `output` with the plain form of a compressed entry.
+pub(crate) fn decompress(
+    spaces: &Spaces,
+    (key, stored): (&[u8], &[u8]),
+    output: &mut Vec<u8>,
+) -> Result<(), Error> {
+    thread_local! {
+        static CONTEXT: RefCell<DCtx<'static>> = RefCell::default();
     }
+    let space = parse_space_token(key).and_then(|(space, _)| spaces.get(&space));
+    let dictionaries = space.map_or(&[][..], |space| &space.dictionaries);
+    CONTEXT.with_borrow_mut(|context| codec::decompress(context, dictionaries, stored, output))
 }
 
 /// The compressor of the space that a run of ascending keys is in.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use backend::{Gc, GcRun, OtherVersions};
 
-use super::catalog::{CompressionCatalog, Compressors};
+use super::catalog::{CompressionCatalog, Compressors, decompress};
 use super::codec::{is_compressed, is_compressible};
 use super::training::FLUSH_LEVEL_MAX;
 use crate::backpressure::CompactionBacklog;
@@ -18,7 +18,6 @@ pub(crate) trait PlainRun: GcRun {
 
 pub(crate) struct Recompression<R> {
     run: R,
-    catalog: Arc<CompressionCatalog>,
     backlog: Arc<CompactionBacklog>,
     compressors: Compressors,
     /// For rows that change while writes wait for this compaction.
@@ -35,7 +34,6 @@ impl<R> Recompression<R> {
         let spaces = catalog.load();
         Self {
             run,
-            catalog: Arc::clone(catalog),
             backlog: Arc::clone(backlog),
             fast_compressors: Compressors::new(Arc::clone(&spaces), FLUSH_LEVEL_MAX),
             compressors: Compressors::new(spaces, i8::MAX),
@@ -60,12 +58,7 @@ impl<R: PlainRun> GcRun for Recompression<R> {
         }
         let spaces = &self.compressors.spaces;
         // A damaged row is for those who read it, and one with a dictionary newer than this run for the next run.
-        if was_compressed
-            && self
-                .catalog
-                .decompress(spaces, (key, stored), &mut self.plain)
-                .is_err()
-        {
+        if was_compressed && decompress(spaces, (key, stored), &mut self.plain).is_err() {
             return Gc::Keep;
         }
         let plain = if was_compressed {

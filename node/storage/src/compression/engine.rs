@@ -13,7 +13,7 @@ use backend::{
 };
 use cql_types::Space;
 
-use super::catalog::{CompressionCatalog, Compressors, Spaces};
+use super::catalog::{CompressionCatalog, Compressors, Spaces, decompress};
 use super::codec::{is_compressed, is_compressible};
 use super::stored;
 use super::training::FLUSH_LEVEL_MAX;
@@ -48,8 +48,7 @@ impl CompressingEngine {
         self.catalog
             .may_have_compressed_rows()
             .then(|| Decompressor {
-                spaces: self.catalog.load(),
-                catalog: Arc::clone(&self.catalog),
+                spaces: self.catalog.load_for_read(),
             })
     }
 
@@ -180,8 +179,7 @@ impl Engine for CompressingEngine {
 
 #[derive(Clone)]
 struct Decompressor {
-    catalog: Arc<CompressionCatalog>,
-    spaces: Arc<Spaces>,
+    spaces: Arc<Arc<Spaces>>,
 }
 
 impl Decompressor {
@@ -190,8 +188,7 @@ impl Decompressor {
             return Ok(value);
         }
         let mut plain = Vec::new();
-        self.catalog
-            .decompress(&self.spaces, (key, &value), &mut plain)?;
+        decompress(&self.spaces, (key, &value), &mut plain)?;
         Ok(plain.into())
     }
 }
@@ -263,13 +260,13 @@ impl Scan for PlainScan {
         let Some(scan) = &mut self.scan else {
             return Ok(());
         };
-        let Decompressor { catalog, spaces } = &self.decompressor;
+        let Decompressor { spaces } = &self.decompressor;
         let (mut plain, mut decoded) = (Vec::new(), Ok(()));
         scan.visit(&mut |key, value| {
             if !is_compressed(key, value) {
                 return visitor(key, value);
             }
-            decoded = catalog.decompress(spaces, (key, value), &mut plain);
+            decoded = decompress(spaces, (key, value), &mut plain);
             match decoded {
                 Ok(()) => visitor(key, &plain),
                 Err(_) => ControlFlow::Break(()),

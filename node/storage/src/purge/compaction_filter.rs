@@ -13,7 +13,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use backend::{Gc, GcHooks, GcRun, MergeOperator, OtherVersions, PrefixExtractor, PropertyHooks};
+use backend::{
+    Gc, GcHooks, GcRun, MergeOperator, OtherVersions, PrefixExtractor, PropertyHooks, RangeHooks,
+};
 use cql_mutation::{Deletion, PartitionHeader, Purged, RowBuf, RowRef, Shadowed, shadow};
 use cql_types::{Seconds, Space};
 
@@ -31,15 +33,15 @@ use crate::properties::hooks::SstableHooks;
 use crate::purge::context::FilterContext;
 use crate::purge::row_purger::RowPurger;
 use crate::purge::rules::{OLDEST_READ_S, SpaceRules};
+use crate::range_options::KeyRanges;
 use crate::statistics::observer::Observer;
-use crate::tablets::TabletBoundaries;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
 #[derive(Default)]
 pub(crate) struct CompactionFilter {
     pub(crate) log: Arc<CompactionLog>,
     pub(crate) compression: Arc<CompressionCatalog>,
-    pub(crate) tablets: Arc<TabletBoundaries>,
+    pub(crate) ranges: Arc<KeyRanges>,
     parts: Arc<OnceLock<FilterContext>>,
 }
 
@@ -66,6 +68,10 @@ impl GcHooks for CompactionFilter {
         Some(Arc::new(SstableHooks(Arc::clone(&self.parts))))
     }
 
+    fn range_hooks(&self) -> Option<Arc<dyn RangeHooks>> {
+        Some(Arc::clone(&self.ranges) as Arc<_>)
+    }
+
     fn prefix_extractor(&self) -> Option<PrefixExtractor> {
         Some(PARTITION_PREFIX)
     }
@@ -84,6 +90,7 @@ impl GcHooks for CompactionFilter {
             observer: Observer::of_compaction(&parts.statistics, last_level),
             rules,
             deleted: None,
+            counts: Counts::default(),
             // The thread has a low priority besides.
             slice: TimeSlice::new(&parts.cpu_priority, Urgency::LOW),
         };
@@ -106,11 +113,20 @@ struct Run {
     purger: RowPurger,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
     deleted: Option<(Vec<u8>, Deletion)>,
+    counts: Counts,
+}
+
+/// They are added to the node's counters at the end, because all compaction threads share those.
+#[derive(Default)]
+struct Counts {
+    reclaimed: u64,
+    purged: u64,
+    shadowed: u64,
 }
 
 impl Run {
     /// A posting goes when its cell has expired for every read, or its index or row is dropped.
-    fn posting(&self, key: &[u8], value: &[u8]) -> Gc {
+    fn posting(&mut self, key: &[u8], value: &[u8]) -> Gc {
         let Some(id) = IndexId::of_key(key) else {
             return Gc::Keep;
         };
@@ -122,7 +138,7 @@ impl Run {
                 |token| self.rules.is_dead(id.space, token),
             )
         {
-            self.parts.counters.reclaimed_entries.add(1);
+            self.counts.reclaimed += 1;
             return Gc::Remove;
         }
         match stored {
@@ -141,7 +157,7 @@ impl Run {
         let unpurgeable = header.deletion.filter(|deletion| {
             self.rules
                 .is_unpurgeable(space, deletion.deleted_at, self.now)
-                && !self.parts.indexes.load().has_postings(space)
+                && !self.parts.indexes.load_for_thread().has_postings(space)
         });
         self.deleted = unpurgeable.map(|deletion| (prefix.to_vec(), deletion));
         let Some(row) = header.static_row else {
@@ -152,7 +168,7 @@ impl Run {
             Purged::Changed(row) => Some(row),
             Purged::Nothing => None,
         };
-        self.parts.counters.rows_purged_by_compaction.add(1);
+        self.counts.purged += 1;
         let header = PartitionHeader {
             static_row: left.as_ref().map(RowBuf::as_ref),
             ..header
@@ -172,7 +188,7 @@ impl Run {
         };
         let rest = match deletion.map(|deletion| shadow(row, deletion)) {
             Some(Shadowed::Gone) => {
-                self.parts.counters.rows_shadowed.add(1);
+                self.counts.shadowed += 1;
                 return Gc::Remove;
             }
             Some(Shadowed::Partly(rest)) => Some(rest),
@@ -182,15 +198,15 @@ impl Run {
         match (self.purger.purge(kind, row, others, &self.parts), rest) {
             (Purged::Unchanged, None) => Gc::Keep,
             (Purged::Unchanged, Some(rest)) => {
-                self.parts.counters.rows_shadowed.add(1);
+                self.counts.shadowed += 1;
                 Gc::Replace(rest.into_bytes().into_vec())
             }
             (Purged::Changed(row), _) => {
-                self.parts.counters.rows_purged_by_compaction.add(1);
+                self.counts.purged += 1;
                 Gc::Replace(row.into_bytes().into_vec())
             }
             (Purged::Nothing, _) => {
-                self.parts.counters.rows_purged_by_compaction.add(1);
+                self.counts.purged += 1;
                 Gc::Remove
             }
         }
@@ -211,7 +227,7 @@ impl Run {
             return Gc::Keep;
         }
         if self.rules.is_dead(space, token) {
-            self.parts.counters.reclaimed_entries.add(1);
+            self.counts.reclaimed += 1;
             return Gc::Remove;
         }
         if self.purger.space != space {
@@ -261,5 +277,9 @@ impl GcRun for Run {
 impl Drop for Run {
     fn drop(&mut self) {
         self.observer.submit();
+        let (counters, counts) = (&self.parts.counters, &self.counts);
+        counters.reclaimed_entries.add(counts.reclaimed);
+        counters.rows_purged_by_compaction.add(counts.purged);
+        counters.rows_shadowed.add(counts.shadowed);
     }
 }

@@ -139,7 +139,7 @@ impl IndexRead {
         owned_ranges: &[SpaceRange],
     ) -> Result<IndexSnapshot, StorageError> {
         shard.with_memtables(ReadOptions::default(), |memtables, reader| {
-            let indexes = shard.node.indexes.load();
+            let indexes = shard.node.indexes.load_for_thread();
             IndexSnapshot::new(
                 (table, command, owned_ranges),
                 &self.lookups,

@@ -271,7 +271,7 @@ impl<R: Read> Search<'_, R> {
                     index,
                     &self.ranges,
                     (memtables, reader),
-                    (&catalog.load(), &catalog.vectors),
+                    (&catalog.load_for_thread(), &catalog.vectors),
                 )
             })
     }
