@@ -2,7 +2,7 @@
 //! factor, and prints the results as JSON.
 //!
 //! ```sh
-//! cargo run --release -p messina-backend-sstable --example model
+//! cargo run --release -p messina-backend-sstable --example model [-- --times-only]
 //! ```
 #![expect(clippy::print_stdout, reason = "it prints its results")]
 #![expect(clippy::disallowed_methods, reason = "it measures real time")]
@@ -165,10 +165,27 @@ impl Node {
     }
 }
 
-/// Returns what `work` does, and its milliseconds.
-fn timed<T>(work: impl FnOnce() -> T) -> (T, f64) {
-    let began = Instant::now();
-    (work(), began.elapsed().as_secs_f64() * 1e3)
+/// The CPU time of this thread in milliseconds, which only Linux tells.
+fn cpu_ms() -> Option<f64> {
+    // The kernel brings the count up to date when it schedules.
+    std::thread::yield_now();
+    let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    Some(text.split(' ').next()?.parse::<f64>().ok()? / 1e6)
+}
+
+/// Does `work` so many times, and returns its last result and its mean times as JSON.
+fn timed<T>(times: u32, mut work: impl FnMut() -> Result<T>) -> Result<(T, String)> {
+    let (cpu_before, began) = (cpu_ms(), Instant::now());
+    let last = (1..times).try_fold(work()?, |_, _| work())?;
+    let wall = began.elapsed().as_secs_f64() * 1e3 / f64::from(times);
+    let cpu = cpu_ms()
+        .zip(cpu_before)
+        .map(|(now, before)| (now - before) / f64::from(times));
+    let cpu = cpu.map_or("null".to_owned(), |cpu| format!("{cpu:.3}"));
+    Ok((
+        last,
+        format!(r#"{{"wall_ms": {wall:.3}, "cpu_ms": {cpu}}}"#),
+    ))
 }
 
 /// Times startup, and whole steps that merge 32 rows of each run, with the creation and removal of their files.
@@ -186,23 +203,17 @@ fn many_files(groups: u16) -> Result<String> {
     }
     engine.close()?;
     let strategy = RangeOptions::default().compaction;
-    let (engine, startup) = timed(|| open(directory.path(), sizes, strategy));
-    let engine = engine?;
-    let (files, groups) = (
-        engine.stats().files,
-        engine.backlog_above(0).map_or(0, |it| it.len()),
-    );
-    let mut steps = Vec::new();
-    for _ in 0..200 {
-        let (progress, time) = timed(|| engine.compact(CompactionGoal::Due));
-        assert_ne!(progress?, Progress::Idle);
-        steps.push(time);
-    }
-    let first = steps.remove(0);
-    steps.sort_by(f64::total_cmp);
-    let [median, p90] = [100, 180].map(|rank| steps.get(rank).copied().unwrap_or(f64::NAN));
+    let (engine, startup) = timed(1, || open(directory.path(), sizes, strategy))?;
+    let files = engine.stats().files;
+    let groups = engine.backlog_above(0).map_or(0, |it| it.len());
+    let step = || match engine.compact(CompactionGoal::Due)? {
+        Progress::Idle => Err("no step was due".into()),
+        Progress::Worked { .. } => Ok(()),
+    };
+    // The first step sorts all groups by their runs.
+    let (((), first), ((), mean)) = (timed(1, step)?, timed(200, step)?);
     Ok(format!(
-        r#"{{"files": {files}, "groups": {groups}, "startup_ms": {startup:.1}, "first_step_ms": {first:.2}, "step_median_ms": {median:.3}, "step_p90_ms": {p90:.3}}}"#
+        r#"{{"files": {files}, "groups": {groups}, "startup": {startup}, "first_step": {first}, "step": {mean}}}"#
     ))
 }
 
@@ -218,18 +229,21 @@ fn main() -> Result<()> {
         }
         .run()
     };
-    let nodes = [
-        node(64, 32, 1, 2048, (32, 1))?,
-        node(64, 4, 4, 2048, (4, 4))?,
-        node(10_240, 32, 64, 256, (1, 2))?,
-    ];
+    let mut nodes = Vec::new();
+    if !std::env::args().any(|argument| argument == "--times-only") {
+        nodes.push(node(64, 32, 1, 2048, (32, 1))?);
+        nodes.push(node(64, 4, 4, 2048, (4, 4))?);
+        nodes.push(node(10_240, 32, 64, 256, (1, 2))?);
+    }
     let files = [many_files(2000)?, many_files(8000)?];
     let directory = TempDir::new()?;
     let path = directory.path().join("empty");
-    let (engine, empty) = timed(|| open(&path, Sizes::default(), CompactionStrategy::Disabled));
-    engine?.close()?;
+    let (engine, empty) = timed(1, || {
+        open(&path, Sizes::default(), CompactionStrategy::Disabled)
+    })?;
+    engine.close()?;
     println!(
-        "{{\n  \"method\": \"the real engine on files that are not synced\",\n  \"nodes\": [\n    {}\n  ],\n  \"many_files\": [\n    {}\n  ],\n  \"empty_startup_ms\": {empty:.2}\n}}",
+        "{{\n  \"method\": \"the real engine on files that are not synced\",\n  \"nodes\": [\n    {}\n  ],\n  \"many_files\": [\n    {}\n  ],\n  \"empty_startup\": {empty}\n}}",
         nodes.join(",\n    "),
         files.join(",\n    "),
     );
