@@ -1,6 +1,7 @@
-//! The segment allocator: a thread that creates, recycles and removes commit log segments.
+//! The segment allocator: threads that create, recycle and remove commit log segments.
 //!
-//! It serves all logs of a node and is as urgent as they are: when a log is full, writes wait for it.
+//! They are as urgent as the logs: when one is full, writes wait for them. Filling segments with zeros costs about as much as
+//! writing them, so a node that scales with its shards has a thread for each.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
 use parking_lot::Mutex;
 
-use super::segment::SegmentHeader;
+use super::segment::{LogId, SegmentHeader};
 use super::state::{Segment, SharedLog, path};
 use super::{LogLocation, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
 
@@ -39,53 +40,76 @@ const FREE_SEGMENTS_MIN: u64 = 4;
 /// One that is borrowed from the reserve is this part of a short one.
 const BORROWED_SHARE: u64 = 4;
 
-type Logs = Arc<Mutex<Vec<Weak<SharedLog>>>>;
+type Logs = Mutex<Vec<Weak<SharedLog>>>;
 
-/// The thread that makes segments, as those who start and end logs see it.
+/// The state that the threads share.
+struct Shared {
+    /// The logs of each thread.
+    logs: Vec<Logs>,
+    /// `None` without a reserve.
+    disk: Option<Arc<dyn LogDisk>>,
+    /// While space is short, a thread holds it, so that no two count on the same free bytes.
+    turn: Mutex<()>,
+    /// The last state that was logged, and that of each thread.
+    states: Mutex<(AllocationState, Vec<AllocationState>)>,
+}
+
+/// The threads that make segments, as those who start and end logs see them.
 pub struct SegmentAllocator {
-    logs: Logs,
-    thread: LoopHandle,
+    shared: Arc<Shared>,
+    threads: Vec<LoopHandle>,
 }
 
 impl SegmentAllocator {
-    /// Starts the thread that prepares and removes segments.
-    pub fn start(env: &Env, disk: &Arc<impl LogDisk + 'static>) -> Self {
-        let logs = Logs::default();
-        let body = AllocatorLoop {
-            logs: Arc::clone(&logs),
+    /// Starts so many threads that prepare and remove segments, and at least one.
+    pub fn start(env: &Env, disk: &Arc<impl LogDisk + 'static>, threads: usize) -> Self {
+        let threads = threads.max(1);
+        let shared = Arc::new(Shared {
+            logs: (0..threads).map(|_| Logs::default()).collect(),
             disk: disk
                 .has_reserve()
                 .then(|| Arc::clone(disk) as Arc<dyn LogDisk>),
-            state: AllocationState::Healthy,
+            turn: Mutex::new(()),
+            states: Mutex::new((
+                AllocationState::Healthy,
+                vec![AllocationState::Healthy; threads],
+            )),
+        });
+        let start = |number| {
+            let (name, shared) = (format!("log segments {number}"), Arc::clone(&shared));
+            let body = Box::new(AllocatorLoop { shared, number });
+            env.spawn.dedicated(&name, Priority::Foreground, body)
         };
-        Self {
-            logs,
-            thread: env
-                .spawn
-                .dedicated("log segments", Priority::Foreground, Box::new(body)),
-        }
+        let threads = (0..threads).map(start).collect();
+        Self { shared, threads }
     }
 
-    /// Wakes the thread of segments: a log wants one, or gives one back.
-    pub fn waker(&self) -> Waker {
-        self.thread.waker()
+    /// Wakes the thread of a log, which wants a segment or gives one back.
+    pub fn waker(&self, log: LogId) -> Waker {
+        of_log(&self.threads, log).waker()
     }
 
     /// Looks after a log for as long as it is there.
     pub fn serve(&self, log: &Arc<SharedLog>) {
-        let mut logs = self.logs.lock();
+        let mut logs = of_log(&self.shared.logs, log.id()).lock();
         logs.retain(|log| log.strong_count() > 0);
         logs.push(Arc::downgrade(log));
     }
 
-    /// The handle of its thread.
-    pub fn thread(&self) -> &LoopHandle {
-        &self.thread
+    /// The handles of its threads.
+    pub fn threads(&self) -> &[LoopHandle] {
+        &self.threads
     }
 }
 
+/// Picks what belongs to the thread of a log.
+#[expect(clippy::indexing_slicing, reason = "there is at least one thread")]
+fn of_log<T>(of_threads: &[T], log: LogId) -> &T {
+    &of_threads[log.shard.index() % of_threads.len()]
+}
+
 /// Whether logs get the segments that they want.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum AllocationState {
     Healthy,
     /// New ones are refused; writes go on in those that are there.
@@ -95,16 +119,19 @@ enum AllocationState {
 }
 
 struct AllocatorLoop {
-    logs: Logs,
-    /// `None` without a reserve.
-    disk: Option<Arc<dyn LogDisk>>,
-    state: AllocationState,
+    shared: Arc<Shared>,
+    number: usize,
 }
 
 impl AllocatorLoop {
-    /// Says once what has changed, however often it is tried.
-    fn log_transition(&mut self, now: AllocationState, error: Option<&FileError>) {
-        let before = std::mem::replace(&mut self.state, now);
+    /// Says once what has changed for the node, however often and on however many threads it is tried.
+    fn log_transition(&self, own: AllocationState, error: Option<&FileError>) {
+        let (logged, states) = &mut *self.shared.states.lock();
+        if let Some(state) = states.get_mut(self.number) {
+            *state = own;
+        }
+        let now = states.iter().copied().fold(own, Ord::max);
+        let before = std::mem::replace(logged, now);
         let is_full = error.is_some_and(FileError::is_full);
         let error = error.map(tracing::field::display);
         match (before, now) {
@@ -130,7 +157,7 @@ impl AllocatorLoop {
             }
             // That writes go on is told when the disk gives segments again.
             (AllocationState::Exhausted, AllocationState::Failing) => {
-                self.state = AllocationState::Exhausted
+                *logged = AllocationState::Exhausted
             }
             (AllocationState::Healthy, AllocationState::Healthy)
             | (AllocationState::Failing, AllocationState::Failing)
@@ -144,11 +171,19 @@ impl Loop for AllocatorLoop {
         if phase == Phase::Stopping {
             return LoopPoll::Done;
         }
-        let logs: Vec<_> = self.logs.lock().iter().filter_map(Weak::upgrade).collect();
+        let Shared {
+            logs, disk, turn, ..
+        } = &*self.shared;
+        let threads = logs.len() as u64;
+        let logs = logs.get(self.number).map(|logs| logs.lock().clone());
+        let logs = logs.iter().flatten().filter_map(Weak::upgrade);
         let mut status = AllocationState::Healthy;
         let mut allocation_error = None;
         for log in logs {
-            if let Err(error) = log.allocate(self.disk.as_deref()) {
+            let ample_bytes = log.options.segment_bytes * FREE_SEGMENTS_MIN * threads;
+            let is_short = |disk: &dyn LogDisk| threads > 1 && disk.log_free_bytes() < ample_bytes;
+            let _turn = disk.as_deref().is_some_and(is_short).then(|| turn.lock());
+            if let Err(error) = log.allocate(disk.as_deref()) {
                 status = if status == AllocationState::Exhausted || log.is_full() {
                     AllocationState::Exhausted
                 } else {

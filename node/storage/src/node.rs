@@ -186,6 +186,7 @@ impl Node {
             marks: Arc::default(),
         };
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);
+        let segments = SegmentAllocator::start(env, &disk, flush_workers);
         let flush_workers = FlushWorkers::start(&env.spawn, options.shards, context);
         let actions = disk_actions(&statistics, &flush_workers, &compactor);
         let disk_watcher = watcher::start(env, &disk, &engine, actions);
@@ -210,7 +211,7 @@ impl Node {
             compactor,
             statistics,
             statistics_worker,
-            segments: SegmentAllocator::start(env, &disk),
+            segments,
             disk,
             disk_watcher,
             directory: id,
@@ -228,11 +229,9 @@ impl Node {
     pub(crate) fn workers(&self) -> impl Iterator<Item = &LoopHandle> {
         self.disk_watcher
             .iter()
-            .chain([
-                self.segments.thread(),
-                // Before the compactor, which may outlast the deadline.
-                &self.statistics_worker,
-            ])
+            .chain(self.segments.threads())
+            // Before the compactor, which may outlast the deadline.
+            .chain([&self.statistics_worker])
             .chain(self.compactor.threads().started())
     }
 

@@ -104,7 +104,7 @@ impl ShardStore {
             options,
             node.env.rng(&name),
             Arc::clone(&log_counters),
-            node.segments.waker(),
+            node.segments.waker(id),
         ));
         if number == LogId::LOCAL {
             let opened = node.local_log.set(Arc::clone(&log));
