@@ -192,3 +192,45 @@ impl Mark {
         Ok(marks)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn concurrent_changes_keep_progress_unless_it_is_undone() {
+        let built_to = |key: &[u8]| Mark {
+            build_from: Some(key.to_vec()),
+            ..Mark::new()
+        };
+        let built = Mark {
+            build_from: None,
+            ..Mark::new()
+        };
+        let before = built_to(b"m");
+        for (one, other, merged) in [
+            (
+                built_to(b"t"),
+                Mark::stale_from(b"c"),
+                Mark::stale_from(b"c"),
+            ),
+            (
+                built.clone(),
+                Mark::stale_from(b"c"),
+                Mark::stale_from(b"c"),
+            ),
+            (built.clone(), before.with_surplus(), built.with_surplus()),
+            (
+                Mark::stale_from(b"d"),
+                Mark::stale_from(b"c"),
+                Mark::stale_from(b"c"),
+            ),
+            (built_to(b"t"), before.clone(), built_to(b"t")),
+        ] {
+            for (mut ours, theirs) in [(one.clone(), &other), (other.clone(), &one)] {
+                ours.merge(&before, theirs);
+                assert_eq!(ours, merged);
+            }
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! Rows that no commit log has, gathered for the flush worker.
+//! Rows that no commit log has, gathered for the flush workers.
 
 use std::sync::Arc;
 

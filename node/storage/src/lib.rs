@@ -7,7 +7,7 @@
 //!   commit log ─► memtable ──seal──► sealed memtables
 //!    │                                  │ oldest first
 //!    ▼                                  ▼
-//!   sync thread: write, fdatasync      flush worker: older row + new row ─► ingest     one per node
+//!   sync thread: write, fdatasync      flush worker: older row + new row ─► ingest     one per shard
 //!                                       │
 //!                                       ▼
 //!                                 backend: one engine per node ◄── compaction, with a filter that drops garbage
@@ -18,7 +18,7 @@
 //! | `store` | the store of one shard: applies writes, serves reads, seals memtables and starts their flush |
 //! | `replay` | applies what the commit logs hold at startup |
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
-//! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
+//! | `flush` | the flush workers, which write memtables to the engine (`flush/memtable.rs`) and run tombstone GC; their range locks |
 //! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
 //! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
 //! | `range_options`, `tablets` | the table options and tablet boundaries that an engine follows |
@@ -43,7 +43,8 @@
 //! * Positions never go back, and durable <= written <= accepted.
 //! * A batch is one frame of the commit log and becomes visible atomically.
 //! * The bytes charged to a shard's memory budget equal those of its active and sealed memtables.
-//! * Only the flush worker writes the engine, one job at a time; rows and the flushed position of their log are ingested together.
+//! * Only the flush workers write the engine, and no two of their jobs write the same token at a time.
+//! * Rows and the flushed position of their log are ingested together.
 //! * A tombstone is purged only if it is older than the gc grace of its table and below the purge watermark of its space
 //!   ([`watermark`]); range and partition tombstones also need a scan that finds nothing older. In an operand it must also be
 //!   older than all that other SSTables have for its key.

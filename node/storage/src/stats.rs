@@ -53,7 +53,7 @@ counters! {
 }
 
 counters! {
-    /// Counts of the flush worker, of compactions and of the replay.
+    /// Counts of the flush workers, of compactions and of the replay.
     pub struct NodeCounters {
         /// Flushes and imports merged into the engine.
         merges: Counter = "messina_merger_jobs_total",

@@ -364,7 +364,7 @@ impl Storage {
         (assigned != i64::MIN).then_some(WriteTime(assigned))
     }
 
-    /// Counters of the flush worker, replay and compactions.
+    /// Counters of the flush workers, replay and compactions.
     #[must_use]
     pub fn counters(&self) -> &NodeCounters {
         &self.node.counters
