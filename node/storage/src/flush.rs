@@ -22,6 +22,7 @@
 //! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
 //! A step handles a few hundred rows, so that other work gets its share.
 
+mod completion;
 mod copy;
 mod dictionaries;
 mod erase;
@@ -41,9 +42,8 @@ mod worker;
 mod workers;
 
 pub(crate) use copy::CopiedRows;
-use index_build::IndexBuilder;
 pub(crate) use metadata::MetadataChange;
-pub(crate) use tombstone_gc::TombstoneGc;
+use tombstone_gc::GcNotes;
 pub(crate) use workers::FlushWorkers;
 
 use std::sync::{Arc, OnceLock};
@@ -137,8 +137,7 @@ pub(crate) struct FlushContext {
     /// How long the parts of large rows are.
     pub(crate) part_bytes: usize,
     pub(crate) bugs: InjectedBugs,
-    pub(crate) tombstone_gc: Arc<TombstoneGc>,
-    pub(crate) index_builder: Arc<IndexBuilder>,
+    pub(crate) tombstone_gc: Arc<GcNotes>,
     /// A job that changes index marks holds it while it installs them.
     pub(crate) marks: Arc<Mutex<()>>,
 }

@@ -25,7 +25,7 @@ use crate::cpu_priority::CpuPriority;
 use crate::directories::{self, Directories, FormatUpgrade};
 use crate::disk::{DiskSpace, watcher};
 use crate::error::StorageError;
-use crate::flush::{FlushContext, FlushWorkers, LocalLog, MetadataChange, TombstoneGc};
+use crate::flush::{FlushContext, FlushWorkers, LocalLog, MetadataChange};
 use crate::index::catalog::IndexCatalog;
 use crate::index::mark::load_marks;
 use crate::layout::long_keys::Reader;
@@ -104,6 +104,8 @@ struct StoredEntries {
 
 impl Node {
     /// Takes the directories into use, opens the engine and starts flush workers and compactor. Blocks.
+    ///
+    /// One thing: the wiring, with each component after those that it uses.
     pub(crate) fn open(
         env: &Env,
         options: StorageOptions,
@@ -181,8 +183,7 @@ impl Node {
             assigned: found.assigned,
             part_bytes: options.part_bytes,
             bugs: env.bugs,
-            tombstone_gc: Arc::new(TombstoneGc::new(flush_workers, env.clock.monotonic())),
-            index_builder: Arc::default(),
+            tombstone_gc: Arc::default(),
             marks: Arc::default(),
         };
         let statistics_worker = StatisticsWorker::start(env, &options.directory, &context);

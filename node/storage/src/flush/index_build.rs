@@ -40,7 +40,7 @@ const INDEXES_PER_SLICE: usize = 1_024;
 
 /// The index work of a node. Slices of different spaces run on different workers.
 #[derive(Default)]
-pub(crate) struct IndexBuilder {
+pub(super) struct IndexBuilder {
     schedule: Mutex<Schedule>,
     /// The dropped indexes that the engine knows of.
     discarded: Mutex<BTreeSet<IndexId>>,
@@ -255,20 +255,25 @@ impl IndexBuilder {
 
 /// A plan that has its lock.
 pub(super) struct SliceJob {
+    builder: Arc<IndexBuilder>,
     plan: SlicePlan,
     slice: Option<Slice>,
 }
 
 impl SliceJob {
-    pub(super) const fn new(plan: SlicePlan) -> Self {
-        Self { plan, slice: None }
+    pub(super) const fn new(builder: Arc<IndexBuilder>, plan: SlicePlan) -> Self {
+        Self {
+            builder,
+            plan,
+            slice: None,
+        }
     }
 
     fn try_step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
         match &mut self.slice {
             Some(slice) => slice.step(context),
             None => {
-                self.slice = Some(context.index_builder.begin(&self.plan, context)?);
+                self.slice = Some(self.builder.begin(&self.plan, context)?);
                 Ok(Step::More)
             }
         }
@@ -281,7 +286,7 @@ impl FlushJob for SliceJob {
             Ok(Step::More) => return Ok(Step::More),
             ended => ended,
         };
-        let schedule = &mut *context.index_builder.schedule.lock();
+        let schedule = &mut *self.builder.schedule.lock();
         for space in self.plan.spaces() {
             schedule.claimed.remove(&space);
         }

@@ -5,18 +5,17 @@ use std::sync::Arc;
 
 use cql_types::{Space, Token};
 use node_env::injected_bug;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 use super::copy::{CopiedRows, RowCopy};
 use super::dictionaries::Training;
 use super::erase::EraseOutdated;
-use super::index_build::{SliceJob, SlicePlan};
+use super::index_build::{IndexBuilder, SliceJob, SlicePlan};
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
 use super::range_locks::{DICTIONARIES, LockSet};
-use super::tombstone_gc::{GcJob, GcPlan};
+use super::tombstone_gc::{GcJob, GcPlan, TombstoneGc};
 use super::{FlushContext, FlushJob};
-use crate::error::StorageError;
 use crate::layout::key::{FRONT, SpaceToken, parse_space_token};
 use crate::memtable::Memtable;
 use crate::space::SpaceRange;
@@ -28,8 +27,8 @@ pub(super) enum Job {
     Store(MetadataChange),
     EraseOutdated(Range<Vec<u8>>),
     TrainDictionary,
-    TombstoneGc(GcPlan),
-    IndexSlice(SlicePlan),
+    TombstoneGc(Arc<TombstoneGc>, GcPlan),
+    IndexSlice(Arc<IndexBuilder>, SlicePlan),
 }
 
 impl Job {
@@ -44,7 +43,7 @@ impl Job {
             Self::Flush(_) if injected_bug!(context.bugs, OperandWithoutRangeLock) => {
                 LockSet::default()
             }
-            Self::IndexSlice(_) if injected_bug!(context.bugs, IndexWithoutFlushWait) => {
+            Self::IndexSlice(..) if injected_bug!(context.bugs, IndexWithoutFlushWait) => {
                 LockSet::default()
             }
             Self::Flush(memtable) => LockSet::of_tokens(memtable.tokens()),
@@ -54,8 +53,8 @@ impl Job {
                 LockSet::between(token_of(&keys.start), token_of(&keys.end))
             }
             Self::TrainDictionary => return LockSet::of_ranges([DICTIONARIES]),
-            Self::TombstoneGc(plan) => plan.lock_set(),
-            Self::IndexSlice(plan) => plan.lock_set(),
+            Self::TombstoneGc(_, plan) => plan.lock_set(),
+            Self::IndexSlice(_, plan) => plan.lock_set(),
         };
         // The lists of a vector index mix all tokens. An index that nobody has described yet may be one.
         let indexes = context.indexes.load();
@@ -76,7 +75,7 @@ impl Job {
             Self::Copy(..) | Self::Store(_) | Self::EraseOutdated(_) | Self::TrainDictionary => {
                 Some(0)
             }
-            Self::TombstoneGc(_) | Self::IndexSlice(_) => None,
+            Self::TombstoneGc(..) | Self::IndexSlice(..) => None,
         }
     }
 
@@ -88,8 +87,8 @@ impl Job {
             Self::Store(change) => Box::new(change),
             Self::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, context)),
             Self::TrainDictionary => Box::new(Training),
-            Self::TombstoneGc(plan) => Box::new(GcJob::new(plan, context)),
-            Self::IndexSlice(plan) => Box::new(SliceJob::new(plan)),
+            Self::TombstoneGc(gc, plan) => Box::new(GcJob::new(gc, plan, context)),
+            Self::IndexSlice(builder, plan) => Box::new(SliceJob::new(builder, plan)),
         }
     }
 }
@@ -100,17 +99,4 @@ fn token_of(bound: &[u8]) -> SpaceToken {
     front.resize(FRONT, 0);
     let (space, token) = parse_space_token(&front).unwrap_or((Space::STORE, Token::MIN));
     SpaceToken::new(space, token)
-}
-
-/// The waiter for a job, and the place that the job takes until then.
-pub(super) struct Completion {
-    pub(super) sender: oneshot::Sender<Result<(), StorageError>>,
-    pub(super) _permit: OwnedSemaphorePermit,
-}
-
-impl Completion {
-    pub(super) fn complete(self, result: Result<(), StorageError>) {
-        // The caller may have gone; the work is done all the same.
-        drop(self.sender.send(result));
-    }
 }

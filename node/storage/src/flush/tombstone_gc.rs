@@ -22,25 +22,26 @@
 mod batch;
 mod cursor;
 mod index;
+mod notes;
 mod partition;
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use cql_types::Space;
 use parking_lot::Mutex;
 
 use self::batch::GcBatch;
-use self::cursor::GcCursors;
 use self::index::{DuePartition, IndexPage};
-use super::job::Completion;
+pub(crate) use self::notes::GcNotes;
+use super::completion::Completion;
 use super::range_locks::{DICTIONARIES, LockSet};
 use super::{FlushContext, FlushJob, Step, WorkBudget};
 use crate::error::StorageError;
 use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
-use crate::memtable::Memtable;
 use crate::space::SpaceRange;
 
 /// How often the index is looked at while nothing is due.
@@ -53,19 +54,13 @@ const COMPACTION_WAIT: Duration = Duration::from_secs(1);
 const PARTITIONS_PER_WORKER_MIN: usize = 16;
 
 /// Tombstone GC of a node.
-pub(crate) struct TombstoneGc {
+pub(super) struct TombstoneGc {
     /// Among so many workers a page is divided.
     workers: usize,
     /// It is held while a page is read.
     schedule: Mutex<Schedule>,
     /// Who waits for the end of the next round.
     requested: Mutex<Vec<Completion>>,
-    /// How far it is in large partitions, and whether flushes disturbed it there. The lock of a partition covers its cursor.
-    cursors: Mutex<GcCursors>,
-    /// A flush left rows to it that should go at once.
-    is_due: AtomicBool,
-    /// Rows that flushes merged and that it has not matched yet.
-    merged_rows: AtomicU64,
 }
 
 struct Schedule {
@@ -115,7 +110,7 @@ impl GcPlan {
 
 impl TombstoneGc {
     /// `now` is on the monotonic clock.
-    pub(crate) fn new(workers: usize, now: Duration) -> Self {
+    pub(super) fn new(workers: usize, now: Duration) -> Self {
         Self {
             workers: workers.max(1),
             schedule: Mutex::new(Schedule {
@@ -126,9 +121,6 @@ impl TombstoneGc {
                 waiting: Vec::new(),
             }),
             requested: Mutex::default(),
-            cursors: Mutex::default(),
-            is_due: AtomicBool::new(false),
-            merged_rows: AtomicU64::new(0),
         }
     }
 
@@ -143,21 +135,9 @@ impl TombstoneGc {
         self.requested.lock().clear();
     }
 
-    /// A memtable has become part of the engine, and its flush still has its lock.
-    pub(super) fn flushed(&self, memtable: &Memtable, merged_rows: u64, has_left_rows: bool) {
-        self.cursors.lock().flushed(memtable);
-        self.merged_rows.fetch_add(merged_rows, Relaxed);
-        self.is_due.fetch_or(has_left_rows, Relaxed);
-    }
-
-    /// Rows of any age have come into a space, and their copy still has its lock.
-    pub(super) fn copied_into(&self, space: Space) {
-        self.cursors.lock().copied_into(space);
-    }
-
     /// Whether flushes have merged so much since the last batch that the next one, if any is due, goes before them.
-    pub(super) fn is_behind_flushes(&self) -> bool {
-        self.merged_rows.load(Relaxed) >= WorkBudget::GC_BATCH.rows as u64
+    pub(super) fn is_behind_flushes(context: &FlushContext) -> bool {
+        context.tombstone_gc.merged_rows.load(Relaxed) >= WorkBudget::GC_BATCH.rows as u64
     }
 
     /// Takes the next plan. The error is the time after which there may be one.
@@ -166,7 +146,7 @@ impl TombstoneGc {
         loop {
             if let Round::After(time) = schedule.round
                 && self.requested.lock().is_empty()
-                && !self.is_due.load(Relaxed)
+                && !context.tombstone_gc.is_due.load(Relaxed)
                 && let Some(early) = time.checked_sub(context.clock.monotonic())
                 && !early.is_zero()
             {
@@ -185,7 +165,7 @@ impl TombstoneGc {
                 // The worker that ends the last batch comes here again.
                 Round::After(_) | Round::Ends if schedule.claimed > 0 => return Err(ROUND_EVERY),
                 Round::Ends if !schedule.again => {
-                    self.sleep(schedule, context);
+                    schedule.sleep(context);
                     for done in schedule.waiting.drain(..) {
                         done.complete(Ok(()));
                     }
@@ -194,12 +174,12 @@ impl TombstoneGc {
                 Round::After(_) | Round::Ends => {
                     schedule.waiting.append(&mut self.requested.lock());
                     schedule.again = false;
-                    self.is_due.store(false, Relaxed);
+                    context.tombstone_gc.is_due.store(false, Relaxed);
                     None
                 }
             };
             if let Err(error) = self.read_page(schedule, from, context) {
-                self.failed(schedule, error, context);
+                schedule.failed(error, context);
             }
         }
     }
@@ -236,34 +216,37 @@ impl TombstoneGc {
             }
         }
     }
+}
 
-    fn failed(&self, schedule: &mut Schedule, error: StorageError, context: &FlushContext) {
+impl Schedule {
+    fn failed(&mut self, error: StorageError, context: &FlushContext) {
         tracing::warn!(error = %error, "tombstone GC failed, will retry");
-        self.sleep(schedule, context);
-        if let Some(done) = schedule.waiting.pop() {
+        self.sleep(context);
+        if let Some(done) = self.waiting.pop() {
             done.complete(Err(error));
         }
     }
 
-    fn sleep(&self, schedule: &mut Schedule, context: &FlushContext) {
-        schedule.plans.clear();
-        schedule.round = Round::After(context.clock.monotonic() + ROUND_EVERY);
-        self.merged_rows.store(0, Relaxed);
+    fn sleep(&mut self, context: &FlushContext) {
+        self.plans.clear();
+        self.round = Round::After(context.clock.monotonic() + ROUND_EVERY);
+        context.tombstone_gc.merged_rows.store(0, Relaxed);
     }
 }
 
 /// A batch, and the partitions that it has not come to.
 pub(super) struct GcJob {
+    gc: Arc<TombstoneGc>,
     batch: GcBatch,
     plan: GcPlan,
 }
 
 impl GcJob {
-    pub(super) fn new(mut plan: GcPlan, context: &FlushContext) -> Self {
+    pub(super) fn new(gc: Arc<TombstoneGc>, mut plan: GcPlan, context: &FlushContext) -> Self {
         let mut batch = GcBatch::new(context);
         batch.drop_damaged(std::mem::take(&mut plan.damaged));
         batch.share_among(plan.due.len());
-        Self { batch, plan }
+        Self { gc, batch, plan }
     }
 
     fn try_step(&mut self, context: &FlushContext) -> Result<Step, StorageError> {
@@ -281,11 +264,10 @@ impl FlushJob for GcJob {
             Ok(Step::More) => return Ok(Step::More),
             ended => ended,
         };
-        let gc = &context.tombstone_gc;
-        let schedule = &mut *gc.schedule.lock();
+        let schedule = &mut *self.gc.schedule.lock();
         schedule.claimed -= 1;
         match ended {
-            Err(error) => gc.failed(schedule, error, context),
+            Err(error) => schedule.failed(error, context),
             // Another batch has failed, and ended the round.
             Ok(_) if matches!(schedule.round, Round::After(_)) => {}
             Ok(_) => {

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use node_env::{Loop, LoopPoll, Phase, Stopwatch, Waker, injected_bug};
 
+use super::completion::Completion;
 use super::dictionaries::train_next;
-use super::job::{Completion, Job};
+use super::job::Job;
 use super::range_locks::RangeLock;
+use super::tombstone_gc::TombstoneGc;
 use super::workers::{Shared, Worker};
 use super::{FlushContext, FlushJob, Step};
 use crate::cpu_priority::Urgency;
@@ -145,16 +147,17 @@ impl FlushLoop {
         }
         let is_starved = self.jobs_since_slice >= JOBS_PER_SLICE;
         is_starved && self.request_slice().is_ok()
-            || self.context.tombstone_gc.is_behind_flushes() && self.request_gc_batch().is_ok()
+            || TombstoneGc::is_behind_flushes(&self.context) && self.request_gc_batch().is_ok()
     }
 
     /// The error is the time after which there may be one.
     fn request_gc_batch(&mut self) -> Result<(), Duration> {
-        let plan = self.context.tombstone_gc.claim(&self.context)?;
+        let plan = self.shared.tombstone_gc.claim(&self.context)?;
         if plan.leaves_work {
             self.shared.wake_another();
         }
-        self.request(Job::TombstoneGc(plan), None);
+        let gc = Arc::clone(&self.shared.tombstone_gc);
+        self.request(Job::TombstoneGc(gc, plan), None);
         Ok(())
     }
 
@@ -164,11 +167,12 @@ impl FlushLoop {
             return Err(Some(DISK_WAIT));
         }
         self.jobs_since_slice = 0;
-        let plan = self.context.index_builder.claim(&self.context)?;
+        let plan = self.shared.index_builder.claim(&self.context)?;
         if plan.leaves_work {
             self.shared.wake_another();
         }
-        self.request(Job::IndexSlice(plan), None);
+        let builder = Arc::clone(&self.shared.index_builder);
+        self.request(Job::IndexSlice(builder, plan), None);
         Ok(())
     }
 
@@ -282,6 +286,6 @@ impl Drop for FlushLoop {
         // Their callers get `StorageError::Stopped`.
         let jobs = std::mem::take(&mut *self.worker.queue.lock());
         drop(jobs);
-        self.context.tombstone_gc.stop();
+        self.shared.tombstone_gc.stop();
     }
 }

@@ -14,10 +14,13 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::FlushContext;
+use super::completion::Completion;
 use super::copy::CopiedRows;
-use super::job::{Completion, Job};
+use super::index_build::IndexBuilder;
+use super::job::Job;
 use super::metadata::MetadataChange;
 use super::range_locks::RangeLocks;
+use super::tombstone_gc::TombstoneGc;
 use super::worker::FlushLoop;
 use crate::cpu_priority::CpuPriority;
 use crate::error::StorageError;
@@ -56,6 +59,8 @@ pub(super) struct Shared {
     /// Whose turn it is among equally busy workers.
     turn: AtomicUsize,
     pub(super) locks: RangeLocks,
+    pub(super) tombstone_gc: Arc<TombstoneGc>,
+    pub(super) index_builder: Arc<IndexBuilder>,
     /// The disk space that the running jobs count on.
     pub(super) disk_bytes: AtomicU64,
     /// No job is accepted and no thread starts once it is set. Whoever does either holds `admission`.
@@ -156,6 +161,8 @@ impl FlushWorkers {
         };
         let shared = Arc::new(Shared {
             spawn: Arc::clone(spawn),
+            tombstone_gc: Arc::new(TombstoneGc::new(shards, context.clock.monotonic())),
+            index_builder: Arc::default(),
             context,
             of_shards: Vec::from_iter((0..shards).map(|shard| worker(shard, Arc::default()))),
             of_node: worker(shards, priority),
@@ -221,7 +228,7 @@ impl FlushWorkers {
 
     /// Looks at all partitions whose tombstones may go by now.
     pub(crate) async fn purge_tombstones(&self) -> Result<(), StorageError> {
-        let request = |done| self.0.context.tombstone_gc.request(done);
+        let request = |done| self.0.tombstone_gc.request(done);
         let worker = &self.0.of_node;
         let permit = Arc::clone(&worker.permits).acquire_owned().await;
         self.accept(worker, permit.ok(), request).finished().await
