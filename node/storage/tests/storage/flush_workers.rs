@@ -254,6 +254,28 @@ fn a_build_beside_flushes_and_imports_ends_with_the_right_postings(#[values(1, 2
     });
 }
 
+/// Both run out of memory for postings. The one that ends last has the higher tokens, and must not move the mark forward.
+#[test]
+fn of_two_imports_that_move_a_mark_back_the_lower_position_counts() {
+    run(async {
+        let mut world = world(InjectedBugs::NONE);
+        world.table = with_new_indexes(&plain_table(), |name| name == "v");
+        world.memtable_bytes = 8 << 10;
+        let instance = world.boot(2).await.unwrap();
+        await_builds(&instance).await;
+        let rows = indexed_rows(&instance, 0..2_600, 1).mutations;
+        let (mut low, high): (Vec<_>, Vec<_>) =
+            rows.into_iter().partition(|(_, row)| row.token.0 < 0);
+        low.truncate(200);
+        let rows = low.len() + high.len();
+        let (low, high) = both(instance.storage.import(low), instance.storage.import(high)).await;
+        low.and(high).unwrap();
+        assert!(!instance.storage.index_status(instance.table.id, 0).is_built);
+        await_builds(&instance).await;
+        assert_eq!(postings(&instance, 0).len(), rows);
+    });
+}
+
 #[test]
 fn tombstone_gc_divides_its_page_and_waits_only_for_its_partitions() {
     run(async {

@@ -1,9 +1,8 @@
 //! Replay on several threads: the same rows, memory and errors as on one.
 
-use std::path::Path;
-
 use backend_memory::EngineKind;
-use node_env::files::Access;
+use cql_schema::Table;
+use cql_types::CqlType;
 use node_env::simulation::run;
 use rstest::rstest;
 
@@ -12,19 +11,23 @@ use crate::world::{Instance, World, write_batch};
 
 const PARTITIONS: i32 = 1_200;
 
+async fn write(instance: &Instance, shard: usize, table: &Table, pk: i32) {
+    let cells = vec![(Col::V, Some(pk.to_string()))];
+    let writes = vec![(pk, Write::Insert { ck: 1, cells })];
+    let time = pk.into();
+    let batch = write_batch(table, &Batch { time, writes }, 0);
+    let store = &instance.shards[shard];
+    store.admit(batch.encoded_len()).await.unwrap();
+    store.durable(store.apply(batch).unwrap()).await.unwrap();
+}
+
 /// Four logs, of which nothing is flushed.
-async fn written(engine: EngineKind, seed: u64, partitions: i32) -> (World, Instance) {
-    let mut world = World::on(engine, seed);
+async fn written(engine: EngineKind) -> (World, Instance) {
+    let mut world = World::on(engine, 1);
     world.memtable_bytes = 64 << 20;
     let instance = world.boot(4).await.unwrap();
-    for pk in 0..partitions {
-        let cells = vec![(Col::V, Some(pk.to_string()))];
-        let writes = vec![(pk, Write::Insert { ck: 1, cells })];
-        let time = pk.into();
-        let batch = write_batch(&instance.table, &Batch { time, writes }, 0);
-        let store = &instance.shards[instance.owner(pk)];
-        store.admit(batch.encoded_len()).await.unwrap();
-        store.durable(store.apply(batch).unwrap()).await.unwrap();
+    for pk in 0..PARTITIONS {
+        write(&instance, instance.owner(pk), &instance.table, pk).await;
     }
     (world, instance)
 }
@@ -35,7 +38,7 @@ fn a_replay_for_any_shards_finds_all_rows_within_its_memory(
     #[values(3, 7)] shards: u32,
 ) {
     run(async {
-        let (mut world, instance) = written(engine, 1, PARTITIONS).await;
+        let (mut world, instance) = written(engine).await;
         let unflushed = |instance: &Instance| -> u64 {
             let stores = instance.shards.iter();
             stores.map(|store| store.status().unflushed_bytes).sum()
@@ -59,25 +62,24 @@ fn a_replay_for_any_shards_finds_all_rows_within_its_memory(
     });
 }
 
+/// The error of log 3 is found first, since that of log 1 lies at its end.
 #[test]
-fn of_two_damaged_logs_the_first_is_named() {
-    for seed in 0..8 {
-        run(async {
-            let (mut world, instance) = written(EngineKind::Memory, seed, 80).await;
-            let (files, folder) = (&instance.env.files, Path::new("/node/log"));
-            for entry in files.list(folder).unwrap() {
-                let is_of = |log: &&str| entry.name.starts_with(log);
-                if ["0000000001-0001", "0000000001-0003"].iter().any(is_of) {
-                    let file = files
-                        .open(&folder.join(&entry.name), Access::ReadWrite)
-                        .unwrap();
-                    file.write_at(0, &[7; 600]).unwrap();
-                    file.sync_data(node_storage::SYNC_LOG_FRAMES).unwrap();
-                }
-            }
-            world.cut_power(Some(instance));
-            let error = world.boot(4).await.err().unwrap().to_string();
-            assert!(error.contains("log 0000000001-0001"), "{error}");
-        });
-    }
+fn of_two_logs_that_fail_the_first_is_named() {
+    run(async {
+        let mut world = World::new(1);
+        world.memtable_bytes = 64 << 20;
+        let instance = world.boot(4).await.unwrap();
+        let foreign = Table::builder("ks", "other").partition_key("pk", CqlType::Int);
+        let foreign = foreign.build().unwrap();
+        assert_ne!(foreign.id, instance.table.id);
+        for pk in 0..PARTITIONS {
+            write(&instance, 1, &instance.table, pk).await;
+        }
+        for shard in [1, 3] {
+            write(&instance, shard, &foreign, 0).await;
+        }
+        world.cut_power(Some(instance));
+        let error = world.boot(4).await.err().unwrap().to_string();
+        assert!(error.contains("log 0000000001-0001"), "{error}");
+    });
 }
