@@ -1,7 +1,7 @@
 //! The partitions that are large or on their way there, and which one to measure next.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,6 +130,14 @@ impl Tracker {
         self.measuring.take_if(|partition| is_dead(partition));
         if range == SpaceRange::whole(range.space) {
             self.tables.remove(&range.space);
+        }
+    }
+
+    /// An expired SSTable goes unread, so no compaction reports the partitions that lose their dead rows.
+    pub(crate) fn note_expired(&mut self, partitions: RangeInclusive<SpaceToken>) {
+        for (_, tracked) in self.tracked.range_mut(partitions) {
+            let records = &tracked.measured.records;
+            tracked.is_stale |= records.iter().any(|record| record.dead_rows > 0);
         }
     }
 

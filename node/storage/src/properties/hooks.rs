@@ -7,8 +7,9 @@ use cql_types::{Seconds, WriteTime};
 use node_env::injected_bug;
 
 use super::collector::Collector;
-use super::format::{Properties, SpaceRecord, spaces_of};
+use super::format::{Properties, SpaceRecord, key_at, position_of, spaces_of};
 use crate::expiry::garbage::GarbageEstimate;
+use crate::layout::key::{SpaceToken, parse_space_token};
 use crate::purge::context::FilterContext;
 
 /// Until the storage is set up, it collects properties and lets nothing go.
@@ -49,8 +50,24 @@ impl PropertyHooks for SstableHooks {
         };
         let now = context.clock.purge_seconds();
         let mut records = properties.spaces(spaces_of(&sstable)).peekable();
-        records.peek().is_some()
-            && records.all(|record| is_purgeable(&record, context, now, overlapping))
+        let is_expired = records.peek().is_some()
+            && records.all(|record| is_purgeable(&record, context, now, overlapping));
+        let partition = |key| {
+            let (space, token) = parse_space_token(&key_at(position_of(key)))?;
+            Some(SpaceToken::new(space, token))
+        };
+        if is_expired
+            && let Some((first, last)) =
+                partition(sstable.first_key).zip(partition(sstable.last_key))
+        {
+            context
+                .statistics
+                .large_data
+                .lock()
+                .note_expired(first..=last.max(first));
+            context.statistics.wake_worker();
+        }
+        is_expired
     }
 
     fn is_worth_compacting(&self, sstables: &[Sstable<'_>]) -> bool {

@@ -183,8 +183,14 @@ fn the_format_stays() {
     let (expiring, head) = (expiring.finish(), head_of(row_of(1, 3).as_ref()));
     let bytes = collect([(key(SPACE, 0), &expiring), (key(SPACE, 1), &head)]);
     let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
-    let corpus = include_str!("../../../../tests/fuzz/corpus/properties.hex");
-    assert!(corpus.lines().any(|line| line == hex), "{hex}");
+    let expected = [
+        "01010101e803000000000000d0070000d007000005000000000000000500000000000000ffffffffffff",
+        "ff7f0200000000000000000000000000000000000000000000000505000000000000000b000000020000",
+        "000000000000000000000000003c00000000000000000007d08000000000000001000007d08000000000",
+        "000001ffffffffd0070000d0070000090000000000000002000000000000000500000000000000000000",
+        "00000000001f00000000000000",
+    ];
+    assert_eq!(hex, expected.concat());
 }
 
 #[test]

@@ -356,3 +356,10 @@ fn range_tombstones_alone_make_a_large_partition() {
         assert_eq!(records(&instance).await, ["partition 1//"]);
     });
 }
+
+also_on_sstable!(
+    a_partition_is_found_in_the_flush_that_takes_it_over_the_threshold,
+    records_go_with_deletions = records_go_with_each_kind_of_deletion(super::PART_BYTES),
+    expired_rows_count_as_dead_until_their_grace_has_passed,
+    thresholds_are_live,
+);
