@@ -124,6 +124,12 @@ const BACKGROUND = [
     lines: [line("compaction_backlog_bytes", "Backlog", "reads")],
   },
   {
+    title: "Running compactions",
+    unit: "threads",
+    text: format.count,
+    lines: [line("compactions_running", "Running", "reads")],
+  },
+  {
     title: "Hints",
     unit: "per second",
     text: format.rate,

@@ -37,6 +37,9 @@ pub struct Indexes {
     damaged: BTreeSet<IndexId>,
 }
 
+/// The indexes at one moment, behind a reference count that one thread has to itself.
+pub type ThreadIndexes = Arc<Arc<Indexes>>;
+
 /// The attached indexes of a table.
 pub fn attached(table: &Table) -> impl Iterator<Item = &Index> {
     table.indexes().iter().filter(|index| index.is_attached())
@@ -152,7 +155,7 @@ pub struct IndexBudget {
 /// The indexes of a node, and their changes.
 #[derive(Debug)]
 pub struct IndexCatalog {
-    indexes: Published<Arc<Indexes>, Arc<Arc<Indexes>>>,
+    indexes: Published<Arc<Indexes>, ThreadIndexes>,
     /// It is held from the copy of `indexes` to their replacement.
     changing: Mutex<()>,
     /// The flush worker may have something to build or to remove.
@@ -194,7 +197,7 @@ impl IndexCatalog {
     }
 
     /// As [`load`](Self::load), for the path of a row or a request: it writes nothing that other threads share.
-    pub fn load_for_thread(&self) -> Arc<Arc<Indexes>> {
+    pub fn load_for_thread(&self) -> ThreadIndexes {
         self.indexes
             .with(|all| Arc::new(Arc::clone(all)), Arc::clone)
     }

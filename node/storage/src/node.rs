@@ -340,13 +340,18 @@ impl Node {
         let whole = ranges
             .iter()
             .filter(|range| **range == SpaceRange::whole(range.space));
-        self.ranges
-            .forget(&Vec::from_iter(whole.map(|range| range.space)));
-        let engine = Arc::clone(&self.engine);
+        let whole = Vec::from_iter(whole.map(|range| range.space));
+        self.ranges.forget(&whole);
+        // Index builds discard these too, but they wait while the disk is full.
+        let indexes = self.indexes.load();
+        let marks = whole.iter().flat_map(|space| indexes.marks_of(*space));
+        let postings = Vec::from_iter(marks.map(|(id, _)| id.bounds()));
+        let (engine, disk) = (Arc::clone(&self.engine), Arc::clone(&self.disk));
         offload(&self.env.spawn, "discard a dead range", move || {
-            ranges
-                .into_iter()
-                .try_for_each(|range| discard(&*engine, range))
+            // The engine records a discard before it frees anything.
+            disk.make_room_for_record(0);
+            let mut bounds = ranges.into_iter().map(key_bounds).chain(postings);
+            bounds.try_for_each(|(start, end)| engine.discard_range(&start, Some(&end)).map(drop))
         })
         .await??;
         self.compactor.wake();

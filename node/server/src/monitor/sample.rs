@@ -12,7 +12,7 @@ enum Merge {
 use Merge::{Highest, Lowest, Sum};
 
 /// Rates are per second, and latencies in microseconds.
-const FIGURES: [(&str, Merge); 33] = [
+const FIGURES: [(&str, Merge); 34] = [
     ("reads", Sum),
     ("writes", Sum),
     ("others", Sum),
@@ -39,6 +39,7 @@ const FIGURES: [(&str, Merge); 33] = [
     ("disk_limit", Sum),
     ("disk_percent", Highest),
     ("compaction_backlog_bytes", Sum),
+    ("compactions_running", Sum),
     ("sorted_runs", Highest),
     ("sorted_runs_limit", Lowest),
     ("hints_written", Sum),

@@ -184,8 +184,10 @@ impl Sampler {
 fn compaction(node: &NodeShared) -> Figures {
     let stats = node.storage.engine().stats();
     let backlog = node.storage.compaction_backlog_bytes();
+    let running = node.storage.compaction_log().in_progress().len();
     named([
         ("compaction_backlog_bytes", Some(backlog as f64)),
+        ("compactions_running", Some(running as f64)),
         ("sorted_runs", Some(stats.runs as f64)),
         (
             "sorted_runs_limit",

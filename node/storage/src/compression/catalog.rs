@@ -32,6 +32,9 @@ pub(crate) struct SpaceCompression {
 /// The compressed spaces at one moment.
 pub(crate) type Spaces = BTreeMap<Space, SpaceCompression>;
 
+/// The same, behind a reference count that one thread has to itself.
+pub(crate) type ThreadSpaces = Arc<Arc<Spaces>>;
+
 #[derive(Default)]
 struct Schedule {
     due: BTreeSet<Space>,
@@ -49,7 +52,7 @@ pub(crate) struct CompressionCatalog {
 }
 
 /// The spaces as of the last change of their dictionaries. It changes under the lock of `spaces`, so it has all that a writer has.
-struct ForReads(Published<Arc<Spaces>, Arc<Arc<Spaces>>>);
+struct ForReads(Published<Arc<Spaces>, ThreadSpaces>);
 
 impl Default for ForReads {
     fn default() -> Self {
@@ -63,7 +66,7 @@ impl CompressionCatalog {
     }
 
     /// The dictionaries for a read. It writes nothing that other threads share.
-    pub(crate) fn load_for_read(&self) -> Arc<Arc<Spaces>> {
+    pub(crate) fn load_for_read(&self) -> ThreadSpaces {
         self.for_reads
             .0
             .with(|all| Arc::new(Arc::clone(all)), Arc::clone)

@@ -13,7 +13,7 @@ use backend::{
 };
 use cql_types::Space;
 
-use super::catalog::{CompressionCatalog, Compressors, Spaces, decompress};
+use super::catalog::{CompressionCatalog, Compressors, ThreadSpaces, decompress};
 use super::codec::{is_compressed, is_compressible};
 use super::stored;
 use super::training::FLUSH_LEVEL_MAX;
@@ -179,7 +179,7 @@ impl Engine for CompressingEngine {
 
 #[derive(Clone)]
 struct Decompressor {
-    spaces: Arc<Arc<Spaces>>,
+    spaces: ThreadSpaces,
 }
 
 impl Decompressor {

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand,
     RowBuilder, Slice, Slices,
 };
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{CqlType, Seconds, WriteTime};
-use node_env::Rng;
 use node_env::simulation::run;
+use node_env::{InjectedBug, InjectedBugs, Rng};
 use node_storage::WriteBatch;
 use rstest::rstest;
 
@@ -194,6 +195,38 @@ fn rows_that_flushes_update_in_the_cache_equal_those_of_the_engine(#[values(1, 2
         }
         assert!(instance.shards[0].counters().row_cache_hits.get() > 5_000);
     });
+}
+
+#[test]
+fn a_flushed_operand_is_merged_into_the_cached_row() {
+    let is_current = |bugs| {
+        run(async {
+            let mut world = World::on(EngineKind::Sstable, 1);
+            world.bugs = bugs;
+            let instance = key_value_node(&mut world, "ALL").await;
+            let cached = row_command(&instance.table, 1, &[]);
+            write_and_flush(&instance, 1, insert(1)).await;
+            // A read that needs the disk fills only the block cache.
+            for _ in 0..2 {
+                instance.read(0, &cached).await.unwrap();
+            }
+            let mut row = RowBuilder::new();
+            row.set(ColumnNumber(0), WriteTime(2), b"newer");
+            let update = PartitionUpdate::of_row(ClusteringKey::default(), row.take());
+            write_and_flush(&instance, 1, update).await;
+            assert_eq!(instance.storage.cached_rows(), 1);
+            let found = instance.read(0, &cached).await.unwrap().result;
+            let stored = ReadCommand {
+                bypass_cache: true,
+                ..cached
+            };
+            found.has_same_rows(&instance.read(0, &stored).await.unwrap().result)
+        })
+    };
+    assert!(is_current(InjectedBugs::NONE));
+    assert!(!is_current(InjectedBugs::only(
+        InjectedBug::RowCacheWithoutOperand
+    )));
 }
 
 #[test]

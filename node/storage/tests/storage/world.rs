@@ -121,10 +121,19 @@ impl World {
         &mut self,
         options: StorageOptions,
     ) -> Result<Instance, StorageError> {
+        let factory = self.factory();
+        self.boot_on(options, &*factory).await
+    }
+
+    pub(crate) async fn boot_on(
+        &mut self,
+        options: StorageOptions,
+        factory: &dyn Factory,
+    ) -> Result<Instance, StorageError> {
         let shards = options.shards;
         let mut env = self.machine.boot();
         env.bugs = self.bugs;
-        let storage = Storage::open(&env, options, &*self.factory())?;
+        let storage = Storage::open(&env, options, factory)?;
         storage.set_indexes([(SPACE, Arc::clone(&self.table))]);
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
         let tasks = TaskGroup::new("storage");
