@@ -74,6 +74,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "backends/api/src/published.rs",
             "backends/sstable/src/block/frame.rs",
             "backends/sstable/src/cache/lookups.rs",
+            "node/storage/src/compression/catalog.rs",
         ],
     ),
     ("lazy_static", &[]),

@@ -1,3 +1,5 @@
+//! The row cache beside ingests, and within its memory.
+
 use cql_mutation::{CellRef, RowBuf, RowBuilder};
 use cql_schema::ColumnNumber;
 use cql_types::{PartitionKey, Seconds, Space, Token, WriteTime};

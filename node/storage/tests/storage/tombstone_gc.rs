@@ -217,6 +217,8 @@ fn a_row_that_a_compaction_drops_does_not_come_back_from_the_row_cache(
         insert(&instance, 5, 1, 0..LARGE).await;
         instance.shards[0].flush().await.unwrap();
         if !is_read_after_the_deletion {
+            // A read that needs the disk fills only the block cache.
+            rows().await;
             assert_eq!((rows().await, instance.storage.cached_rows()), (1, 1));
         }
         apply(&instance, 10, vec![(1, Write::DeletePartition)]).await;
