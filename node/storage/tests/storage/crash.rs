@@ -460,3 +460,11 @@ fn periodic_mode_answers_at_once_and_loses_only_the_last_moments() {
         assert!(seen.rows.contains_key(&1));
     });
 }
+
+also_on_sstable!(
+    nothing_acknowledged_is_lost,
+    rows_of_any_size_are_there_in_every_page,
+    tombstones_that_go_at_once_leave_nothing_behind,
+    the_same_seed_gives_the_same_run,
+    periodic_mode_answers_at_once_and_loses_only_the_last_moments,
+);

@@ -392,3 +392,10 @@ fn a_log_without_files_is_named_before_its_first_flush() {
         assert!(matches!(error, ReplayError::Gone { .. }), "{error}");
     });
 }
+
+also_on_sstable!(
+    a_missing_end_is_named_though_no_frame_tells_of_it,
+    a_log_without_files_is_named,
+    no_segment_that_is_needed_is_missing_without_a_word,
+    a_log_without_files_is_named_before_its_first_flush,
+);

@@ -122,3 +122,12 @@ fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
         });
     }
 }
+
+also_on_sstable!(
+    of_decoded_rows = an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
+        node_storage::SmallRows::Decoded
+    ),
+    of_stored_rows = an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
+        node_storage::SmallRows::Stored
+    ),
+);

@@ -355,3 +355,5 @@ fn a_broken_index_gives_other_rows(
 ) {
     assert!((0..100).any(|seed| run(check(seed, InjectedBugs::only(bug))).is_err()));
 }
+
+also_on_sstable!(an_index_gives_the_rows_of_a_scan,);

@@ -357,3 +357,16 @@ fn the_first_index_raises_the_format() {
         );
     });
 }
+
+also_on_sstable!(
+    only_the_rows_of_the_answer_are_read,
+    many_candidates_of_one_partition_are_read_in_both_orders,
+    a_range_that_most_rows_satisfy_is_scanned,
+    a_search_ends_with_the_visits_of_its_page,
+    a_build_resumes_after_a_crash_and_reads_scan_until_it_ends,
+    a_memtable_that_is_older_than_an_index_is_flushed,
+    an_index_that_missed_a_flush_is_built_again,
+    a_damaged_posting_makes_a_read_scan_and_is_rebuilt,
+    postings_go_with_their_tablet_and_their_table,
+    the_first_index_raises_the_format,
+);

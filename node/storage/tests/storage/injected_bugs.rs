@@ -289,8 +289,8 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
         world.cut_power(Some(instance));
 
         let env = world.machine.boot();
-        let factory = backend_memory::MemoryFactory::new(world.disk.clone());
-        let storage = Storage::open(&env, world.options(1), &factory).unwrap();
+        let factory = world.factory();
+        let storage = Storage::open(&env, world.options(1), &*factory).unwrap();
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(0))]);
         storage
             .engine()
@@ -339,3 +339,14 @@ fn compactions_remove_the_values_of_dropped_columns() {
         assert_eq!(left, [number(Col::W)]);
     });
 }
+
+also_on_sstable!(
+    merges_take_turns,
+    a_tombstone_stays_while_older_writes_wait,
+    a_flush_of_what_has_expired_ends_while_older_writes_wait,
+    a_deleted_static_value_stays_deleted_whenever_an_older_one_arrives,
+    rows_of_old_logs_hold_the_watermark_until_the_logs_are_gone,
+    a_space_that_nobody_described_keeps_its_tombstones,
+    nothing_is_purged_before_the_old_logs_were_read,
+    compactions_remove_the_values_of_dropped_columns,
+);

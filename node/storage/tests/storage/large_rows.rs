@@ -687,3 +687,18 @@ fn elements_that_change_at_random_are_those_of_the_model() {
         });
     }
 }
+
+also_on_sstable!(
+    a_row_grows_without_end_and_a_change_costs_its_part,
+    the_log_of_a_process_that_never_flushed_a_large_row_is_replayed,
+    a_row_that_has_become_small_is_whole_again,
+    deletions_take_every_part_along,
+    a_row_that_outgrows_its_page_is_not_put_together,
+    a_row_that_no_page_can_hold_is_read_by_its_elements,
+    a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it,
+    a_merge_reads_no_long_value_beside_the_new_one,
+    the_pieces_of_an_expired_value_go_with_a_compaction,
+    a_value_that_an_older_version_stored_whole_is_divided_when_its_part_is_written,
+    a_damaged_piece_costs_its_value,
+    elements_that_change_at_random_are_those_of_the_model,
+);

@@ -154,7 +154,9 @@ fn a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it() {
                 assert_eq!(found_by_another(&instance).await, 0);
                 tokio::time::sleep(std::time::Duration::from_millis(1)).await;
             }
-            assert_eq!(instance.storage.counters().rows_dropped.get(), 1);
+            // A flush of operands purges nothing.
+            let dropped = u64::from(!world.factory().supports_merge());
+            assert_eq!(instance.storage.counters().rows_dropped.get(), dropped);
         });
     }
 }

@@ -465,3 +465,14 @@ fn a_write_after_a_read_has_begun_is_not_in_its_page() {
         assert_eq!(output.result.row_count(), 200);
     });
 }
+
+also_on_sstable!(
+    slices_both_ways_in_pages_of_every_size,
+    whole_tables_by_token_in_pages,
+    many_keys_at_once_come_in_the_order_asked,
+    a_page_larger_than_a_turn_is_one_response,
+    rows_that_fill_a_turn_each_are_all_there,
+    a_response_depends_on_what_its_partitions_had_last,
+    a_token_of_another_shard_is_refused,
+    a_write_after_a_read_has_begun_is_not_in_its_page,
+);

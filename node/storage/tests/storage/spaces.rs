@@ -5,7 +5,6 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use backend::Direction;
-use backend_memory::MemoryFactory;
 use cql_types::{ShardId, Space, Token, WriteTime};
 use node_env::simulation::run;
 use node_env::{Deadline, TaskGroup};
@@ -164,8 +163,8 @@ fn a_dead_space_is_known_as_long_as_a_log_names_it() {
         world.cut_power(Some(instance));
 
         let env = world.machine.boot();
-        let factory = MemoryFactory::new(world.disk.clone());
-        let storage = Storage::open(&env, world.options(1), &factory).unwrap();
+        let factory = world.factory();
+        let storage = Storage::open(&env, world.options(1), &*factory).unwrap();
         let tasks = TaskGroup::new("storage");
         let (local, _) = storage.open_local().await.unwrap();
         tasks.spawn("local", local.run()).unwrap();
@@ -421,8 +420,8 @@ fn the_owner_may_say_that_a_table_is_gone() {
         apply(&instance, &insert(1, 1, 77)).await;
         world.cut_power(Some(instance));
         let env = world.machine.boot();
-        let factory = MemoryFactory::new(world.disk.clone());
-        let storage = Storage::open(&env, world.options(1), &factory).unwrap();
+        let factory = world.factory();
+        let storage = Storage::open(&env, world.options(1), &*factory).unwrap();
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(1))]);
         drop(storage.open_local().await.unwrap());
         let (_, report) = storage.replay(|_, _, _| Owner::Gone).await.unwrap();
@@ -454,3 +453,18 @@ fn everything_closes_in_order() {
         assert_eq!(instance.partition(1).await.unwrap().0.rows.len(), 1);
     });
 }
+
+also_on_sstable!(
+    numbers_are_never_given_twice,
+    the_spaces_of_the_store_take_no_rows,
+    a_dead_space_is_reclaimed_and_its_frames_are_skipped,
+    a_dead_space_is_known_as_long_as_a_log_names_it,
+    a_flush_leaves_dead_rows_out,
+    imports_merge_with_what_is_there,
+    range_and_partition_tombstones_go_after_their_grace_and_what_they_shadow_before,
+    a_range_tombstone_waits_for_older_writes_in_memory,
+    large_deletes_are_carried_out_in_parts,
+    compactions_purge_what_flushes_could_not,
+    the_owner_may_say_that_a_table_is_gone,
+    everything_closes_in_order,
+);

@@ -402,3 +402,16 @@ fn what_makes_no_sense_is_kept_aside_and_holds_up_nobody() {
         assert!(instance.partition(1).await.unwrap().0.is_empty());
     });
 }
+
+also_on_sstable!(
+    one_tombstone_gc_purges_tombstones_and_forgets_dropped_tables,
+    a_large_partition_holds_up_no_other_and_is_cleaned_as_well,
+    a_flush_waits_for_one_gc_batch_at_most,
+    the_tombstone_gc_keeps_up_though_merges_never_pause,
+    an_older_write_that_is_flushed_behind_a_walk_does_not_come_back,
+    compactions_purge_static_rows_and_headers_without_anything,
+    an_idle_node_with_deletions_in_local_tables_writes_nothing,
+    what_makes_no_sense_is_kept_aside_and_holds_up_nobody,
+    a_dropped_row_that_was_read_leaves_the_row_cache =
+        a_row_that_a_compaction_drops_does_not_come_back_from_the_row_cache(true),
+);
