@@ -2,6 +2,7 @@
 //!
 //! `UPDATE_GOLDENFILES=1` writes the answers of the node into the scripts; look at the difference before you commit it.
 //! `GOLDEN_SCRIPT=name` runs one script only.
+//! `MESSINA_GOLDEN_BACKEND=lsm` runs them with another engine than `sstable`.
 //! `MESSINA_GOLDEN_AGAINST=host:port` asks another server, such as Apache Cassandra, and compares rows, columns and types exactly, errors by their code.
 //! All is asked several times: as it is written, row by row, prepared, and of what is flushed; the answers are the same.
 //! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
@@ -260,7 +261,8 @@ async fn check(
 }
 
 async fn start(shards: u32) -> Node {
-    Node::start(program(), shards, &[]).await
+    let backend = std::env::var("MESSINA_GOLDEN_BACKEND").unwrap_or_else(|_| "sstable".to_owned());
+    Node::start(program(), shards, &["--backend", &backend]).await
 }
 
 /// Asks a new node for everything once more, in another manner.
