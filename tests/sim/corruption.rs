@@ -86,6 +86,8 @@ async fn fill(machine: &mut Machine) {
 /// One stored value is damaged. Whether a read has reported it; `None` if it was one that the node cannot do without.
 async fn run_with_corruption(seed: u64) -> Option<bool> {
     let mut machine = Machine::new(seed);
+    // Only this engine loses single values, not blocks.
+    machine.engine = backend_memory::EngineKind::Memory;
     fill(&mut machine).await;
     machine.crash(None, Crash::Process, seed).await;
     assert!(machine.disk.damage(Path::new("/node/engine"), seed));

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use node_env::{InjectedBug, InjectedBugs};
 
 use crate::scenario::{ScenarioConfig, run_scenario};
@@ -13,6 +14,11 @@ const SCENARIOS: u64 = 200;
 
 /// Some scenario goes wrong with the config that `breaks` makes, and not otherwise.
 fn some_scenario_fails(config: ScenarioConfig, breaks: impl Fn(ScenarioConfig) -> ScenarioConfig) {
+    // The rules of operands have a workload of their own in the `sim` program.
+    let config = ScenarioConfig {
+        engine: Some(EngineKind::Memory),
+        ..config
+    };
     let broken = |seed| breaks(ScenarioConfig { seed, ..config });
     let wrong = (0..SCENARIOS).find_map(|seed| Some((seed, run_scenario(broken(seed)).err()?)));
     let Some((seed, why)) = wrong else {

@@ -175,5 +175,8 @@ fn the_same_seed_gives_the_same_result() {
 
 #[test]
 fn a_batch_right_behind_a_truncation_is_finished() {
-    run_scenario_or_panic(ScenarioConfig::new(599));
+    run_scenario_or_panic(ScenarioConfig {
+        engine: Some(backend_memory::EngineKind::Memory),
+        ..ScenarioConfig::new(599)
+    });
 }

@@ -6,7 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::{Fault, Operation};
+use backend_memory::{EngineKind, Fault, Operation};
+use messina_sim::engines::Engines;
 use node_env::files::{Crash, Fault as FileFault, SyncFault, WriteFault};
 use node_env::{Clock as _, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
 
@@ -19,6 +20,8 @@ use crate::world::{Coverage, KEYSPACE, World};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ScenarioConfig {
     pub(crate) seed: u64,
+    /// `None` leaves the engine to the seed.
+    pub(crate) engine: Option<EngineKind>,
     pub(crate) runs: u32,
     /// A sync that does nothing.
     pub(crate) ignored: Option<SyncPoint>,
@@ -38,6 +41,7 @@ impl ScenarioConfig {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
+            engine: None,
             runs: 7,
             ignored: None,
             bugs: InjectedBugs::NONE,
@@ -121,6 +125,8 @@ pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<ScenarioResult, Str
             world.is_verbose = config.is_verbose;
             world.writes_late = config.writes_late;
         }
+        let of_seed = Engines::of_seed(config.seed).of_node(1);
+        scenario.machine.engine = config.engine.unwrap_or(of_seed);
         scenario.machine.bugs = config.bugs;
         scenario.machine.clock_jump_timeout = config.clock_jump_timeout;
         if let Some(point) = config.ignored {

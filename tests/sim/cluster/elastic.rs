@@ -24,6 +24,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use cql_types::Consistency::{self, All, One};
 use cql_types::{HostId, Uuid};
 use messina_sim::tablets::{self, check_tablets, migration, unfinished};
@@ -53,6 +54,8 @@ const KEYS: i32 = 24;
 
 /// Nodes with the keyspace `k`; they are named by their numbers, from 1.
 struct Cluster {
+    /// That of its new machines, unless they keep their default.
+    engine: Option<EngineKind>,
     network: SimNetwork,
     members: Vec<Member>,
     bugs: InjectedBugs,
@@ -153,6 +156,7 @@ impl Cluster {
         let seed = crate::seeds(1).start;
         let network = SimNetwork::new(SeededRng::new(seed).fork("network"));
         Self {
+            engine: None,
             network,
             members: Vec::new(),
             bugs,
@@ -161,7 +165,11 @@ impl Cluster {
     }
 
     async fn with_bugs(bugs: InjectedBugs, nodes: u8, factor: usize, table: &str) -> Self {
-        let mut cluster = Self::empty(bugs);
+        Self::found(Self::empty(bugs), nodes, factor, table).await
+    }
+
+    /// Gives an empty cluster its nodes, a keyspace and a table.
+    async fn found(mut cluster: Self, nodes: u8, factor: usize, table: &str) -> Self {
         for number in 1..=nodes {
             cluster.join(number).await;
         }
@@ -190,6 +198,7 @@ impl Cluster {
         let mut machine = Machine::in_network(&self.network, number, self.seed);
         machine.set_num_tokens(2);
         machine.bugs = self.bugs;
+        machine.engine = self.engine.unwrap_or(machine.engine);
         machine.options.storage.part_bytes = node_storage::PART_BYTES;
         match self.members.first() {
             None => machine,

@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
-    Bytes, Capability, CompactionGoal, Direction, Engine, Entry, Error, Factory, GcHooks, Health,
-    Ingest, Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Direction, DiskBudget, Engine, Entry,
+    Error, Factory, FilterMemory, GcHooks, Health, Ingest, Ingested, OpenOptions, Progress,
+    Reclaimed, Scan, Snapshot, SstableVisitor, Stats, VerifyReport,
 };
 
 /// What it does to a call.
@@ -97,20 +98,37 @@ impl FaultPlan {
 }
 
 /// Opens engines that share a fault plan.
-pub struct FaultInjectingFactory<F> {
+pub struct FaultInjectingFactory {
     /// Opens the wrapped engines.
-    pub inner: F,
+    pub inner: Box<dyn Factory>,
     /// What becomes of their calls.
     pub fault_plan: Arc<FaultPlan>,
 }
 
-impl<F: Factory> Factory for FaultInjectingFactory<F> {
+#[deny(clippy::missing_trait_methods)]
+impl Factory for FaultInjectingFactory {
     fn name(&self) -> &'static str {
         self.inner.name()
     }
 
     fn capabilities(&self) -> &'static [Capability] {
         self.inner.capabilities()
+    }
+
+    fn limits_filter_memory(&self) -> bool {
+        self.inner.limits_filter_memory()
+    }
+
+    fn supports_concurrency(&self) -> bool {
+        self.inner.supports_concurrency()
+    }
+
+    fn supports_merge(&self) -> bool {
+        self.inner.supports_merge()
+    }
+
+    fn supports_range_options(&self) -> bool {
+        self.inner.supports_range_options()
     }
 
     fn open(
@@ -132,6 +150,7 @@ struct FaultInjectingEngine<T: ?Sized> {
     inner: T,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.fault_plan.call(|| self.inner.get(key))
@@ -185,6 +204,18 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         self.fault_plan.call(|| self.inner.compact(goal))
     }
 
+    fn compact_within(&self, budget: &dyn DiskBudget) -> Result<Progress, Error> {
+        self.fault_plan.call(|| self.inner.compact_within(budget))
+    }
+
+    fn schedule_rewrite(&self) {
+        self.inner.schedule_rewrite();
+    }
+
+    fn rewrite_backlog_bytes(&self) -> Option<u64> {
+        self.inner.rewrite_backlog_bytes()
+    }
+
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
         self.fault_plan.call(|| self.inner.checkpoint(directory))
     }
@@ -197,6 +228,38 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         self.fault_plan.call_infallible(|| self.inner.stats())
     }
 
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        self.inner.approximate_size(start, end)
+    }
+
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        self.inner.take_cache_lookups()
+    }
+
+    fn cache_bytes(&self) -> Option<u64> {
+        self.inner.cache_bytes()
+    }
+
+    fn compaction_backlog_bytes(&self) -> u64 {
+        self.inner.compaction_backlog_bytes()
+    }
+
+    fn backlog_above(&self, runs: u64) -> Option<Vec<Backlog>> {
+        self.inner.backlog_above(runs)
+    }
+
+    fn minimize_space_amplification(&self, is_enabled: bool) -> bool {
+        self.inner.minimize_space_amplification(is_enabled)
+    }
+
+    fn limit_filter_memory(&self, bytes: u64) {
+        self.inner.limit_filter_memory(bytes);
+    }
+
+    fn filter_memory(&self) -> FilterMemory {
+        self.inner.filter_memory()
+    }
+
     fn health(&self) -> Health {
         self.fault_plan.call_infallible(|| self.inner.health())
     }
@@ -206,9 +269,18 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
     }
 }
 
+/// Batched reads keep their defaults, so that a fault can strike each of their keys.
 impl Snapshot for FaultInjectingEngine<Arc<dyn Snapshot>> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.fault_plan.call(|| self.inner.get(key))
+    }
+
+    fn get_since_loss(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.fault_plan.call(|| self.inner.get_since_loss(key))
+    }
+
+    fn visit_sstables(&self, start: &[u8], end: &[u8], visitor: &mut SstableVisitor<'_>) -> bool {
+        self.inner.visit_sstables(start, end, visitor)
     }
 
     fn scan(
@@ -232,6 +304,7 @@ impl Scan for FaultInjectingEngine<Box<dyn Scan>> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Ingest for FaultInjectingEngine<Box<dyn Ingest>> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         self.fault_plan.call(|| self.inner.put(key, value))
@@ -239,6 +312,10 @@ impl Ingest for FaultInjectingEngine<Box<dyn Ingest>> {
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Error> {
         self.fault_plan.call(|| self.inner.delete(key))
+    }
+
+    fn merge(&mut self, key: &[u8], operand: &[u8]) -> Result<(), Error> {
+        self.fault_plan.call(|| self.inner.merge(key, operand))
     }
 
     fn finish(self: Box<Self>) -> Result<Ingested, Error> {

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Factory;
-use backend_memory::{MemoryDisk, MemoryFactory};
+use backend_memory::{EngineKind, MemoryDisk};
 use cql_protocol::Version;
 use cql_types::{HostId, ShardId, Token};
 use messina::boot::{
@@ -39,6 +39,7 @@ use node_storage::{
 };
 use tokio::io::DuplexStream;
 
+use crate::engines::Engines;
 use crate::fault_injection::{FaultInjectingFactory, FaultPlan};
 
 /// A client's end of a connection.
@@ -48,6 +49,8 @@ pub type Client = Connection<DuplexStream>;
 pub struct Machine {
     /// Clock, RNG and files.
     pub sim: SimMachine,
+    /// The engine of its nodes: `sstable`, unless `MESSINA_SIM_ENGINE` names another.
+    pub engine: EngineKind,
     /// What the engine has kept.
     pub disk: MemoryDisk,
     /// What the engine makes of its calls, if it is a fault-injecting one.
@@ -171,6 +174,7 @@ impl Machine {
             bugs: InjectedBugs::NONE,
             injections: Injections::new(),
             sim: SimMachine::new(seed, delays),
+            engine: EngineKind::from_env().unwrap_or(EngineKind::Sstable),
             disk: MemoryDisk::new(),
             fault_plan: None,
             clock_jump_timeout: Duration::from_secs(600),
@@ -221,6 +225,15 @@ impl Machine {
         self
     }
 
+    /// Its node runs the engine that goes with its number in the network.
+    pub fn choose_engine(&mut self, engines: Engines) {
+        let number = match self.options.identity.listen_address {
+            IpAddr::V4(address) => address.octets()[3],
+            IpAddr::V6(address) => address.octets()[15],
+        };
+        self.engine = engines.of_node(number);
+    }
+
     /// Its node asks for so many tokens.
     pub fn set_num_tokens(&mut self, count: u32) {
         self.options.identity.join.num_tokens = count;
@@ -250,9 +263,9 @@ impl Machine {
     /// # Cancel safety
     /// None: crash the machine.
     pub async fn boot(&mut self, shards: u32) -> Result<Node, BootError> {
-        let honest = MemoryFactory::new(self.disk.clone());
+        let honest = self.engine.factory(&self.disk);
         let factory: Box<dyn Factory> = match &self.fault_plan {
-            None => Box::new(honest),
+            None => honest,
             Some(fault_plan) => Box::new(FaultInjectingFactory {
                 inner: honest,
                 fault_plan: Arc::clone(fault_plan),

@@ -3,6 +3,7 @@
 mod ballot_floors;
 mod bounded_state;
 mod damage;
+mod damaged_files;
 mod large_deletions;
 mod old_commits;
 mod only_copies;
@@ -10,6 +11,7 @@ mod orphans;
 mod spellings;
 mod tombstones;
 
+use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One};
 use cql_types::{Seconds, Token};
 use messina_sim::tablets::tablets;
@@ -100,7 +102,20 @@ impl Member {
 impl Cluster {
     /// At factor 3, without hints or moves.
     async fn for_repair(bugs: InjectedBugs, nodes: u8, table: &str) -> Self {
-        let cluster = Self::with_bugs(bugs, nodes, 3, table).await;
+        Self::found_for_repair(Self::empty(bugs), nodes, table).await
+    }
+
+    /// The same with three nodes of one engine.
+    async fn for_repair_on(engine: EngineKind, table: &str) -> Self {
+        let empty = Self {
+            engine: Some(engine),
+            ..Self::empty(InjectedBugs::NONE)
+        };
+        Self::found_for_repair(empty, 3, table).await
+    }
+
+    async fn found_for_repair(empty: Self, nodes: u8, table: &str) -> Self {
+        let cluster = Self::found(empty, nodes, 3, table).await;
         cluster.stop_balancer().await;
         cluster.set_hint_window(0);
         cluster

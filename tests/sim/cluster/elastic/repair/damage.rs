@@ -3,9 +3,9 @@
 use std::ops::Range;
 use std::path::Path;
 
+use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::Space;
-use node_env::InjectedBugs;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
@@ -37,7 +37,7 @@ async fn cas(member: &Member, statement: &str) -> bool {
 #[test]
 fn lost_rows_are_restored_and_later_tables_are_not_lost() {
     run(1, async {
-        let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, TABLE).await;
+        let cluster = Cluster::for_repair_on(EngineKind::Memory, TABLE).await;
         let node = cluster.node(2);
         for p in 0..20 {
             node.run(All, &format!("INSERT INTO k.t (p) VALUES ({p})"))
@@ -57,7 +57,7 @@ fn lost_paxos_state_is_unreadable_until_repair_has_settled_it() {
         run(1, async {
             let table =
                 format!("{TABLE} WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}");
-            let cluster = Cluster::for_repair(InjectedBugs::NONE, 3, &table).await;
+            let cluster = Cluster::for_repair_on(EngineKind::Memory, &table).await;
             let (other, node) = (cluster.node(1), cluster.node(2));
             for member in cluster.members.iter().filter(|_| !is_committed) {
                 member.inject("rpc_receive_paxos_propose", Action::Fail);

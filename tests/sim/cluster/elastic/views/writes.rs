@@ -51,6 +51,7 @@ fn views_converge_through_crashes_and_partitions() {
             let (mut rng, nodes) = (SeededRng::new(seed).fork("views"), nodes_of(seed));
             let (network, members) = cluster_of(nodes, seed, &[BASE, BY_A, BY_C, INDEX]).await;
             let mut cluster = Cluster {
+                engine: None,
                 network,
                 members,
                 bugs: NONE,

@@ -32,7 +32,9 @@ mod recovery;
 mod register;
 mod repair;
 mod roles;
+mod rules;
 mod scenario;
+mod storage;
 mod strong;
 mod survivors;
 mod truncate;
@@ -44,12 +46,14 @@ use std::convert::identity;
 use std::process::ExitCode;
 
 use clap::{Command, arg, value_parser};
+use messina_sim::engines::Engines;
 use node_env::{InjectedBug, InjectedBugs};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use operations::Plan;
 use recovery::Loss;
+use rules::{RULE_SEEDS, Rule, bug_named, rules};
 use scenario::{ScenarioConfig, on_large_stack, run_scenario};
 use world::Counts;
 
@@ -122,112 +126,8 @@ const STRONG: &str = "strong";
 /// Random features under random faults and procedures of an operator.
 const OPERATIONS: &str = "operations";
 
-/// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(InjectedBug, &str); 23] = [
-    (InjectedBug::ForgetMembers, "ddl"),
-    (InjectedBug::ForgetCommitIndex, "voters"),
-    (InjectedBug::RespondBeforeCommit, "ddl"),
-    (InjectedBug::WriteOutsideRaftLog, "ddl"),
-    (InjectedBug::SkipStateIdCheck, "ddl"),
-    (InjectedBug::SkipCommandSizeCheck, "ddl"),
-    (InjectedBug::KeepRowsMissingInSnapshot, "ddl"),
-    (InjectedBug::SkipPartialSnapshotMark, "ddl"),
-    (InjectedBug::AdoptRemoteClock, "ddl"),
-    (InjectedBug::InstallOlderTables, "recovery-survivors"),
-    (InjectedBug::AcceptFormerGroup, "recovery-survivors"),
-    (InjectedBug::ReconcileWithoutTombstones, "register"),
-    (InjectedBug::SkipReadRepair, "list"),
-    (InjectedBug::CountAckTwice, "register"),
-    (InjectedBug::CountNonReplica, "register"),
-    (InjectedBug::SkipWriteFence, "truncate"),
-    (InjectedBug::ReplayTruncatedHints, "truncate"),
-    (InjectedBug::KeepStalePermissions, "roles"),
-    (InjectedBug::IgnoreRepairTime, "repair"),
-    (InjectedBug::SkipPaxosSync, "cas-list"),
-    (InjectedBug::SkipPaxosRecoveryOnRead, "cas"),
-    (InjectedBug::UnlockBeforeAppend, "counter"),
-    (InjectedBug::ReuseCounterWriterId, "counter"),
-];
-
-/// Rules of transitions. These and the others also have scenarios of their own, which are cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
-const CHURN_RULES: [(InjectedBug, &str); 8] = [
-    (InjectedBug::ExportWithoutFlush, "churn-purge"),
-    (InjectedBug::OneReplicaSetVotes, "churn-cas"),
-    (InjectedBug::SkipTabletBarrier, "churn-purge"),
-    (InjectedBug::SkipPaxosStream, "churn-cas-list"),
-    (InjectedBug::RebuildFromOneSource, "churn-list"),
-    (InjectedBug::DropWithoutStreaming, "churn-counter"),
-    (InjectedBug::PurgePendingSpace, "churn-purge"),
-    (InjectedBug::SkipReadFence, "churn-purge"),
-];
-
-/// Rules of the Raft groups of tablets. Those that need rare timing have scenarios in `tests/sim/cluster/elastic/strong.rs`.
-const STRONG_RULES: [(InjectedBug, &str); 5] = [
-    (InjectedBug::ForgetTabletVote, "strong-cas"),
-    (InjectedBug::AcknowledgeEntryBeforeSync, "strong-cas-list"),
-    (InjectedBug::ReuseMemberId, "churn-strong-cas"),
-    (InjectedBug::EvaluateBesideUnapplied, "strong-counter"),
-    (InjectedBug::SkipTabletReadBarrier, "strong-cas"),
-];
-
-/// Rules of procedures, each with the seed of [`OPERATIONS`] at which its search begins, and the words that the plan of a
-/// seed must have for it to be run. When a search gets long, record the seed that `sim --rules --workload operations` prints.
-const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
-    (
-        InjectedBug::ImportOutsideTabletLog,
-        288,
-        &["undo", "wrong-clock", "strong"],
-    ),
-    (
-        InjectedBug::CommitWithoutUpdate,
-        69,
-        &["outage", "eventual", "conditional", "factor-3"],
-    ),
-    (
-        InjectedBug::StoreAheadOfGroup0,
-        65,
-        &["recovery", "columns"],
-    ),
-    (
-        InjectedBug::AcknowledgeDeferredDeletion,
-        61,
-        &["outage", "large-partition", "factor-3", "gc-repair"],
-    ),
-    (
-        InjectedBug::RecoverChildOnAnySurvivor,
-        25,
-        &["tablet-recovery", "factor-4"],
-    ),
-    (
-        InjectedBug::IgnoreExcludedReplicas,
-        4,
-        &["removal", "strong", "factor-1"],
-    ),
-    (
-        InjectedBug::KeepMemberIdsAfterLoss,
-        12,
-        &["forced-start", "strong", "factor-3"],
-    ),
-    (
-        InjectedBug::BallotFloorFromClock,
-        160,
-        &[
-            "topology",
-            "wrong-clock",
-            "eventual",
-            "conditional",
-            "factor-1",
-        ],
-    ),
-    (
-        InjectedBug::BatchTimeOutsideTabletLog,
-        841,
-        &["writes", "strong", "batches", "skew"],
-    ),
-];
-
-/// Seeds that are tried to find a bug, unless more or fewer are asked for.
-const RULE_SEEDS: u64 = 1_000;
+/// One node, with what only an engine with operands and compaction groups does.
+const STORAGE: &str = "storage";
 
 /// The scenario of a seed. One with churn begins with two to five nodes.
 fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
@@ -251,6 +151,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let ScenarioConfig {
         seed,
         nodes,
+        engines,
         faults,
         ..
     } = config;
@@ -259,13 +160,17 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     let report = |why: String, flags: String| {
         let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
         format!(
-            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed}{bug} {flags}"
+            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed} --engine {engines}{bug} {flags}"
         )
     };
     if workload == OPERATIONS {
         let plan = Plan::of(*seed);
-        let played = on_large_stack(|| operations::run(&plan, config.bugs));
+        let played = on_large_stack(|| operations::run(&plan, *engines, config.bugs));
         return played.map_err(|why| report(why, format!("# {plan}")));
+    }
+    if workload == STORAGE {
+        let played = on_large_stack(|| storage::run(*seed, engines.of_node(1), config.bugs));
+        return played.map_err(|why| report(why, String::new()));
     }
     let scenario_result = match workload
         .trim_start_matches("churn-")
@@ -315,74 +220,17 @@ fn seeds_of(workload: &str, first: u64, count: u64, words: &[&str]) -> impl Iter
         .take(count.try_into().unwrap())
 }
 
-/// A bug, and the seeds that must detect it.
-struct Rule {
-    bug: InjectedBug,
-    workload: &'static str,
-    first_seed: u64,
-    words: &'static [&'static str],
-}
-
-impl Rule {
-    fn anywhere((bug, workload): (InjectedBug, &'static str)) -> Self {
-        Self {
-            bug,
-            workload,
-            first_seed: 0,
-            words: &[],
-        }
-    }
-
-    /// How many seeds it takes until one fails with the bug, and its violation, which names it. It must pass without the bug.
-    fn first_failing_seed(&self, count: u64) -> Result<(u64, String), String> {
-        let violation = |seed, bugs| {
-            let config = ScenarioConfig {
-                bugs,
-                ..config_of(self.workload, seed)
-            };
-            run(self.workload, &config).err()
-        };
-        let bugs = InjectedBugs::only(self.bug);
-        let (tried, seed, why) = (1..)
-            .zip(seeds_of(self.workload, self.first_seed, count, self.words))
-            .find_map(|(tried, seed)| Some((tried, seed, violation(seed, bugs)?)))
-            .ok_or_else(|| format!("not detected in {count} seeds"))?;
-        match violation(seed, InjectedBugs::NONE) {
-            Some(why) => Err(format!("a seed fails without the bug: {why}")),
-            None => Ok((tried, why)),
-        }
-    }
-}
-
-fn rules() -> impl Iterator<Item = Rule> {
-    let of_operations = OPERATIONS_RULES.map(|(bug, first_seed, words)| Rule {
-        bug,
-        workload: OPERATIONS,
-        first_seed,
-        words,
-    });
-    let others = RULES.into_iter().chain(CHURN_RULES).chain(STRONG_RULES);
-    others.map(Rule::anywhere).chain(of_operations)
-}
-
-fn bug_named(name: &str) -> Result<InjectedBug, String> {
-    let bugs = Vec::from_iter(rules().map(|rule| rule.bug));
-    let found = bugs.iter().find(|bug| format!("{bug:?}") == name);
-    found
-        .copied()
-        .ok_or_else(|| format!("choose one of {bugs:?}"))
-}
-
 fn main() -> ExitCode {
     let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, OPERATIONS, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG, OPERATIONS]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, OPERATIONS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG, OPERATIONS, STORAGE]].concat()),
+        arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
-        arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
+        arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
     ]).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);
@@ -419,12 +267,9 @@ fn main() -> ExitCode {
             workloads.contains(&rule.workload) && bug.is_none_or(|bug| bug == rule.bug)
         };
         for rule in rules().filter(is_wanted) {
-            let found = rule.first_failing_seed(seeds.unwrap_or(RULE_SEEDS));
+            let found = rule.search(seeds.unwrap_or(RULE_SEEDS));
             violations += u64::from(found.is_err());
-            let found = found.map_or_else(identity, |(tried, why)| {
-                format!("{tried} | {}", why.lines().next().unwrap())
-            });
-            println!("| `{:?}` | {} | {found} |", rule.bug, rule.workload);
+            println!("{}", found.unwrap_or_else(identity));
         }
     } else {
         let (first, count) = (
@@ -439,6 +284,7 @@ fn main() -> ExitCode {
                 let mut config = config_of(workload, seed);
                 config.bugs = bug.map_or(InjectedBugs::NONE, InjectedBugs::only);
                 config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
+                config.engines = *arguments.get_one("engine").unwrap_or(&config.engines);
                 config.faults = arguments.get_many("faults").unwrap().cloned().collect();
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),
@@ -464,9 +310,6 @@ mod tests {
 
     /// With seven workloads, some 240 scenarios.
     const SEEDS: u64 = 34;
-
-    /// Any change of the product shifts what a seed does, so a search may have to go far beyond its recorded seed.
-    const OPERATIONS_RULE_SEEDS: u64 = 300;
 
     #[rstest]
     fn no_invariant_is_violated(
@@ -610,22 +453,27 @@ mod tests {
     #[case("join", 161)]
     #[case("join", 1063)]
     fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
-        run(workload, &config_of(workload, seed)).unwrap();
+        let config = ScenarioConfig {
+            engines: Engines::All(backend_memory::EngineKind::Memory),
+            ..config_of(workload, seed)
+        };
+        run(workload, &config).unwrap();
     }
 
     #[test]
-    fn every_injected_bug_is_detected() {
-        for rule in RULES.into_iter().chain(STRONG_RULES).map(Rule::anywhere) {
-            rule.first_failing_seed(RULE_SEEDS)
-                .unwrap_or_else(|why| panic!("{:?}: {why}", rule.bug));
+    fn rows_equal_a_model_that_purges_nothing() {
+        let mut counts = Counts::new();
+        for seed in 0..8 {
+            let more = run(STORAGE, &config_of(STORAGE, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
         }
-    }
-
-    #[test]
-    fn every_injected_bug_of_a_procedure_is_detected() {
-        for rule in rules().filter(|rule| rule.workload == OPERATIONS) {
-            rule.first_failing_seed(OPERATIONS_RULE_SEEDS)
-                .unwrap_or_else(|why| panic!("{:?}: {why}", rule.bug));
+        for what in [
+            "compactions",
+            "crashes in the engine",
+            "index builds",
+            "moves",
+        ] {
+            assert!(counts[what] > 0, "too few {what} in {counts:?}");
         }
     }
 
@@ -646,9 +494,12 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_result() {
-        assert_eq!(
-            run("register", &ScenarioConfig::new(1)),
-            run("register", &ScenarioConfig::new(1))
-        );
+        let config = ScenarioConfig {
+            engines: Engines::Mixed,
+            ..ScenarioConfig::new(1)
+        };
+        for workload in ["register", STORAGE] {
+            assert_eq!(run(workload, &config), run(workload, &config));
+        }
     }
 }

@@ -22,6 +22,7 @@ mod steps;
 use std::rc::Rc;
 use std::time::Duration;
 
+use messina_sim::engines::Engines;
 use messina_sim::machine::Machine;
 use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, TaskGroup};
 use node_storage::Reserve;
@@ -46,9 +47,10 @@ const SKEW_MICROS: i64 = 6_000_000;
 const WRONG_CLOCK_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// Gives what has happened, or the first thing that went wrong.
-pub(crate) fn run(plan: &Plan, bugs: InjectedBugs) -> Result<Counts, String> {
+pub(crate) fn run(plan: &Plan, engines: Engines, bugs: InjectedBugs) -> Result<Counts, String> {
     let set_up = |mut machine: Machine| {
         machine.bugs = bugs;
+        machine.choose_engine(engines);
         machine.set_num_tokens(1);
         machine.options.balancing.load_interval = 2 * SECOND;
         let options = &mut machine.options.config.options;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cql_types::Consistency;
 use futures_util::future::join_all;
+use messina_sim::engines::Engines;
 use messina_sim::machine::Machine;
 use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
 use todc_utils::{Action, History, Specification, WGLChecker};
@@ -27,6 +28,7 @@ const REPAIR_INTERVAL_S: u32 = 4;
 pub(crate) struct ScenarioConfig {
     pub(crate) seed: u64,
     pub(crate) nodes: u8,
+    pub(crate) engines: Engines,
     pub(crate) faults: Vec<String>,
     pub(crate) bugs: InjectedBugs,
     /// Whether nodes come and go, and tablets move.
@@ -42,6 +44,7 @@ impl ScenarioConfig {
         Self {
             seed,
             nodes: if seed.is_multiple_of(2) { 3 } else { 5 },
+            engines: Engines::of_seed(seed),
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
             has_churn: false,
@@ -142,6 +145,7 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
                 machine.bugs = config.bugs;
+                machine.choose_engine(config.engines);
                 machine.set_num_tokens(NUM_TOKENS);
                 let options = &mut machine.options.config.options;
                 (

@@ -1,0 +1,237 @@
+//! The injected bugs, and the search for a seed that detects each.
+//!
+//! A change of the product shifts what a seed does, so a search goes on from its recorded seed.
+//! When it gets long, record the seed that `sim --rules` prints.
+
+use backend_memory::EngineKind;
+use messina_sim::engines::Engines;
+use node_env::{InjectedBug, InjectedBugs};
+
+use crate::scenario::ScenarioConfig;
+use crate::{OPERATIONS, STORAGE, config_of, run, seeds_of};
+
+/// Rules, each with the workload that misses it and the seed at which its search begins. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
+const RULES: [(InjectedBug, &str, u64); 23] = [
+    (InjectedBug::ForgetMembers, "ddl", 0),
+    (InjectedBug::ForgetCommitIndex, "voters", 0),
+    (InjectedBug::RespondBeforeCommit, "ddl", 0),
+    (InjectedBug::WriteOutsideRaftLog, "ddl", 0),
+    (InjectedBug::SkipStateIdCheck, "ddl", 0),
+    (InjectedBug::SkipCommandSizeCheck, "ddl", 0),
+    (InjectedBug::KeepRowsMissingInSnapshot, "ddl", 0),
+    (InjectedBug::SkipPartialSnapshotMark, "ddl", 0),
+    (InjectedBug::AdoptRemoteClock, "ddl", 0),
+    (InjectedBug::InstallOlderTables, "recovery-survivors", 0),
+    (InjectedBug::AcceptFormerGroup, "recovery-survivors", 0),
+    (InjectedBug::ReconcileWithoutTombstones, "register", 0),
+    (InjectedBug::SkipReadRepair, "list", 0),
+    (InjectedBug::CountAckTwice, "register", 0),
+    (InjectedBug::CountNonReplica, "register", 0),
+    (InjectedBug::SkipWriteFence, "truncate", 0),
+    (InjectedBug::ReplayTruncatedHints, "truncate", 0),
+    (InjectedBug::KeepStalePermissions, "roles", 0),
+    (InjectedBug::IgnoreRepairTime, "repair", 0),
+    (InjectedBug::SkipPaxosSync, "cas-list", 0),
+    (InjectedBug::SkipPaxosRecoveryOnRead, "cas", 0),
+    (InjectedBug::UnlockBeforeAppend, "counter", 0),
+    (InjectedBug::ReuseCounterWriterId, "counter", 0),
+];
+
+/// Rules of transitions. These and the others also have scenarios of their own, which are cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
+const CHURN_RULES: [(InjectedBug, &str, u64); 8] = [
+    (InjectedBug::ExportWithoutFlush, "churn-purge", 0),
+    (InjectedBug::OneReplicaSetVotes, "churn-cas", 0),
+    (InjectedBug::SkipTabletBarrier, "churn-purge", 0),
+    (InjectedBug::SkipPaxosStream, "churn-cas-list", 0),
+    (InjectedBug::RebuildFromOneSource, "churn-list", 0),
+    (InjectedBug::DropWithoutStreaming, "churn-counter", 0),
+    (InjectedBug::PurgePendingSpace, "churn-purge", 0),
+    (InjectedBug::SkipReadFence, "churn-purge", 0),
+];
+
+/// Rules of the Raft groups of tablets. Those that need rare timing have scenarios in `tests/sim/cluster/elastic/strong.rs`.
+const STRONG_RULES: [(InjectedBug, &str, u64); 5] = [
+    (InjectedBug::ForgetTabletVote, "strong-cas", 0),
+    (
+        InjectedBug::AcknowledgeEntryBeforeSync,
+        "strong-cas-list",
+        0,
+    ),
+    (InjectedBug::ReuseMemberId, "churn-strong-cas", 0),
+    (InjectedBug::EvaluateBesideUnapplied, "strong-counter", 0),
+    (InjectedBug::SkipTabletReadBarrier, "strong-cas", 0),
+];
+
+/// Rules of operands and of concurrent flushes, each with the seed of [`STORAGE`] at which its search begins.
+const STORAGE_RULES: [(InjectedBug, u64); 8] = [
+    (InjectedBug::PurgeWithoutOlderSstables, 0),
+    (InjectedBug::PurgeWithoutNewerSstables, 0),
+    (InjectedBug::ExpireWithoutOverlaps, 0),
+    (InjectedBug::OperandWithoutRangeLock, 0),
+    (InjectedBug::SharedKeysWithoutMaximum, 0),
+    (InjectedBug::OperandOnLargeRow, 1),
+    (InjectedBug::RowCacheWithoutOperand, 0),
+    (InjectedBug::IndexWithoutFlushWait, 0),
+];
+
+/// Rules of procedures, each with the seed of [`OPERATIONS`] at which its search begins, and the words that the plan of a
+/// seed must have for it to be run.
+const OPERATIONS_RULES: [(InjectedBug, u64, &[&str]); 9] = [
+    (
+        InjectedBug::ImportOutsideTabletLog,
+        288,
+        &["undo", "wrong-clock", "strong"],
+    ),
+    (
+        InjectedBug::CommitWithoutUpdate,
+        69,
+        &["outage", "eventual", "conditional", "factor-3"],
+    ),
+    (
+        InjectedBug::StoreAheadOfGroup0,
+        65,
+        &["recovery", "columns"],
+    ),
+    (
+        InjectedBug::AcknowledgeDeferredDeletion,
+        61,
+        &["outage", "large-partition", "factor-3", "gc-repair"],
+    ),
+    (
+        InjectedBug::RecoverChildOnAnySurvivor,
+        25,
+        &["tablet-recovery", "factor-4"],
+    ),
+    (
+        InjectedBug::IgnoreExcludedReplicas,
+        4,
+        &["removal", "strong", "factor-1"],
+    ),
+    (
+        InjectedBug::KeepMemberIdsAfterLoss,
+        12,
+        &["forced-start", "strong", "factor-3"],
+    ),
+    (
+        InjectedBug::BallotFloorFromClock,
+        160,
+        &[
+            "topology",
+            "wrong-clock",
+            "eventual",
+            "conditional",
+            "factor-1",
+        ],
+    ),
+    (
+        InjectedBug::BatchTimeOutsideTabletLog,
+        841,
+        &["writes", "strong", "batches", "skew"],
+    ),
+];
+
+/// Seeds that are tried to find a bug, unless more or fewer are asked for.
+pub(crate) const RULE_SEEDS: u64 = 1_000;
+
+/// A bug, and the seeds that must detect it.
+pub(crate) struct Rule {
+    pub(crate) bug: InjectedBug,
+    pub(crate) workload: &'static str,
+    first_seed: u64,
+    words: &'static [&'static str],
+}
+
+impl Rule {
+    /// Finds a seed that fails with the bug and passes without it, and returns a row of a table:
+    /// the bug, the workload, that seed, how many were tried, and the violation.
+    pub(crate) fn search(&self, count: u64) -> Result<String, String> {
+        let Self { bug, workload, .. } = *self;
+        // The other rules lie above the engine, and `memory` is faster.
+        let engine = if workload == STORAGE {
+            EngineKind::Sstable
+        } else {
+            EngineKind::Memory
+        };
+        let violation = |seed, bugs| {
+            let config = ScenarioConfig {
+                bugs,
+                engines: Engines::All(engine),
+                ..config_of(workload, seed)
+            };
+            run(workload, &config).err()
+        };
+        let row = |found| format!("| `{bug:?}` | {workload} | {found} |");
+        let (tried, seed, why) = (1..)
+            .zip(seeds_of(workload, self.first_seed, count, self.words))
+            .find_map(|(tried, seed)| {
+                Some((tried, seed, violation(seed, InjectedBugs::only(bug))?))
+            })
+            .ok_or_else(|| row(format!("not detected in {count} seeds")))?;
+        if let Some(why) = violation(seed, InjectedBugs::NONE) {
+            return Err(row(format!("a seed fails without the bug: {why}")));
+        }
+        let why = why.lines().next().unwrap();
+        Ok(row(format!("seed {seed} | {tried} tried | {why}")))
+    }
+}
+
+pub(crate) fn rules() -> impl Iterator<Item = Rule> {
+    let rule = |(bug, workload, first_seed), words| Rule {
+        bug,
+        workload,
+        first_seed,
+        words,
+    };
+    let of_storage = STORAGE_RULES.map(|(bug, seed)| (bug, STORAGE, seed));
+    let plain = (RULES.into_iter())
+        .chain(CHURN_RULES)
+        .chain(STRONG_RULES)
+        .chain(of_storage);
+    let of_operations =
+        OPERATIONS_RULES.map(|(bug, seed, words)| rule((bug, OPERATIONS, seed), words));
+    plain
+        .map(move |entry| rule(entry, &[]))
+        .chain(of_operations)
+}
+
+pub(crate) fn bug_named(name: &str) -> Result<InjectedBug, String> {
+    let bugs = Vec::from_iter(rules().map(|rule| rule.bug));
+    let found = bugs.iter().find(|bug| format!("{bug:?}") == name);
+    found
+        .copied()
+        .ok_or_else(|| format!("choose one of {bugs:?}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn detect(is_chosen: impl Fn(&Rule) -> bool, count: u64) {
+        for rule in rules().filter(is_chosen) {
+            println!(
+                "{}",
+                rule.search(count).unwrap_or_else(|why| panic!("{why}"))
+            );
+        }
+    }
+
+    #[test]
+    fn every_injected_bug_is_detected() {
+        let mut chosen = RULES.to_vec();
+        chosen.extend(STRONG_RULES);
+        detect(
+            |rule| chosen.iter().any(|(bug, ..)| *bug == rule.bug),
+            RULE_SEEDS,
+        );
+    }
+
+    #[test]
+    fn every_injected_bug_of_the_storage_is_detected() {
+        detect(|rule| rule.workload == STORAGE, 300);
+    }
+
+    #[test]
+    fn every_injected_bug_of_a_procedure_is_detected() {
+        detect(|rule| rule.workload == OPERATIONS, 300);
+    }
+}
