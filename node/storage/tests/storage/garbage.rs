@@ -3,7 +3,7 @@
 use std::ops::{Bound, Range};
 
 use backend::Direction;
-use backend_memory::EngineKind;
+use backend_memory::{EngineKind, SimulatedSstableFactory};
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdateBuilder, RowBuilder,
 };
@@ -188,18 +188,27 @@ fn an_idle_memtable_is_flushed_for_the_sake_of_purging() {
     });
 }
 
+/// The tables are so many that they share records of the properties with those that are described.
 #[test]
-fn a_table_that_nobody_has_described_is_not_compacted_for_ever() {
+fn tables_that_nobody_has_described_are_not_compacted_for_ever() {
     run(async {
-        let (_world, instance) = boot(0).await;
-        store(&instance, Space(1_030), &[(0..ROWS, Rows::Written(10))]).await;
-        pass(400).await;
-        assert_compaction_has_ended(&instance).await;
-        assert!(stored(&instance).1 > 300);
+        let mut world = World::on(EngineKind::Sstable, 1);
+        // Tiny SSTables would have a record for each table.
+        #[expect(clippy::default_trait_access, reason = "the type is the engine's")]
+        let factory = SimulatedSstableFactory::with_sizes(world.disk.clone(), Default::default());
+        let instance = world.boot_on(world.options(1), &factory).await.unwrap();
+        let spaces = || (1_030..1_430).map(Space);
+        let describe = |space| (space, SpaceOptions::with_grace(0));
         instance
             .storage
-            .set_space_options([(Space(1_030), SpaceOptions::with_grace(0))]);
-        pass(10).await;
+            .set_space_options(spaces().step_by(2).map(describe));
+        let expiring = spaces().map(|space| (space, rows(&instance, 0, 0..1, 500, 10).1));
+        instance.storage.import(expiring.collect()).await.unwrap();
+        pass(400).await;
+        assert_compaction_has_ended(&instance).await;
+        assert_eq!(stored(&instance).0, 200);
+        instance.storage.set_space_options(spaces().map(describe));
+        pass(40).await;
         assert_eq!(stored(&instance).0, 0);
     });
 }
