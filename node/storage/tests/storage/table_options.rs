@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backend_memory::{EngineKind, SimulatedSstableFactory};
 use cql_schema::{Table, TableOptions};
-use cql_types::Token;
+use cql_types::{Token, encode_token};
 use node_env::simulation::run;
 use node_storage::SpaceRange;
 
@@ -152,17 +152,37 @@ fn a_tablet_and_a_table_give_their_space_back_without_a_rewrite() {
         let mut world = world_with(compressed_with("Noop"));
         let instance = world.boot(1).await.unwrap();
         let storage = &instance.storage;
-        // No power of two, so the engine cuts here only if it knows the tablets.
-        let boundary = Token(i64::MAX / 7);
-        storage.set_tablets([(SPACE, Arc::from([boundary, Token::MAX]))]);
+        // They are no powers of two, so the engine cuts here only if it knows the tablets.
+        let boundaries =
+            [-6, -5, -4, -3, -2, -1, 1, 2, 3, 4, 5, 6].map(|at| Token(i64::MAX / 7 * at));
+        let last_tokens = boundaries.into_iter().chain([Token::MAX]);
+        storage.set_tablets([(SPACE, last_tokens.collect())]);
         for ck in 1..=4 {
             flush_rows(&instance, ck, 1).await;
             tokio::time::sleep(MINUTE).await;
         }
         storage.compact().await.unwrap();
+        let starts = boundaries.map(|last| {
+            [
+                &SPACE.0.to_be_bytes()[..],
+                &encode_token(last.next().unwrap()),
+            ]
+            .concat()
+        });
+        let snapshot = storage.engine().snapshot();
+        let has_properties = snapshot.visit_sstables(&[0], &[0xff], &mut |_, sstable| {
+            let is_inside =
+                |key: &Vec<u8>| sstable.first_key < &key[..] && &key[..] <= sstable.last_key;
+            assert!(
+                !starts.iter().any(is_inside),
+                "an SSTable has rows of two tablets"
+            );
+        });
+        drop(snapshot);
+        assert!(has_properties);
         let (whole, full) = (SpaceRange::whole(SPACE), disk_bytes(&instance));
         let tablet = SpaceRange {
-            last: boundary,
+            last: boundaries[6],
             ..whole
         };
         let written = || storage.engine().stats().compaction_written_bytes;
