@@ -67,11 +67,12 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("rand::rng", &[]),
     ("thread_rng", &[]),
     ("Uuid::new_v4", &[]),
-    // These keep a thread's slot or scratch space, on which no result depends.
+    // These keep a thread's slot, scratch space or current call, so no result depends on the thread.
     (
         "thread_local!",
         &[
             "backends/api/src/published.rs",
+            "backends/memory/src/file_faults.rs",
             "backends/sstable/src/block/frame.rs",
             "backends/sstable/src/cache/lookups.rs",
             "node/storage/src/compression/catalog.rs",

@@ -72,6 +72,8 @@ impl Run {
         let runtime = runtime(1);
         let (machine, node) = runtime.block_on(async {
             let mut machine = Machine::new(1);
+            // The scripts record which reads have to wait, and that differs between the engines.
+            machine.engine = backend_memory::EngineKind::Memory;
             let node = machine.boot(3).await.unwrap();
             (machine, node)
         });

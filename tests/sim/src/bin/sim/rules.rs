@@ -68,7 +68,7 @@ const STORAGE_RULES: [(InjectedBug, u64); 8] = [
     (InjectedBug::PurgeWithoutNewerSstables, 0),
     (InjectedBug::ExpireWithoutOverlaps, 0),
     (InjectedBug::OperandWithoutRangeLock, 0),
-    (InjectedBug::SharedKeysWithoutMaximum, 0),
+    (InjectedBug::SharedKeysWithoutMaximum, 1),
     (InjectedBug::OperandOnLargeRow, 1),
     (InjectedBug::RowCacheWithoutOperand, 0),
     (InjectedBug::IndexWithoutFlushWait, 0),
