@@ -12,9 +12,9 @@ use backend_sstable::SstableFactory;
 #[must_use]
 pub fn engines() -> Vec<Box<dyn Factory>> {
     vec![
+        Box::new(SstableFactory::default()),
         Box::new(LsmFactory::default()),
         Box::new(FjallFactory),
-        Box::new(SstableFactory::default()),
         Box::new(MemoryFactory::default()),
     ]
 }
