@@ -2,7 +2,6 @@
 //!
 //! `UPDATE_GOLDENFILES=1` writes the answers of the node into the scripts; look at the difference before you commit it.
 //! `GOLDEN_SCRIPT=name` runs one script only.
-//! `MESSINA_GOLDEN_BACKEND=lsm` runs them with another engine than `sstable`.
 //! `MESSINA_GOLDEN_AGAINST=host:port` asks another server, such as Apache Cassandra, and compares rows, columns and types exactly, errors by their code.
 //! All is asked several times: as it is written, row by row, prepared, and of what is flushed; the answers are the same.
 //! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
@@ -30,6 +29,7 @@ use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::node::Node;
 use messina_tests::program;
 use messina_tests::render::{comparable, is_bare_error, without_pages};
+use rstest::rstest;
 
 use run::{Runner, SendMode};
 use script::{Script, Step};
@@ -42,6 +42,8 @@ const SHARDS: u32 = 2;
 enum Strictness {
     /// All: the node is ours.
     Letters,
+    /// All but the warnings about options without effect, which depend on the engine.
+    OtherEngine,
     /// All but where pages end.
     Rows,
     /// Rows, columns, types, codes of errors: the server is another one.
@@ -79,7 +81,16 @@ fn is_update() -> bool {
 /// What is wrong with an answer; `None` if nothing.
 fn difference(strictness: Strictness, step: &Step, got: &[String]) -> Option<String> {
     let same = match strictness {
-        Strictness::Letters if is_bare_error(&step.expected) => comparable(got) == step.expected,
+        Strictness::Letters | Strictness::OtherEngine if is_bare_error(&step.expected) => {
+            comparable(got) == step.expected
+        }
+        Strictness::OtherEngine => {
+            let counts = |line: &&String| !line.contains("is accepted but has no effect");
+            Iterator::eq(
+                got.iter().filter(counts),
+                step.expected.iter().filter(counts),
+            )
+        }
         Strictness::Letters => got == step.expected,
         Strictness::Rows => without_pages(got) == without_pages(&step.expected),
         Strictness::Meaning => comparable(got) == comparable(&step.expected),
@@ -261,8 +272,7 @@ async fn check(
 }
 
 async fn start(shards: u32) -> Node {
-    let backend = std::env::var("MESSINA_GOLDEN_BACKEND").unwrap_or_else(|_| "sstable".to_owned());
-    Node::start(program(), shards, &["--backend", &backend]).await
+    Node::start(program(), shards, &["--backend", "sstable"]).await
 }
 
 /// Asks a new node for everything once more, in another manner.
@@ -297,6 +307,22 @@ async fn writes_do_the_same_in_batches() {
 async fn rows_are_the_same_when_they_are_flushed() {
     let node = start(SHARDS).await;
     run_again(&node, Strictness::Letters, SendMode::Flushed(&node)).await;
+}
+
+#[rstest]
+#[tokio::test]
+async fn other_engines_give_the_same_rows_and_warn_of_options(
+    #[values("lsm", "fjall", "memory")] engine: &str,
+) {
+    let node = Node::start(program(), SHARDS, &["--backend", engine]).await;
+    run_again(&node, Strictness::OtherEngine, SendMode::Flushed(&node)).await;
+    let mut client = node.connect().await;
+    let keyspace =
+        "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
+    client.query(keyspace).await.unwrap();
+    let table = "CREATE TABLE k.t (p int PRIMARY KEY) WITH bloom_filter_fp_chance = 0.1";
+    let warnings = client.query(table).await.unwrap().warnings.concat();
+    assert!(warnings.contains("has no effect"), "{warnings}");
 }
 
 #[test]

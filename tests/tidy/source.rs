@@ -53,6 +53,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/config/",
             "node/backup/",
             "node/snapshot/src/engine_files.rs",
+            "node/storage/src/conversion/files.rs",
             "backends/",
             "schema-dsl/",
             "cql/shell/",

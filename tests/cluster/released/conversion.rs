@@ -22,9 +22,10 @@ fn command(workdir: &Path, target: &str) -> Command {
 /// The output, or the error.
 pub(super) fn convert(workdir: &Path, target: &str) -> Result<String, String> {
     let output = command(workdir, target).output().unwrap();
-    match output.status.success() {
-        true => Ok(String::from_utf8(output.stdout).unwrap()),
-        false => Err(String::from_utf8(output.stderr).unwrap()),
+    if output.status.success() {
+        Ok(String::from_utf8(output.stdout).unwrap())
+    } else {
+        Err(String::from_utf8(output.stderr).unwrap())
     }
 }
 
