@@ -72,7 +72,10 @@ pub(crate) fn get(
             && !must_reach_a_put
         {
             // With fewer SSTables left the answer may change, but only a block is worth asking again.
-            if !std::mem::take(&mut is_new) && !sstable.table.may_contain(lookup, options)? {
+            // The lookup below meets an error of the filter again.
+            if !std::mem::take(&mut is_new)
+                && matches!(sstable.table.may_contain(lookup, options), Ok(false))
+            {
                 continue;
             }
             let older = std::iter::once(sstable).chain(sstables.clone().map(|(_, it)| it));
@@ -81,8 +84,13 @@ pub(crate) fn get(
             }
         }
         let found = match &mut cursors {
-            Some(cursors) => cursors.get(run, &sstable.table, lookup, options)?,
-            None => sstable.table.get(lookup, options)?,
+            Some(cursors) => cursors.get(run, &sstable.table, lookup, options),
+            None => sstable.table.get(lookup, options),
+        };
+        let found = match found {
+            // Damage that no compaction has recorded yet is a loss too.
+            Err(Error::Corrupt { .. }) if on_loss == OnLoss::Stop => return Ok(value),
+            found => found?,
         };
         let (kind, older) = match found {
             None => continue,

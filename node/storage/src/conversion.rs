@@ -49,6 +49,9 @@ pub enum ConversionError {
         "the data has {0} ranges that were lost to damage; start the node and run `messina nodetool repair` first"
     )]
     Lost(usize),
+    /// The engine's directory could not be replaced by a rename.
+    #[error("{} is a link or a mount point; move its files into a plain directory of that name first", .0.display())]
+    NotRenamable(PathBuf),
     /// The copy would not fit.
     #[error(
         "the copy needs about {needed_mib} MiB, but only {free_mib} MiB are free; free some space, or replace the node instead"
@@ -108,6 +111,9 @@ pub fn convert(
     }
     if source.name() == target.name() {
         return Ok(None);
+    }
+    if !conversion.is_engine_renamable() {
+        return Err(ConversionError::NotRenamable(options.engine_directory()));
     }
     let original = with_decompression(open(source, &options.engine_directory())?)?;
     match original.damage().lost.len() {

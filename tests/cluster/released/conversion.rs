@@ -119,6 +119,14 @@ async fn a_conversion_says_what_stands_in_its_way() {
     node.kill();
     let error = convert(&node.workdir(), "memory").unwrap_err();
     assert!(error.contains("are sstable, lsm, fjall"), "{error}");
+    let [engine, moved] = ["data/engine", "moved"].map(|name| node.workdir().join(name));
+    let rename = |from: &Path, to: &Path| Command::new("mv").args([from, to]).status().unwrap();
+    rename(&engine, &moved);
+    std::os::unix::fs::symlink(&moved, &engine).unwrap();
+    let error = convert(&node.workdir(), "sstable").unwrap_err();
+    assert!(error.contains("is a link or a mount point"), "{error}");
+    rename(&engine, &node.workdir().join("link"));
+    rename(&moved, &engine);
     let text = convert(&node.workdir(), "lsm").unwrap();
     assert!(text.contains("already uses the engine lsm"), "{text}");
     let output = command(&node.workdir(), "sstable")

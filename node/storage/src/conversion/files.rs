@@ -1,6 +1,7 @@
 //! The files of a conversion in the data directory, and how a start or a later run settles them.
 
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use node_env::files::{Access, read_all};
@@ -60,6 +61,16 @@ impl<'a> ConversionFiles<'a> {
     /// The target of the conversion that is in progress.
     pub(super) fn target(&self) -> Result<Option<String>, FileError> {
         read_engine_name(self.files, &self.path(CONVERSION_FILE))
+    }
+
+    /// A mount point cannot be renamed, and renaming a link would leave the original's files behind.
+    pub(super) fn is_engine_renamable(&self) -> bool {
+        let engine = std::fs::symlink_metadata(self.options.engine_directory());
+        match (engine, std::fs::metadata(&self.options.directory)) {
+            (Ok(engine), Ok(parent)) => engine.is_dir() && engine.dev() == parent.dev(),
+            // Opening the engine makes a missing directory, and reports other errors.
+            (Err(_), _) | (_, Err(_)) => true,
+        }
     }
 
     pub(super) fn begin(&self, target: &str) -> Result<(), StorageError> {

@@ -71,7 +71,8 @@ impl OlderRows {
     const SKIPS_MAX: usize = 64;
 
     fn new(sink: &Sink, space: Space, rows: &StoredRows) -> Self {
-        let Some((first, last)) = rows.ends() else {
+        // Only a lookup tells whether a loss has outdated a row.
+        let Some((first, last)) = rows.ends().filter(|_| !sink.has_losses()) else {
             return Self::Lookups;
         };
         let (mut start, mut end) = (Vec::new(), Vec::new());

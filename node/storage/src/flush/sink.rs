@@ -156,7 +156,11 @@ impl Sink {
         })
     }
 
-    /// The stored value of a key, if it can be read.
+    pub(super) fn has_losses(&self) -> bool {
+        self.strict.is_some()
+    }
+
+    /// The stored value of a key, as far as it can be read.
     pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.slice.count_entry();
         let read = match &self.strict {
@@ -167,7 +171,8 @@ impl Sink {
         match read {
             Err(error) if error.is_damage() => {
                 self.damaged(key, None, &error);
-                Ok(None)
+                // The put that follows would hide the intact operands above the damage.
+                self.reader.get_since_loss(key)
             }
             read => read,
         }

@@ -209,7 +209,13 @@ fn settled_paxos_state_stays_while_it_hides_older_state() {
 
 /// The lost block may have deleted what lies beneath it, but not what was written after it.
 #[rstest]
-fn operands_that_are_newer_than_a_loss_are_kept(#[values(false, true)] flushes_again: bool) {
+#[case::without_a_flush(false, false)]
+#[case::flush_after_the_salvage(false, true)]
+#[case::flush_that_meets_the_damage(true, false)]
+fn operands_that_are_newer_than_a_loss_are_kept(
+    #[case] flushes_before: bool,
+    #[case] flushes_again: bool,
+) {
     let mut losses = 0;
     for seed in 0..10 {
         run(async {
@@ -237,6 +243,24 @@ fn operands_that_are_newer_than_a_loss_are_kept(#[values(false, true)] flushes_a
             };
             storage.set_space_options([(SPACE, options)]);
             import(&instance, all(Col::W, 2, &|_| b"acknowledged".to_vec())).await;
+            if flushes_before {
+                // A row under a deletion is merged with its older version, though this one shadows nothing.
+                let under_deletion = |pk| {
+                    let mut update = PartitionUpdateBuilder::new();
+                    update.delete_partition(Deletion {
+                        timestamp: WriteTime(0),
+                        deleted_at: Seconds(i64::from(i32::MAX)),
+                    });
+                    update.row(
+                        ClusteringKey::new(&clustering(0)),
+                        cell(Col::V, 3, b"later"),
+                    );
+                    (SPACE, Mutation::new(&table(), key(pk), update.finish()))
+                };
+                storage.pause_compactions(true);
+                import(&instance, Vec::from_iter((0..40).map(under_deletion))).await;
+                storage.pause_compactions(false);
+            }
             drop(storage.compact().await);
             pass(10).await;
             let lost = repair.lost_ranges();
