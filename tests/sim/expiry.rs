@@ -1,4 +1,4 @@
-//! The disk space of a steady load with a TTL, on the files of the default engine and in simulated time.
+//! The disk space of a steady load with a TTL, on the files of `lsm` and in simulated time.
 
 use std::time::Duration;
 

@@ -30,6 +30,12 @@ pub trait PropertyHooks: Send + Sync {
     fn is_worth_compacting(&self, _sstables: &[Sstable<'_>]) -> bool {
         false
     }
+
+    /// Whether the SSTables of one closed time window hold much that should have gone as whole files by now. The engine then
+    /// rewrites them by themselves, and stops asking if that frees nothing.
+    fn is_overdue(&self, _sstables: &[Sstable<'_>], _window_seconds: u64) -> bool {
+        false
+    }
 }
 
 /// Summarizes the entries of one SSTable.

@@ -10,6 +10,12 @@ pub trait RangeHooks: Send + Sync {
 
     /// The options of the range that has `key`, and the first key after that range; `None` if it ends with the key space.
     fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>);
+
+    /// Whether the owner has learnt its ranges, which it may first have to read from the engine. Until then the engine merges
+    /// and splits nothing by itself, since that cannot be undone, and its runs do not count as a backlog.
+    fn is_ready(&self) -> bool {
+        true
+    }
 }
 
 /// Finds the prefix that the keys of a partition share, so that a filter can rule out a scan within one partition.

@@ -1,4 +1,4 @@
-//! `lsm-tree` behind the storage trait: the default engine.
+//! `lsm-tree` behind the storage trait: the engine of releases up to 0.4.
 //!
 //! We use the tree inside fjall, and not the `fjall` crate around it: our commit log makes its journal needless, its
 //! workers compact when they like, and one failed compaction poisons its database until a restart.

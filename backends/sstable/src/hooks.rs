@@ -25,6 +25,11 @@ impl Hooks {
         }
     }
 
+    /// As [`RangeHooks::is_ready`].
+    pub(crate) fn are_ranges_ready(&self) -> bool {
+        self.ranges.as_ref().is_none_or(|ranges| ranges.is_ready())
+    }
+
     /// As [`RangeHooks::options`], with the defaults if there are no such hooks.
     pub(crate) fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>) {
         let ranges = self.ranges.as_ref();

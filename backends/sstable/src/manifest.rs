@@ -21,7 +21,7 @@ use self::edits::{Replay, encode_snapshot};
 use self::log::{FORMAT_VERSION, FRAME_BYTES, HEADER_BYTES, Header, PAGE_BYTES, Repair};
 use crate::data_files::DataFiles;
 use crate::file_names::{MANIFEST, NEW_MANIFEST};
-use crate::file_system::{FileSystem, WriteFile};
+use crate::file_system::{FileSystem, ReadFile, WriteFile};
 use crate::real_files::RealFileSystem;
 use crate::table::TableCache;
 use crate::version::Version;
@@ -29,6 +29,9 @@ use crate::version::Version;
 /// The log may grow by the size of its snapshot and this much. As much again is kept in reserve for
 /// the time when no new file can be made.
 const ROOM_BYTES: usize = 30 << 10;
+
+/// A manifest is read in parts of this size.
+const READ_BYTES: usize = 128 << 10;
 
 /// The writer of a directory's manifest.
 pub(crate) struct Manifest {
@@ -102,6 +105,18 @@ impl Manifest {
         Ok((manifest, replay.version))
     }
 
+    /// Makes the next write or removal of a file begin by zeroing the room behind the log. The page
+    /// cache may show zeros where the disk still has a record of a process whose syncs failed.
+    pub(crate) fn erase_room(&mut self) {
+        if let Some(current) = &mut self.current {
+            let bytes = vec![0; current.half_bytes - current.end];
+            for offset in [current.half_bytes + current.end, current.end] {
+                let bytes = bytes.clone();
+                current.repairs.push_back(Repair { offset, bytes });
+            }
+        }
+    }
+
     /// Whether the disk is known to hold just the last version that was appended.
     pub(crate) fn is_settled(&self) -> bool {
         let is_repaired = self
@@ -169,7 +184,8 @@ impl Manifest {
         self.roll_over(version, None).map_err(writing)
     }
 
-    /// Checks the file, and returns a line for each damaged place. A damaged file is replaced.
+    /// Checks the file, and returns a line for each damaged place. A damaged copy is restored,
+    /// and a file that has no intact copy is replaced.
     pub(crate) fn verify(&mut self, version: &Version) -> Result<Vec<String>, Error> {
         let Some(end) = self.current.as_ref().map(|current| current.end) else {
             return Ok(Vec::new());
@@ -185,21 +201,24 @@ impl Manifest {
             let last = log.records.last().filter(|_| log.is_tail_unsynced);
             let last = last.map(|(offset, _)| bytes.len() / 2 + offset);
             let offsets = log.damaged.into_iter().chain(last);
-            Ok(offsets.map(|offset| damaged_once(&path, offset)).collect())
+            let findings = offsets.map(|offset| damaged_once(&path, offset));
+            Ok((Vec::from_iter(findings), log.repairs))
         });
-        let mut findings: Vec<String> = match found {
-            Ok(findings) => findings,
-            Err(Error::Corrupt { what } | Error::Format { what }) => vec![what],
+        let (mut findings, repairs) = match found {
+            Ok((findings, repairs)) => (findings, Some(repairs)),
+            Err(Error::Corrupt { what } | Error::Format { what }) => (vec![what], None),
             Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
-                vec![format!("{} is missing", path.display())]
+                (vec![format!("{} is missing", path.display())], None)
             }
             Err(error) => return Err(error),
         };
-        if !findings.is_empty()
-            && let Err(error) = self.roll_over(version, Some(0))
-        {
+        match (&mut self.current, repairs) {
+            // Repairs need no room, so discards go on working on a full disk.
+            (Some(current), Some(repairs)) => current.repairs.extend(repairs),
             // Records must not go on into a file that the next open would refuse.
-            self.current = None;
+            (current, _) => *current = None,
+        }
+        if let Err(error) = self.settle(version) {
             findings.push(format!("{} could not be replaced: {error}", path.display()));
         }
         findings.append(&mut self.findings);
@@ -252,7 +271,7 @@ impl Manifest {
             return Err(corrupt(&format!("has {size} bytes instead of {expected}")));
         }
         let mut bytes = vec![0; usize::try_from(size).map_err(|_| corrupt("is too large"))?];
-        if file.read_at(0, &mut bytes).is_err() {
+        if read_written_parts(&*file, &mut bytes).is_err() {
             read_around_bad_pages(|offset, out| file.read_at(offset, out), &mut bytes)
                 .map_err(reading)?;
         }
@@ -296,7 +315,9 @@ impl Manifest {
             format_version: FORMAT_VERSION,
             half_bytes: half_bytes as u64,
         };
-        let half = [header.encode(), log::frame(HEADER_BYTES, &snapshot)].concat();
+        let mut half = log::frame(HEADER_BYTES, &snapshot);
+        drop(snapshot);
+        half.splice(..0, header.encode());
         let new = self.directory.join(NEW_MANIFEST);
         let created = self.file_system.create(&new).or_else(|error| {
             self.file_system.remove(&new).map_err(|_| error)?;
@@ -338,6 +359,20 @@ impl Current {
         file.write_at(offset as u64, bytes)?;
         file.sync()
     }
+}
+
+/// Fills zeroed memory from a file. Most of a manifest is unused room, whose pages stay untouched and so
+/// take no memory.
+fn read_written_parts(file: &dyn ReadFile, bytes: &mut [u8]) -> io::Result<()> {
+    let mut buffer = vec![0; READ_BYTES.min(bytes.len())];
+    for (offset, part) in (0..).step_by(READ_BYTES).zip(bytes.chunks_mut(READ_BYTES)) {
+        let read = buffer.split_at_mut(part.len()).0;
+        file.read_at(offset, read)?;
+        if read != part {
+            part.copy_from_slice(read);
+        }
+    }
+    Ok(())
 }
 
 /// Reads page by page. A page that the disk refuses becomes zeros, so that it is restored like other

@@ -33,7 +33,7 @@ pub(crate) fn open(
         hooks.extractor,
     );
     let files = DataFiles::new(Arc::clone(file_system), &directory, cache);
-    let (manifest, version) = if names.iter().any(|name| name == MANIFEST) {
+    let (mut manifest, version) = if names.iter().any(|name| name == MANIFEST) {
         Manifest::open(&files)?
     } else {
         refuse_files_without_manifest(&directory, &names)?;
@@ -44,7 +44,11 @@ pub(crate) fn open(
     };
 
     let numbers = names.iter().filter_map(|name| file_names::parse_data(name));
-    for orphan in find_orphans(&version, numbers.collect())? {
+    let orphans = find_orphans(&version, numbers.collect())?;
+    if !orphans.is_empty() {
+        manifest.erase_room();
+    }
+    for orphan in orphans {
         files.retire(files.handle(orphan));
     }
     if names.iter().any(|name| name == NEW_MANIFEST) {

@@ -4,6 +4,7 @@
 //! versions that are newer than the loss from the older ones (C37). The lost keys get a compaction
 //! group of their own, so that the others are compacted as before.
 
+use std::io;
 use std::sync::Arc;
 
 use backend::{Error, Progress};
@@ -13,7 +14,7 @@ use crate::compaction::claims::{Area, Claim};
 use crate::file_names;
 use crate::output::Output;
 use crate::state::State;
-use crate::table::{Purpose, Salvaged};
+use crate::table::{Kind, Purpose, Salvaged};
 use crate::version::{Loss, RunId, Version, VirtualSstable};
 
 /// Beyond this many losses in one SSTable, the last one grows instead.
@@ -50,13 +51,13 @@ pub(crate) fn salvage(
     sstable: VirtualSstable,
 ) -> Result<Progress, Error> {
     let mut output = Output::new(state, Purpose::Compaction);
-    let losses = copy_readable(claim, run, &sstable, &mut output)?;
+    let add = |key: &[u8], kind, value: &[u8]| output.add(key, kind, value);
+    let losses = read_entries(claim, run, &sstable, add)?;
     let sstables = output.finish()?;
-    let (keys, file) = (sstable.range(), &sstable.physical.file);
+    let keys = sstable.range();
     if !losses.is_empty() {
-        // The fault may have been the disk's and may pass, so the operator removes the old bytes.
-        let kept = state.files.directory.join(file_names::damaged(file.number));
-        _ = state.files.file_system.link(file.handle.path(), &kept);
+        keep_file(state, &sstable)?;
+        confirm(claim, run, &sstable, &losses)?;
     }
     drop(sstable);
     state.install(|change| {
@@ -91,20 +92,57 @@ pub(crate) fn accept_losses(state: &State) -> Result<(), Error> {
     removed.map_err(|error| Error::io("remove the file accept-losses", error))
 }
 
-/// Copies the entries that can be read, and returns the losses in key order.
-fn copy_readable(
+/// Durably gives a damaged file a second name. The fault may pass, so only the operator removes it.
+fn keep_file(state: &State, sstable: &VirtualSstable) -> Result<(), Error> {
+    let (files, file) = (&state.files, &sstable.physical.file);
+    let kept = files.directory.join(file_names::damaged(file.number));
+    let linked = match files.file_system.link(file.handle.path(), &kept) {
+        // Another SSTable of the file was damaged too, or an earlier attempt has failed.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        linked => linked,
+    };
+    linked
+        .and_then(|()| files.file_system.sync_directory(&files.directory))
+        .map_err(|error| Error::io("keep a damaged file", error))
+}
+
+/// Reads the SSTable again, now that a sync has shown the disk to work. Otherwise an outage of the
+/// disk that ends before the install would cost every key that was read during it.
+fn confirm(
     claim: &Claim<'_>,
     run: RunId,
     sstable: &VirtualSstable,
-    output: &mut Output,
+    losses: &[Loss],
+) -> Result<(), Error> {
+    let again = read_entries(claim, run, sstable, |_, _, _| Ok(()))?;
+    let is_still_lost = |loss: &Loss| {
+        again
+            .iter()
+            .any(|it| it.start <= loss.start && loss.end <= it.end)
+    };
+    if claim.is_cancelled() || losses.iter().all(is_still_lost) {
+        return Ok(());
+    }
+    let path = sstable.physical.file.handle.path().display();
+    let cause = format!("reads of {path} fail only at times; check the disk");
+    Err(Error::io("salvage an SSTable", io::Error::other(cause)))
+}
+
+/// Shows `visit` the entries that can be read now, and returns the losses in key order.
+fn read_entries(
+    claim: &Claim<'_>,
+    run: RunId,
+    sstable: &VirtualSstable,
+    mut visit: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
 ) -> Result<Vec<Loss>, Error> {
     let mut losses: Vec<Loss> = Vec::new();
-    let mut entries = sstable.physical.table.salvage(&sstable.start);
+    // An index that was rebuilt while the disk failed takes intact blocks for damaged ones.
+    let mut entries = sstable.physical.table.reopen().salvage(&sstable.start);
     while let Some(found) = entries.next()?.filter(|_| !claim.is_cancelled()) {
         match found {
             Salvaged::Entry { key, .. } if *key >= *sstable.end => break,
             Salvaged::Entry { key, .. } if *key < *sstable.start => {}
-            Salvaged::Entry { key, kind, value } => output.add(key, kind, value)?,
+            Salvaged::Entry { key, kind, value } => visit(key, kind, value)?,
             Salvaged::Lost { keys, .. } => {
                 let start = Bytes::from(keys.start).max(sstable.start.clone());
                 let end = Bytes::from(keys.end).min(sstable.end.clone());

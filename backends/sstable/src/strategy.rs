@@ -182,7 +182,27 @@ impl<'a> Strategy<'a> {
         segments
     }
 
+    /// The closed time windows that the hooks want rewritten, the oldest first.
+    pub(crate) fn overdue_windows<'g>(&self, group: &'g Group) -> Vec<Runs<'g>> {
+        let option = self.option(group);
+        let (CompactionStrategy::TimeWindow { window_seconds, .. }, Some(hooks), None) =
+            (option, &self.hooks.properties, self.losses_of(group).next())
+        else {
+            return Vec::new();
+        };
+        let is_overdue = |runs: &Runs<'_>| {
+            let sstables = runs.iter().flat_map(|run| &run.sstables);
+            let sstables = Vec::from_iter(sstables.map(|it| it.summary()));
+            hooks.is_overdue(&sstables, window_seconds)
+        };
+        let closed = self.segments_with(group, option).into_iter().skip(1);
+        closed.rev().filter(is_overdue).collect()
+    }
+
     pub(crate) fn rate(&self, group: &Group) -> Rating {
+        if !self.hooks.are_ranges_ready() {
+            return Rating::default();
+        }
         let option = self.option(group);
         let segments = self.segments_with(group, option);
         let due = self.merges_in(&segments, option, |_| false);

@@ -193,7 +193,7 @@ options! {
         memory: Option<Bytes> = None, AtStart, in (64 << 20)..=(1 << 50), default "a quarter of available memory, at least 64MB";
         /// Storage engine: `sstable`, `lsm`, `fjall`, `memory` (persists nothing), or a custom engine compiled into the binary.
         /// Once the node has data, only `messina convert` changes it.
-        /// See `docs/internals/backends.md`.
+        /// See `docs/operations/engines.md`.
         backend: String = "sstable".to_owned(), AtStart, default "the engine of the existing data, or else `sstable`";
         /// Share of `memory` for Bloom filters. Above it, the largest filters are dropped, and reads do without them.
         /// Only the engines `sstable` and `lsm` support it.

@@ -67,6 +67,9 @@ pub enum ConversionError {
         "the copy differed from the original ({0}) and was deleted; run the command again, and check the disk if that recurs"
     )]
     Differs(String),
+    /// The copy is complete, and may or may not have taken the place of the original.
+    #[error("{0}; the copy is complete, so run the same command again to finish")]
+    Unfinished(StorageError),
     /// An engine or a file failed.
     #[error("{0}; the original is unchanged, and the same command resumes")]
     Storage(#[from] StorageError),
@@ -128,8 +131,11 @@ pub fn convert(
     }
     let converted = converted?;
     conversion.mark_snapshots(source.name())?;
-    directories::set_engine(files, options, target.name())?;
-    conversion.settle(target.name())?;
+    let commit = || {
+        directories::set_engine(files, options, target.name())?;
+        conversion.settle(target.name())
+    };
+    commit().map_err(ConversionError::Unfinished)?;
     Ok(Some(converted))
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{CompactionStrategy, Compression, RangeHooks, RangeOptions};
 use cql_schema::TableOptions;
@@ -19,6 +20,7 @@ pub(crate) struct KeyRanges {
     spaces: Mutex<BTreeMap<Space, RangeOptions>>,
     /// The spaces at which the options change. Those before the first have the defaults.
     changes: RwLock<BTreeMap<Space, RangeOptions>>,
+    is_ready: AtomicBool,
 }
 
 fn range_options(table: &TableOptions) -> RangeOptions {
@@ -55,6 +57,11 @@ impl KeyRanges {
         is_changed && self.publish(&spaces)
     }
 
+    /// Says that the options and tablets of all tables have been given.
+    pub(crate) fn set_ready(&self) {
+        self.is_ready.store(true, Ordering::SeqCst);
+    }
+
     /// Forgets spaces that are dead.
     pub(crate) fn forget(&self, dead: &[Space]) {
         self.tablets.forget(dead);
@@ -85,6 +92,10 @@ impl KeyRanges {
 impl RangeHooks for KeyRanges {
     fn split_key(&self, first: &[u8], middle: &[u8], last: &[u8]) -> Option<Vec<u8>> {
         self.tablets.load().split_key(first, middle, last)
+    }
+
+    fn is_ready(&self) -> bool {
+        self.is_ready.load(Ordering::SeqCst)
     }
 
     fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>) {
@@ -167,7 +178,7 @@ mod tests {
         let cases = [
             ("Zstd", "16", Compression::Zstd { level: 3 }, None),
             ("Snappy", "4", Compression::Lz4, Some(4_096)),
-            ("Noop", "1048576", Compression::None, Some(16 << 20)),
+            ("Noop", "1048576", Compression::None, Some(256 << 10)),
         ];
         for (class, chunk, compression, block_bytes) in cases {
             let class = format!("org.apache.cassandra.io.compress.{class}Compressor");

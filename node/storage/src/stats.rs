@@ -126,7 +126,7 @@ pub(crate) fn engine_metrics(engine: &dyn Engine) -> Vec<Metric> {
         Gauge "messina_engine_files" = stats.files,
         /// Entries in the engine, including old versions and tombstones.
         Gauge "messina_engine_entries" = stats.entries,
-        /// Sorted runs that a lookup may have to visit.
+        /// Sorted runs that a lookup may have to visit. With `sstable`, those of the compaction group that has most, without closed time windows.
         Gauge "messina_engine_runs" = stats.runs,
         /// Bytes in the block cache.
         Gauge "messina_engine_cache_bytes" = stats.cache_bytes,

@@ -95,6 +95,7 @@ impl Storage {
         &self,
         owner: impl Fn(Space, TableId, Token) -> Owner + Send + Sync + 'static,
     ) -> Result<(Vec<Replayed>, ReplayReport), StorageError> {
+        self.node.ranges.set_ready();
         self.node.compactor.release();
         let logs = self.old_logs(|log| log.shard != LogId::LOCAL);
         let shards = self.node.options.shards as usize;

@@ -42,7 +42,15 @@ pub(super) fn claim<'c>(scene: &Scene<'_, 'c>, group: &Group) -> Vec<(Area, Clai
 /// Removes SSTables that [`claim`] has found.
 pub(super) fn remove(state: &State, found: &[(Area, Claim<'_>)]) -> Result<u64, Error> {
     state.install(|change| {
-        let valid = found.iter().filter(|(_, claim)| !claim.is_cancelled());
+        // A salvage may have come between, and the lost entries need this SSTable's tombstones.
+        let losses = change.version().losses().to_vec();
+        let meets_loss = |area: &Area| {
+            let mut losses = losses.iter();
+            losses.any(|loss| area.keys.overlaps(&loss.start, Some(&loss.end)))
+        };
+        let valid = found
+            .iter()
+            .filter(|(area, claim)| !claim.is_cancelled() && !meets_loss(area));
         Ok(valid
             .map(|(area, _)| change.remove(&area.keys, area.runs.clone()))
             .sum())

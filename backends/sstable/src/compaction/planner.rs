@@ -23,6 +23,9 @@ use crate::version::{Group, RunId, Version, VirtualSstable};
 const SWEEP_MIN: usize = 256;
 const SWEEP_SHARE: usize = 12;
 
+/// An overdue window is rewritten again only if the last time has freed one such part of it.
+const WINDOW_GAIN_SHARE: u64 = 64;
+
 /// What a call of `compact` does.
 pub(super) enum Work<'c> {
     Step(Step<'c>),
@@ -64,6 +67,8 @@ pub(super) struct Planner {
     queued: BTreeMap<Bytes, Priority>,
     sweep_from: Bytes,
     expiry_from: Bytes,
+    /// The bytes that overdue windows had before their last rewrite, by group and oldest run.
+    rewritten_windows: BTreeMap<(Bytes, RunId), u64>,
 }
 
 impl Planner {
@@ -106,8 +111,10 @@ impl Planner {
         ];
         stages.sort_by_key(|stage| self.failing.iter().position(|it| it == stage));
         let are_urgent = DeadFiles::are_urgent(scene);
+        let is_ready = scene.state.hooks.are_ranges_ready();
         let chosen = stages.into_iter().find_map(|stage| {
             let work = match stage {
+                _ if !is_ready && !matches!(stage, Stage::Damage | Stage::Discards) => None,
                 Stage::Damage => claim_damaged(scene),
                 Stage::Discards => match discards.unremoved(scene.version) {
                     ranges if !ranges.is_empty() => Some(Work::Discard(ranges)),
@@ -133,6 +140,7 @@ impl Planner {
         if chosen.is_none() {
             self.failing.clear();
             self.jobs.unreadable.clear();
+            self.forget_windows(scene.version);
         }
         chosen
     }
@@ -220,7 +228,30 @@ impl Planner {
                 && scene.strategy.segments(group).len() == 1
         };
         let is_due = scene.strategy.is_worth_compacting(group) && is_allowed();
-        is_due.then(|| self.jobs.begin(scene, &job(&group.runs, Reason::Garbage)))?
+        if is_due {
+            return self.jobs.begin(scene, &job(&group.runs, Reason::Garbage));
+        }
+        let mut overdue = scene.strategy.overdue_windows(group).into_iter();
+        overdue.find_map(|runs| {
+            let window = (group.range.start.clone(), *ids(runs).start());
+            let bytes = runs.iter().map(|run| run.bytes).sum();
+            let before = self.rewritten_windows.get(&window);
+            // Rows of other windows can keep tombstones, which the hooks cannot foresee.
+            if before.is_some_and(|before| bytes >= before - before / WINDOW_GAIN_SHARE) {
+                return None;
+            }
+            let step = self.jobs.begin(scene, &job(runs, Reason::Garbage))?;
+            self.rewritten_windows.insert(window, bytes);
+            Some(step)
+        })
+    }
+
+    /// Forgets the rewritten windows that are gone.
+    fn forget_windows(&mut self, version: &Version) {
+        self.rewritten_windows.retain(|(start, id), _| {
+            let group = version.group_of(start);
+            group.range.start == start && group.runs.iter().any(|run| run.id == *id)
+        });
     }
 }
 

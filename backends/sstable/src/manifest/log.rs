@@ -153,13 +153,15 @@ pub(super) fn parse(file: &[u8], header: Header) -> Result<Log<'_>, usize> {
         log.records.push((offset, record));
     }
     let rests = [first, second].map(|half| written_from(half, log.end));
+    let has_record =
+        |half, rest: &Range<usize>| rest.clone().any(|at| record_at(half, at).is_some());
     let was_acknowledged = match rests.each_ref().map(Range::is_empty) {
         [true, true] => false,
-        [false, true] => claim(first, log.end).is_some_and(|(_, torn)| {
-            record_at(first, log.end + FRAME_BYTES + torn.len()).is_some()
-        }),
+        [false, true] => has_record(first, &rests[0]),
         // Damage to unused room does not look like a frame.
-        [true, false] => claim(second, log.end).is_some_and(|(sum, _)| sum != 0),
+        [true, false] => {
+            claim(second, log.end).is_some_and(|(sum, _)| sum != 0) || has_record(second, &rests[1])
+        }
         [false, false] => true,
     };
     if was_acknowledged || log.records.is_empty() {
@@ -241,6 +243,15 @@ mod tests {
         for length in (half(2).len() + 1)..half(3).len() {
             let cut = half(3)[..length].to_vec();
             assert_eq!(repaired(file(cut.clone(), cut)), Err(half(2).len()));
+        }
+    }
+
+    #[test]
+    fn records_behind_a_damaged_length_count_if_the_other_half_has_lost_them() {
+        let mut damaged = half(3);
+        damaged[half(1).len() + 7] = 0xff;
+        for bytes in [file(damaged.clone(), half(1)), file(half(1), damaged)] {
+            assert_eq!(repaired(bytes), Err(half(1).len()));
         }
     }
 

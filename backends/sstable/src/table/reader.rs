@@ -42,6 +42,11 @@ impl Table {
         })
     }
 
+    /// A reader of the same SSTable that remembers nothing of what this one has read or failed to read.
+    pub(crate) fn reopen(&self) -> Arc<Self> {
+        Self::new(Arc::clone(&self.source.file), self.descriptor().clone())
+    }
+
     #[inline]
     pub(crate) fn descriptor(&self) -> &Descriptor {
         &self.source.descriptor

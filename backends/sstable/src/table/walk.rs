@@ -13,6 +13,9 @@ use crate::table::source::{Source, unless_damaged};
 /// A search for the next header reads this much at a time.
 const SEARCH_BYTES: u64 = 64 << 10;
 
+/// A search skips at least this much of what the disk cannot read.
+const SECTOR_BYTES: u64 = 512;
+
 /// The index of the data blocks in `range`. Bytes that may have been data blocks become a block whose read fails, and which
 /// has all keys between its intact neighbours.
 pub(super) fn rebuild_index(source: &Source, range: Range<u64>) -> Result<Bytes, Error> {
@@ -79,13 +82,16 @@ pub(super) fn rebuild_index(source: &Source, range: Range<u64>) -> Result<Bytes,
 /// The first block in `range` by its header, and whether it has data.
 fn next_header(source: &Source, range: Range<u64>) -> Result<Option<(Handle, bool)>, Error> {
     let (mut start, mut window) = (range.start, HEADER_BYTES as u64);
+    let mut skip = SECTOR_BYTES;
     while range.end.saturating_sub(start) >= HEADER_BYTES as u64 {
         let length = window.min(range.end - start);
         let mut bytes = vec![0; usize::try_from(length).unwrap_or(HEADER_BYTES)];
         if unless_damaged(source.read_bytes(Part::Data, start, &mut bytes, false))?.is_none() {
-            // The file ends within this window.
+            // The file ends within this window, or has a bad sector there, behind which it may go on.
             if length == HEADER_BYTES as u64 {
-                break;
+                // A failing disk can take seconds for each read, so the steps grow.
+                start = start.saturating_add(skip);
+                skip = skip.saturating_mul(2);
             }
             window = (length / 2).max(HEADER_BYTES as u64);
             continue;
@@ -101,7 +107,7 @@ fn next_header(source: &Source, range: Range<u64>) -> Result<Option<(Handle, boo
             }
         }
         start += length + 1 - HEADER_BYTES as u64;
-        window = SEARCH_BYTES;
+        (window, skip) = (SEARCH_BYTES, SECTOR_BYTES);
     }
     Ok(None)
 }

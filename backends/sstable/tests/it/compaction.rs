@@ -35,6 +35,8 @@ struct Knobs {
     visitor: Mutex<Option<Visitor>>,
     expired_below: AtomicU8,
     minds_deletes: Mutex<bool>,
+    overdue_below: AtomicU8,
+    is_starting: Mutex<bool>,
 }
 
 #[derive(Clone, Default)]
@@ -82,6 +84,10 @@ impl RangeHooks for Hooks {
             .find(|key| first < key.as_slice() && key.as_slice() <= last)
     }
 
+    fn is_ready(&self) -> bool {
+        !*self.0.is_starting.lock()
+    }
+
     fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>) {
         let table = key.first().copied().unwrap_or(0);
         let options = self.0.options.lock().get(&table).copied();
@@ -119,6 +125,13 @@ impl PropertyHooks for Hooks {
 
     fn is_expired(&self, sstable: Sstable<'_>, _others: &mut dyn OverlappingSstables) -> bool {
         sstable.properties.first() < Some(&self.0.expired_below.load(SeqCst))
+    }
+
+    fn is_overdue(&self, sstables: &[Sstable<'_>], _window_seconds: u64) -> bool {
+        let below = self.0.overdue_below.load(SeqCst);
+        sstables
+            .iter()
+            .all(|it| it.properties.first() < Some(&below))
     }
 
     fn is_worth_compacting(&self, sstables: &[Sstable<'_>]) -> bool {

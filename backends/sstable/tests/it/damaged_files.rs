@@ -102,14 +102,38 @@ fn verify_replaces_a_manifest_that_was_damaged_while_it_was_open() {
 }
 
 #[test]
+fn verify_restores_a_copy_of_the_manifest_on_a_full_disk() {
+    let (database, _) = written();
+    let engine = database.open();
+    let path = database.path().join("manifest");
+    let good = fs::read(&path).unwrap();
+    let mut bytes = good.clone();
+    bytes[50] ^= 0x10;
+    fs::write(&path, bytes).unwrap();
+    let is_refused = |call: &str| matches!(call, "create" | "allocate");
+    database
+        .files
+        .fail(move |call, _| is_refused(call).then_some(std::io::ErrorKind::StorageFull));
+    assert_eq!(findings(&*engine).len(), 1);
+    assert!(fs::read(&path).unwrap() == good);
+    engine.discard_range(&[], None).unwrap();
+    assert_eq!(database.data_files().len(), 0);
+}
+
+#[test]
 fn orphans_are_removed_at_open() {
     let (database, content) = written();
+    database.files.take_calls();
     for name in ["00000009.sst", "manifest.new"] {
         fs::write(database.path().join(name), b"a part").unwrap();
     }
     assert_eq!(contents(&*database.open().snapshot()).unwrap(), content);
     assert_eq!(database.data_files().len(), 3);
     assert!(!database.path().join("manifest.new").exists());
+    // The disk may still have a record that lists the orphan, although the page cache has not.
+    let calls = database.files.take_calls();
+    let before = calls.split(|call| call == "remove 00000009.sst").next();
+    assert!(before.unwrap().contains(&"sync manifest".to_owned()));
 }
 
 #[test]

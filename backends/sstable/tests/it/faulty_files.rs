@@ -4,6 +4,7 @@ use std::any::Any;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use backend::Error;
 use backend_sstable::{FileSystem, ReadFile, RealFileSystem, WriteFile};
@@ -18,6 +19,8 @@ struct Shared {
     rule: Mutex<Option<Rule>>,
     /// Syncs of the manifest wait while this is locked for writing.
     gate: RwLock<()>,
+    /// Reads of data files fail as those of a bad sector do, until a directory is synced.
+    has_outage: AtomicBool,
 }
 
 #[derive(Clone, Default)]
@@ -35,6 +38,10 @@ impl FaultyFiles {
         rule: impl FnMut(&str, &str) -> Option<io::ErrorKind> + Send + 'static,
     ) {
         *self.0.rule.lock() = Some(Box::new(rule));
+    }
+
+    pub(crate) fn fail_reads_until_a_sync(&self) {
+        self.0.has_outage.store(true, SeqCst);
     }
 
     pub(crate) fn heal(&self) {
@@ -110,7 +117,8 @@ impl FileSystem for FaultyFiles {
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
         self.call("open", path)?;
-        RealFileSystem.open(path)
+        let file = RealFileSystem.open(path)?;
+        Ok(Arc::new(FaultyReads(self.clone(), file)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -133,7 +141,28 @@ impl FileSystem for FaultyFiles {
     }
 
     fn sync_directory(&self, _directory: &Path) -> io::Result<()> {
+        self.0.has_outage.store(false, SeqCst);
         self.call("sync", Path::new("directory"))
+    }
+}
+
+#[derive(Debug)]
+struct FaultyReads(FaultyFiles, Arc<dyn ReadFile>);
+
+impl ReadFile for FaultyReads {
+    fn size(&self) -> io::Result<u64> {
+        self.1.size()
+    }
+
+    fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        if self.0.0.has_outage.load(SeqCst) {
+            return Err(rustix::io::Errno::IO.into());
+        }
+        self.1.read_at(offset, out)
+    }
+
+    fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.1.read_cached_at(offset, out)
     }
 }
 

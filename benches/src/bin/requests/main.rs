@@ -4,7 +4,7 @@
 //!  pre-encoded frames ─► pipe ─► node_query::serve ─► executor ─► shard ─► responses ─► pipe ─► counted
 //! ```
 //!
-//! A node with one shard boots in this process, on real files, with the default engine and a periodic commit log.
+//! A node with one shard boots in this process, on real files, with the engine `lsm` and a periodic commit log.
 //! CPU time is that of this thread, which runs everything but the log, flushes and the engine's background work, and includes the pipe.
 //! Allocations are those of all threads. 256 requests are in flight.
 //!

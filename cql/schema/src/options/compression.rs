@@ -33,8 +33,8 @@ const COMPRESSORS: [(&str, &[SubOption]); 7] = [
 
 const CHUNK_KIB_DEFAULT: u32 = 16;
 
-/// A read of one row decompresses its whole block.
-const CHUNK_KIB_MAX: u32 = 16 << 10;
+/// A read of one row decompresses its whole block, and the block cache holds no much larger ones.
+const CHUNK_KIB_MAX: u32 = 256;
 
 impl TableOptions {
     /// Whether data files are to be compressed at all.
@@ -72,7 +72,10 @@ impl TableOptions {
             ("class", "ZstdWithDictsCompressor") => {
                 "blocks are compressed with Zstandard, without a dictionary"
             }
-            ("chunk_length_in_kb", _) if is_too_long() => "a block has at most 16 MiB",
+            ("chunk_length_in_kb", _) if is_too_long() => "a block has at most 256 KiB",
+            ("compression_level", level) if level.trim().parse::<i32>().is_err() => {
+                "it is no integer, so the level is 3"
+            }
             ("class" | "enabled" | "compression_level" | "chunk_length_in_kb", _)
             | ("lz4_compressor_type", "fast") => return None,
             ("crc_check_chance", _) => "checksums are always verified",

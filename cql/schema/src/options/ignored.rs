@@ -53,7 +53,8 @@ fn warning(name: &str, options: &TableOptions) -> Option<String> {
         additional_write_policy => "writes go to all replicas",
         incremental_backups => "every backup is incremental",
         compression => "data files have LZ4, and only ZstdCompressor adds to that",
-        bloom_filter_fp_chance | max_index_interval | min_index_interval => "all tables share their data files",
+        bloom_filter_fp_chance => "all tables share their data files",
+        max_index_interval | min_index_interval => "the index of a data file lists each of its blocks",
         compaction => "all tables are compacted together, and expired data is reclaimed automatically",
         crc_check_chance => "checksums are always verified",
         memtable_flush_period_in_ms => "all tables share their memtables",
@@ -91,6 +92,13 @@ mod tests {
             ("compression", "class", zstd, None),
             ("compression", "class", snappy, Some("with LZ4")),
             ("compression", "chunk_length_in_kb", "64", None),
+            ("compression", "chunk_length_in_kb", "512", Some("256 KiB")),
+            (
+                "compression",
+                "compression_level",
+                "9.0",
+                Some("level is 3"),
+            ),
             (
                 "compression",
                 "min_compress_ratio",

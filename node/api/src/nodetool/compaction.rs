@@ -84,7 +84,7 @@ pub(super) async fn run(
         "scrub" if !text(given, "mode").eq_ignore_ascii_case("validate") => Err(
             "scrub supports only --mode VALIDATE; to recover from damage, see docs/operations/troubleshooting.md".to_owned(),
         ),
-        _ if !keyspace.is_empty() => Err(format!("all tables share their data files, so {name} applies to the whole node; omit the keyspace")),
+        _ if !keyspace.is_empty() => Err(format!("a data file can hold several tables, so {name} applies to the whole node; omit the keyspace")),
         "compactionstats" => Ok(stats(&node.get(STATUS).await?, given.get_flag("human-readable"))),
         "compactionhistory" => {
             let records: Vec<_> = node.get("/compaction_manager/compaction_history").await?;

@@ -18,7 +18,7 @@ const REASONS: &[(&str, &str)] = &[
     ),
     (
         "getsstables sstableinfo datapaths relocatesstables",
-        "all tables share their data files; SELECT * FROM MUTATION_FRAGMENTS(table) shows what is stored",
+        "a data file can hold several tables; SELECT * FROM MUTATION_FRAGMENTS(table) shows what is stored",
     ),
     (
         "upgradesstables garbagecollect forcecompact recompress_sstables",
@@ -30,7 +30,7 @@ const REASONS: &[(&str, &str)] = &[
     ),
     (
         "getcompactionthroughput setcompactionthroughput getcompactionthreshold setcompactionthreshold getconcurrentcompactors setconcurrentcompactors",
-        "one compaction runs at a time, at low CPU priority and without a throttle; `disableautocompaction` pauses them",
+        "at most one compaction runs for each shard, at low CPU priority and without a throttle; `disableautocompaction` pauses them",
     ),
     (
         "enablegossip disablegossip",

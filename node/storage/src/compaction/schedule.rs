@@ -128,14 +128,14 @@ impl Schedule {
             return Err(LoopPoll::IdleFor(self.paused_until.saturating_sub(now)));
         }
         // Delayed writes must not wait for a major compaction.
-        let mut goal = if delays_writes || self.pass.is_some() {
+        let mut goal = if is_held || delays_writes || self.pass.is_some() {
             CompactionGoal::Due
         } else {
             self.node.statistics.compaction_goal()
         };
         let is_major = goal == CompactionGoal::Everything;
         let begins_pass =
-            self.pass.is_none() && (is_major || self.wants_pass() && self.lacks_room());
+            self.pass.is_none() && (is_major || !is_held && self.wants_pass() && self.lacks_room());
         if (is_major || begins_pass) && self.running > 0 {
             return Err(LoopPoll::Idle);
         }

@@ -18,6 +18,9 @@ const CONVERSION_FILE: &str = "CONVERSION";
 const COPY: &str = "engine.new";
 const ORIGINAL: &str = "engine.old";
 
+/// No engine has a file of this name.
+const ABSENT: &str = "conversion.absent";
+
 /// The folder of snapshots in the data directory.
 pub const SNAPSHOTS_DIRECTORY: &str = "snapshots";
 
@@ -66,8 +69,16 @@ impl<'a> ConversionFiles<'a> {
     /// A mount point cannot be renamed, and renaming a link would leave the original's files behind.
     pub(super) fn is_engine_renamable(&self) -> bool {
         let engine = std::fs::symlink_metadata(self.options.engine_directory());
+        // A bind mount has the device of its source, but Linux refuses a rename out of it before it looks for the file.
+        let is_mounted = || {
+            let inside = self.options.engine_directory().join(ABSENT);
+            std::fs::rename(inside, self.path(ABSENT))
+                .is_err_and(|error| error.kind() == io::ErrorKind::CrossesDevices)
+        };
         match (engine, std::fs::metadata(&self.options.directory)) {
-            (Ok(engine), Ok(parent)) => engine.is_dir() && engine.dev() == parent.dev(),
+            (Ok(engine), Ok(parent)) => {
+                engine.is_dir() && engine.dev() == parent.dev() && !is_mounted()
+            }
             // Opening the engine makes a missing directory, and reports other errors.
             (Err(_), _) | (_, Err(_)) => true,
         }

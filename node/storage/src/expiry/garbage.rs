@@ -169,6 +169,12 @@ impl<'a> GarbageEstimate<'a> {
         }
     }
 
+    /// Counts only what could be purged so many seconds ago.
+    pub(crate) fn earlier_by(mut self, seconds: u32) -> Self {
+        (self.now, self.last_policy) = (self.now.before(seconds), None);
+        self
+    }
+
     fn policy(&mut self, spaces: &RangeInclusive<Space>) -> PurgePolicy {
         if let Some((_, policy)) = self.last_policy.as_ref().filter(|(last, _)| last == spaces) {
             return *policy;

@@ -12,7 +12,7 @@ use super::format::{
     BUCKET_RECORDS_MAX, BucketRecord, LARGE_RECORDS_MAX, LargeRecord, SPACE_RECORDS_MAX,
     SpaceRecord, encode, position_of, space_of,
 };
-use super::summary::{NEVER, RowSummary, RowsSummary};
+use super::summary::{RowSummary, RowsSummary};
 use crate::expiry::histogram::{Bucket, add_to_buckets, join_buckets};
 use crate::layout::key::{Kind, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
@@ -44,6 +44,7 @@ impl OpenRecord {
             record: SpaceRecord {
                 spaces: space..=space,
                 rows: RowsSummary::EMPTY,
+                has_other_entries: false,
                 window_timestamp: WriteTime::MIN,
                 largest_row: 0,
                 entries: 0,
@@ -59,6 +60,7 @@ impl OpenRecord {
         let (record, other) = (&mut self.record, next.record);
         record.spaces = *record.spaces.start()..=*other.spaces.end();
         record.rows.add(&other.rows);
+        record.has_other_entries |= other.has_other_entries;
         record.window_timestamp = record.window_timestamp.max(other.window_timestamp);
         record.largest_row = record.largest_row.max(other.largest_row);
         record.entries += other.entries;
@@ -197,9 +199,7 @@ impl PropertyCollector for Collector {
         record.entries += 1;
         record.bytes += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
         let kind = kind_of(space, key);
-        if kind != Some(Kind::Row) {
-            record.rows.latest_expiry = NEVER;
-        }
+        record.has_other_entries |= kind != Some(Kind::Row);
         let Some(value) = value else {
             record.deletions += u64::from(kind.is_some());
             return;

@@ -17,6 +17,9 @@ pub(super) const SPACE_RECORDS_MAX: usize = 16;
 pub(super) const LARGE_RECORDS_MAX: usize = 24;
 pub(super) const BUCKET_RECORDS_MAX: usize = 36;
 
+/// It shares a byte with the flags of the rows.
+const HAS_OTHER_ENTRIES: u8 = 0x80;
+
 const HEADER_BYTES: usize = 12;
 const SPACE_RECORD_BYTES: usize = 93;
 const LARGE_RECORD_BYTES: usize = 2 * FRONT + 4;
@@ -63,8 +66,10 @@ fn overlap(a: &RangeInclusive<Space>, b: &RangeInclusive<Space>) -> bool {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SpaceRecord {
     pub(crate) spaces: RangeInclusive<Space>,
-    /// It describes rows and heads. Any other entry only keeps it from expiring.
+    /// It describes rows and heads.
     pub(crate) rows: RowsSummary,
+    /// Whether it has an entry that `rows` does not describe, and which so keeps it from expiring.
+    pub(crate) has_other_entries: bool,
     /// The latest write time of a row that was not in the future when the SSTable was written.
     pub(crate) window_timestamp: WriteTime,
     /// The bytes of the largest row that no [`LargeRecord`] covers.
@@ -120,7 +125,7 @@ pub(super) fn encode(
         out.extend(times.map(i64::to_le_bytes).as_flattened());
         out.extend(rows.simple_columns.to_le_bytes());
         out.extend(rows.complex_columns.to_le_bytes());
-        out.push(rows.flags);
+        out.push(rows.flags | (u8::from(record.has_other_entries) * HAS_OTHER_ENTRIES));
         out.extend(record.window_timestamp.0.to_le_bytes());
         out.extend(record.largest_row.to_le_bytes());
         let counts = [record.entries, record.deletions, record.bytes];
@@ -173,9 +178,10 @@ impl Fields<'_> {
         Space(self.u32())..=Space(self.u32())
     }
 
+    /// The rows, and whether there are other entries.
     #[inline]
-    fn rows(&mut self) -> RowsSummary {
-        RowsSummary {
+    fn rows(&mut self) -> (RowsSummary, bool) {
+        let mut rows = RowsSummary {
             min_timestamp: WriteTime(self.i64()),
             max_timestamp: WriteTime(self.i64()),
             latest_expiry: Seconds(self.i64()),
@@ -183,7 +189,10 @@ impl Fields<'_> {
             simple_columns: self.u64(),
             complex_columns: self.u64(),
             flags: u8::from_le_bytes(self.take()),
-        }
+        };
+        let has_other_entries = rows.flags & HAS_OTHER_ENTRIES != 0;
+        rows.flags &= !HAS_OTHER_ENTRIES;
+        (rows, has_other_entries)
     }
 }
 
@@ -224,7 +233,7 @@ impl<'a> Properties<'a> {
     pub(crate) fn rows(&self, space: Space) -> RowsSummary {
         let found = self.spaces.iter().find_map(|record| {
             let mut fields = Fields(record);
-            fields.spaces().contains(&space).then(|| fields.rows())
+            fields.spaces().contains(&space).then(|| fields.rows().0)
         });
         found.unwrap_or(RowsSummary::EMPTY)
     }
@@ -236,9 +245,12 @@ impl<'a> Properties<'a> {
     ) -> impl Iterator<Item = SpaceRecord> + use<'a> {
         self.spaces.iter().filter_map(move |record| {
             let mut fields = Fields(record);
+            let spaces = Some(fields.spaces()).filter(|spaces| overlap(spaces, &within))?;
+            let (rows, has_other_entries) = fields.rows();
             Some(SpaceRecord {
-                spaces: Some(fields.spaces()).filter(|spaces| overlap(spaces, &within))?,
-                rows: fields.rows(),
+                spaces,
+                rows,
+                has_other_entries,
                 window_timestamp: WriteTime(fields.i64()),
                 largest_row: fields.u32(),
                 entries: fields.u64(),

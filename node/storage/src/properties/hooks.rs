@@ -29,7 +29,9 @@ impl PropertyHooks for SstableHooks {
     /// A write time from the future would keep its SSTable in the newest window, where it is merged again and again.
     fn time_window(&self, sstable: Sstable<'_>, window_seconds: u64) -> Option<i64> {
         let properties = Properties::parse(sstable.properties)?;
+        // Static rows and partition deletions say nothing of time, and may outlast their window.
         let records = properties.spaces(spaces_of(&sstable));
+        let records = records.filter(|record| record.rows.max_timestamp != WriteTime::MIN);
         let latest = records.map(|record| record.window_timestamp).max()?;
         let written_at = Some(properties.written_at).filter(|second| *second != Seconds::MIN);
         let latest = (latest != WriteTime::MIN).then(|| latest.seconds());
@@ -75,18 +77,28 @@ impl PropertyHooks for SstableHooks {
             GarbageEstimate::new(&context.statistics).is_worth_compacting(sstables)
         })
     }
+
+    /// The rows of a window expire within its length, so after two of them something keeps its files.
+    fn is_overdue(&self, sstables: &[Sstable<'_>], window_seconds: u64) -> bool {
+        let delay_s = u32::try_from(window_seconds.saturating_mul(2)).unwrap_or(u32::MAX);
+        self.0.get().is_some_and(|context| {
+            let mut estimate = GarbageEstimate::new(&context.statistics).earlier_by(delay_s);
+            estimate.is_worth_compacting(sstables)
+        })
+    }
 }
 
 /// Whether a compaction would purge every row of the record.
 fn is_purgeable(
-    SpaceRecord { spaces, rows, .. }: &SpaceRecord,
+    record: &SpaceRecord,
     context: &FilterContext,
     now: Seconds,
     overlapping: &mut dyn OverlappingSstables,
 ) -> bool {
+    let SpaceRecord { spaces, rows, .. } = record;
     // Among several spaces there may be one whose table nobody has described yet.
     let space = *spaces.start();
-    if space != *spaces.end() || rows.latest_expiry > now {
+    if space != *spaces.end() || record.has_other_entries || rows.latest_expiry > now {
         return false;
     }
     // The watermark comes first: a flush that has dropped its pin since is among the overlapping SSTables.

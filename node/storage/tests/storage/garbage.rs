@@ -14,8 +14,8 @@ use node_storage::{SpaceOptions, WriteBatch};
 use rstest::rstest;
 
 use crate::expiry::{pass, rows};
-use crate::model::Col;
-use crate::world::{Instance, SPACE, World, clustering, key, number};
+use crate::model::{Batch, Col, Write};
+use crate::world::{Instance, SPACE, World, clustering, key, number, write_batch};
 
 const TTL_S: u32 = 1_000;
 const ROWS: i32 = 1_000;
@@ -154,6 +154,51 @@ fn deleted_rows_go_at_once_and_their_tombstones_after_the_grace() {
         assert_eq!(stored(&instance).0, 100);
         assert_compaction_has_ended(&instance).await;
         assert_eq!(instance.partition(0).await.unwrap().0.rows.len(), 100);
+    });
+}
+
+#[rstest]
+fn time_windows_expire_although_the_first_has_more_than_rows(
+    #[values(false, true)] has_static_row: bool,
+) {
+    run(async {
+        let mut world = World::on(EngineKind::Sstable, 1);
+        let mut table = cql_schema::Table::clone(&world.table);
+        let class = "org.apache.cassandra.db.compaction.TimeWindowCompactionStrategy";
+        for (key, value) in [("class", class), ("compaction_window_unit", "MINUTES")] {
+            let compaction = &mut table.options.compaction;
+            compaction.insert(key.to_owned(), value.to_owned());
+        }
+        (world.table, world.gc_grace_s) = (table.into(), 0);
+        let instance = world.boot(1).await.unwrap();
+        let write = if has_static_row {
+            Write::Static {
+                value: Some("stays".to_owned()),
+            }
+        } else {
+            Write::DeletePartition
+        };
+        let batch = Batch {
+            time: 1,
+            writes: vec![(0, write)],
+        };
+        let mutations = write_batch(&instance.table, &batch, i64::MAX / 2).mutations;
+        instance.storage.import(mutations).await.unwrap();
+        for window in 0..4 {
+            let rows = window * ROWS..(window + 1) * ROWS;
+            store(&instance, SPACE, &[(rows, Rows::Written(TTL_S))]).await;
+            pass(60).await;
+        }
+        // A row that outlives the others keeps the newest window open.
+        store(&instance, SPACE, &[(-1..0, Rows::Written(100 * TTL_S))]).await;
+        pass(TTL_S + 300).await;
+        assert_eq!(stored(&instance).0, 2);
+        let purged = instance.storage.counters().rows_purged_by_compaction.get();
+        assert!(
+            purged <= ROWS as u64,
+            "{purged} rows were not dropped unread"
+        );
+        assert_compaction_has_ended(&instance).await;
     });
 }
 

@@ -254,6 +254,17 @@ fn a_sector_is_bad_only_if_its_read_fails_twice() {
 }
 
 #[test]
+fn a_search_for_blocks_goes_on_behind_a_bad_sector() {
+    let rows = random_rows(100);
+    let (disk, descriptor) = small_blocks(&rows);
+    let top = places(&disk, &descriptor, Part::TopIndex)[0].clone();
+    disk.0.lock().bytes[top].fill(0);
+    disk.0.lock().bad_sectors = 2048..2560;
+    let lost = salvage(&disk.table(&descriptor), &rows).len();
+    assert!((1..10).contains(&lost), "{lost}");
+}
+
+#[test]
 fn features_of_later_releases_are_refused_and_not_taken_for_damage() {
     let rows = random_rows(1);
     for (at, expected) in [

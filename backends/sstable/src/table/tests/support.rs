@@ -38,6 +38,8 @@ pub(super) struct DiskState {
     pub(super) fails: bool,
     /// So many reads fail as those of a bad sector do.
     pub(super) bad_reads: usize,
+    /// Each read of one of these bytes fails in the same way.
+    pub(super) bad_sectors: std::ops::Range<usize>,
 }
 
 /// One file under every name.
@@ -157,6 +159,11 @@ impl ReadFile for Disk {
         state.reads += 1;
         if state.bad_reads > 0 {
             state.bad_reads -= 1;
+            return Err(rustix::io::Errno::IO.into());
+        }
+        if state.bad_sectors.start < index(offset) + out.len()
+            && index(offset) < state.bad_sectors.end
+        {
             return Err(rustix::io::Errno::IO.into());
         }
         if state.fails {

@@ -99,6 +99,36 @@ fn a_delete_stays_above_lost_keys_although_no_sstable_has_them() {
     assert_eq!(rig.engine.damage(), backend::Damage::default());
 }
 
+#[rstest::rstest]
+fn an_outage_of_the_disk_costs_no_key(#[values(false, true)] lasts_into_the_salvage: bool) {
+    let (mut rig, _, _) = with_two_runs();
+    rig.reopen();
+    rig.database.files.fail_reads_until_a_sync();
+    assert!(rig.engine.get(&key(1, 0, 5)).is_err());
+    if lasts_into_the_salvage {
+        let error = rig.engine.compact(CompactionGoal::Due).unwrap_err();
+        assert!(error.to_string().contains("fail only at times"), "{error}");
+    } else {
+        rig.write(Write::Put, &rows(1, 0, [400]));
+    }
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    assert_eq!(rig.engine.damage(), backend::Damage::default());
+    rig.check();
+}
+
+#[test]
+fn no_key_is_given_up_unless_the_damaged_file_is_kept() {
+    let (rig, file, _) = with_two_runs();
+    damage_the_middle(&file);
+    let refuse_links = |call: &str, _: &str| (call == "link").then_some(ErrorKind::StorageFull);
+    rig.database.files.fail(refuse_links);
+    assert!(rig.engine.compact(CompactionGoal::Everything).is_err());
+    assert!(file.exists());
+    rig.database.files.heal();
+    rig.engine.compact(CompactionGoal::Everything).unwrap();
+    assert!(!file.exists() && file.with_extension("damaged").exists());
+}
+
 #[test]
 fn the_operator_can_accept_losses_once() {
     let (mut rig, file, _) = with_two_runs();

@@ -58,6 +58,31 @@ fn expired_windows_go_unread() {
 }
 
 #[test]
+fn an_overdue_window_whose_rewrite_frees_nothing_is_left_alone() {
+    let rig = with_windows();
+    let before = rig.database.data_files();
+    rig.hooks.0.overdue_below.store(20, SeqCst);
+    assert!(rig.settle() > 0);
+    assert_eq!(before.iter().filter(|path| path.exists()).count(), 3);
+    assert_eq!(rig.settle(), 0);
+    rig.check();
+}
+
+#[test]
+fn windows_stay_apart_while_their_options_are_unknown() {
+    let mut rig = with_windows();
+    let before = rig.database.data_files();
+    let options = std::mem::take(&mut *rig.hooks.0.options.lock());
+    *rig.hooks.0.is_starting.lock() = true;
+    rig.reopen();
+    assert_eq!((rig.settle(), rig.engine.stats().runs), (0, 0));
+    *rig.hooks.0.options.lock() = options;
+    *rig.hooks.0.is_starting.lock() = false;
+    assert_eq!((rig.settle(), rig.engine.stats().runs), (0, 1));
+    assert_eq!(rig.database.data_files(), before);
+}
+
+#[test]
 fn an_expired_sstable_stays_while_it_hides_older_versions() {
     for how in [Write::Put, Write::Delete] {
         let mut rig = Rig::new();
