@@ -111,6 +111,7 @@ impl Compactor {
     }
 
     fn work(&self, state: &Arc<State>, budget: Option<&dyn DiskBudget>) -> Result<Progress, Error> {
+        state.rate_once_ready()?;
         let Some((stage, work)) = self.choose(state, budget)? else {
             return Ok(Progress::Idle);
         };
@@ -206,6 +207,11 @@ impl Compactor {
             if !matches!(outcome, Ok(Outcome::Done { .. })) {
                 planner.scheduled.unopened.push(area.keys.clone());
             }
+        }
+        if !matches!(outcome, Ok(Outcome::Done { .. }))
+            && let Ok(version) = state.version()
+        {
+            planner.forget_rewrite(&version, &area);
         }
         let progress = outcome.map(|outcome| match outcome {
             Outcome::Done { progress, rest } => {

@@ -30,6 +30,9 @@ use crate::version::Version;
 /// the time when no new file can be made.
 const ROOM_BYTES: usize = 30 << 10;
 
+/// [`Manifest::erase_room`] writes no more, since a full copy-on-write file system needs space even to overwrite.
+const ERASED_BYTES_MAX: usize = 32 << 10;
+
 /// A manifest is read in parts of this size.
 const READ_BYTES: usize = 128 << 10;
 
@@ -109,7 +112,7 @@ impl Manifest {
     /// cache may show zeros where the disk still has a record of a process whose syncs failed.
     pub(crate) fn erase_room(&mut self) {
         if let Some(current) = &mut self.current {
-            let bytes = vec![0; current.half_bytes - current.end];
+            let bytes = vec![0; (current.half_bytes - current.end).min(ERASED_BYTES_MAX)];
             for offset in [current.half_bytes + current.end, current.end] {
                 let bytes = bytes.clone();
                 current.repairs.push_back(Repair { offset, bytes });

@@ -5,6 +5,7 @@
 //! group of their own, so that the others are compacted as before.
 
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use backend::{Error, Progress};
@@ -56,8 +57,11 @@ pub(crate) fn salvage(
     let sstables = output.finish()?;
     let keys = sstable.range();
     if !losses.is_empty() {
-        keep_file(state, &sstable)?;
-        confirm(claim, run, &sstable, &losses)?;
+        let kept = keep_file(state, &sstable)?;
+        confirm(claim, run, &sstable, &losses).inspect_err(|_| {
+            // If this fails, the file merely stays until the operator removes it.
+            kept.and_then(|path| state.files.file_system.remove(&path).ok());
+        })?;
     }
     drop(sstable);
     state.install(|change| {
@@ -93,16 +97,23 @@ pub(crate) fn accept_losses(state: &State) -> Result<(), Error> {
 }
 
 /// Durably gives a damaged file a second name. The fault may pass, so only the operator removes it.
-fn keep_file(state: &State, sstable: &VirtualSstable) -> Result<(), Error> {
+/// Returns that name if it is new.
+fn keep_file(state: &State, sstable: &VirtualSstable) -> Result<Option<PathBuf>, Error> {
     let (files, file) = (&state.files, &sstable.physical.file);
     let kept = files.directory.join(file_names::damaged(file.number));
     let linked = match files.file_system.link(file.handle.path(), &kept) {
         // Another SSTable of the file was damaged too, or an earlier attempt has failed.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        linked => linked,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(None),
+        linked => linked.map(|()| Some(kept)),
+    };
+    let sync = |kept| {
+        files
+            .file_system
+            .sync_directory(&files.directory)
+            .map(|()| kept)
     };
     linked
-        .and_then(|()| files.file_system.sync_directory(&files.directory))
+        .and_then(sync)
         .map_err(|error| Error::io("keep a damaged file", error))
 }
 
@@ -136,8 +147,11 @@ fn read_entries(
     mut visit: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
 ) -> Result<Vec<Loss>, Error> {
     let mut losses: Vec<Loss> = Vec::new();
-    // An index that was rebuilt while the disk failed takes intact blocks for damaged ones.
-    let mut entries = sstable.physical.table.reopen().salvage(&sstable.start);
+    let mut entries = sstable
+        .physical
+        .table
+        .reopen_for_salvage()
+        .salvage(&sstable.start);
     while let Some(found) = entries.next()?.filter(|_| !claim.is_cancelled()) {
         match found {
             Salvaged::Entry { key, .. } if *key >= *sstable.end => break,

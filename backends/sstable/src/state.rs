@@ -34,6 +34,8 @@ pub(crate) struct State {
     manifest: Mutex<Manifest>,
     /// The manifest exists durably, and holds no record of an install that has failed.
     is_manifest_settled: AtomicBool,
+    /// The groups were rated before the hooks knew their options.
+    is_unrated: AtomicBool,
     queue: Mutex<Queue>,
     changed: Mutex<Changed>,
     /// Why the last write failed, if it did.
@@ -80,6 +82,7 @@ impl State {
             groups: starts.collect(),
             files: partly_dead.map(|used| used.file.number).collect(),
         };
+        let is_unrated = AtomicBool::new(!hooks.are_ranges_ready());
         let strategy = Strategy::new(&hooks, sizes, &version);
         for start in &changed.groups {
             version.rate(start, strategy.rate(version.group_of(start)));
@@ -94,6 +97,7 @@ impl State {
             })),
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
+            is_unrated,
             queue: Mutex::new(Queue {
                 head: Some(version),
                 batch: Batch::default(),
@@ -210,6 +214,21 @@ impl State {
             }
         }
         batch.outcome.get_or_init(|| Ok(()));
+    }
+
+    /// Rates all groups again when their options have become known, so that the worst are merged first. It writes nothing.
+    pub(crate) fn rate_once_ready(&self) -> Result<(), Error> {
+        if self.is_unrated.load(Ordering::SeqCst) && self.hooks.are_ranges_ready() {
+            self.install(|change| {
+                let starts = change.version().groups().map(|it| it.range.start.clone());
+                for start in Vec::from_iter(starts) {
+                    change.touch(&start);
+                }
+                Ok(())
+            })?;
+            self.is_unrated.store(false, Ordering::SeqCst);
+        }
+        Ok(())
     }
 
     /// Takes the notes of what has changed. A [`Self::version`] after this call has those changes.

@@ -182,7 +182,7 @@ impl<'a> Strategy<'a> {
         segments
     }
 
-    /// The closed time windows that the hooks want rewritten, the oldest first.
+    /// The time windows that the hooks want rewritten, the oldest first.
     pub(crate) fn overdue_windows<'g>(&self, group: &'g Group) -> Vec<Runs<'g>> {
         let option = self.option(group);
         let (CompactionStrategy::TimeWindow { window_seconds, .. }, Some(hooks), None) =
@@ -195,8 +195,8 @@ impl<'a> Strategy<'a> {
             let sstables = Vec::from_iter(sstables.map(|it| it.summary()));
             hooks.is_overdue(&sstables, window_seconds)
         };
-        let closed = self.segments_with(group, option).into_iter().skip(1);
-        closed.rev().filter(is_overdue).collect()
+        let windows = self.segments_with(group, option).into_iter();
+        windows.rev().filter(is_overdue).collect()
     }
 
     pub(crate) fn rate(&self, group: &Group) -> Rating {

@@ -186,7 +186,7 @@ options! {
         /// Directory for the commit log.
         commitlog_directory: Option<PathBuf> = None, AtStart, default "`commitlog` in `workdir`";
         /// Number of shards; each shard runs on its own thread.
-        /// Can be changed between restarts, but not to fewer than hold strongly consistent tablets.
+        /// Can be changed between restarts.
         smp: Option<u32> = None, AtStart, in 1..=256, default "the number of CPUs, within the cgroup's CPU quota";
         /// Memory for the memtables, caches and requests of all shards.
         /// Available memory is the machine's memory or the lowest limit of the process's cgroup and its ancestors.

@@ -23,7 +23,7 @@ use crate::version::{Group, RunId, Version, VirtualSstable};
 const SWEEP_MIN: usize = 256;
 const SWEEP_SHARE: usize = 12;
 
-/// An overdue window is rewritten again only if the last time has freed one such part of it.
+/// An overdue window is rewritten again only if the last time has freed one such part of it, or an older one has gone.
 const WINDOW_GAIN_SHARE: u64 = 64;
 
 /// What a call of `compact` does.
@@ -67,8 +67,8 @@ pub(super) struct Planner {
     queued: BTreeMap<Bytes, Priority>,
     sweep_from: Bytes,
     expiry_from: Bytes,
-    /// The bytes that overdue windows had before their last rewrite, by group and oldest run.
-    rewritten_windows: BTreeMap<(Bytes, RunId), u64>,
+    /// For a window, by its group and its oldest run: its bytes and the group's oldest run before its last rewrite.
+    rewritten_windows: BTreeMap<(Bytes, RunId), (u64, RunId)>,
 }
 
 impl Planner {
@@ -114,7 +114,7 @@ impl Planner {
         let is_ready = scene.state.hooks.are_ranges_ready();
         let chosen = stages.into_iter().find_map(|stage| {
             let work = match stage {
-                _ if !is_ready && !matches!(stage, Stage::Damage | Stage::Discards) => None,
+                Stage::ChangedGroups | Stage::Scheduled | Stage::Sweep if !is_ready => None,
                 Stage::Damage => claim_damaged(scene),
                 Stage::Discards => match discards.unremoved(scene.version) {
                     ranges if !ranges.is_empty() => Some(Work::Discard(ranges)),
@@ -235,15 +235,24 @@ impl Planner {
         overdue.find_map(|runs| {
             let window = (group.range.start.clone(), *ids(runs).start());
             let bytes = runs.iter().map(|run| run.bytes).sum();
-            let before = self.rewritten_windows.get(&window);
-            // Rows of other windows can keep tombstones, which the hooks cannot foresee.
-            if before.is_some_and(|before| bytes >= before - before / WINDOW_GAIN_SHARE) {
+            let oldest = *ids(&group.runs).start();
+            // Rows of older windows can keep tombstones, which the hooks cannot foresee.
+            if let Some(&(bytes_then, oldest_then)) = self.rewritten_windows.get(&window)
+                && oldest == oldest_then
+                && bytes >= bytes_then - bytes_then / WINDOW_GAIN_SHARE
+            {
                 return None;
             }
             let step = self.jobs.begin(scene, &job(runs, Reason::Garbage))?;
-            self.rewritten_windows.insert(window, bytes);
+            self.rewritten_windows.insert(window, (bytes, oldest));
             Some(step)
         })
+    }
+
+    /// Notes that a step has not been installed, so that its window may be rewritten again.
+    pub(super) fn forget_rewrite(&mut self, version: &Version, area: &Area) {
+        let start = version.group_of(&area.keys.start).range.start.clone();
+        self.rewritten_windows.remove(&(start, *area.runs.start()));
     }
 
     /// Forgets the rewritten windows that are gone.

@@ -33,7 +33,10 @@ fn rank(source: &Source) -> Rank {
 impl Table {
     /// It reads nothing.
     pub(crate) fn new(file: Arc<TableFile>, descriptor: Descriptor) -> Arc<Self> {
-        let source = Source::new(file, descriptor);
+        Self::of(Source::new(file, descriptor))
+    }
+
+    fn of(source: Source) -> Arc<Self> {
         let filters = source.cache().filters.add(rank(&source));
         Arc::new(Self {
             source,
@@ -42,9 +45,11 @@ impl Table {
         })
     }
 
-    /// A reader of the same SSTable that remembers nothing of what this one has read or failed to read.
-    pub(crate) fn reopen(&self) -> Arc<Self> {
-        Self::new(Arc::clone(&self.source.file), self.descriptor().clone())
+    /// A reader of the same SSTable that takes bad sectors for damage, and remembers nothing of what this one has read.
+    pub(crate) fn reopen_for_salvage(&self) -> Arc<Self> {
+        let mut source = Source::new(Arc::clone(&self.source.file), self.descriptor().clone());
+        source.gives_up_bad_sectors = true;
+        Self::of(source)
     }
 
     #[inline]

@@ -20,6 +20,9 @@ pub(super) struct Source {
     pub(super) id: u64,
     pub(super) file: Arc<TableFile>,
     pub(super) descriptor: Descriptor,
+    /// Whether bytes that the disk refuses count as damaged. Only a salvage may decide that: the fault can pass, and callers
+    /// go on without what is damaged.
+    pub(super) gives_up_bad_sectors: bool,
     damage: OnceLock<String>,
 }
 
@@ -29,6 +32,7 @@ impl Source {
             id: file.cache.new_id(),
             file,
             descriptor,
+            gives_up_bad_sectors: false,
             damage: OnceLock::new(),
         }
     }
@@ -86,7 +90,7 @@ impl Source {
         let read = self
             .file
             .read_at(self.descriptor.offset + offset, out, nonblocking);
-        // Only an error that repeats is taken for a bad sector, whose keys are given up.
+        // Only an error that repeats is taken for a bad sector.
         let read = match read {
             Err(error) if is_bad_sector(&error) => {
                 self.file
@@ -104,7 +108,12 @@ impl Source {
                     Fault::Damaged("reaches beyond the end of the file"),
                 )
             } else if is_bad_sector(&error) {
-                self.fault(part, offset, Fault::Damaged("cannot be read from the disk"))
+                match self.fault(part, offset, Fault::Damaged("cannot be read from the disk")) {
+                    Error::Corrupt { what } if !self.gives_up_bad_sectors => {
+                        Error::io("read an SSTable", io::Error::other(what))
+                    }
+                    damage => damage,
+                }
             } else if is_out_of_descriptors(&error) {
                 // The message gives the remedy only if the error keeps its number.
                 Error::io("open an SSTable", error)

@@ -248,9 +248,10 @@ fn a_sector_is_bad_only_if_its_read_fails_twice() {
     assert!(table.sequential_cursor().seek(&[]).unwrap());
     assert_eq!(table.damage(), None);
     disk.0.lock().bad_reads = usize::MAX;
-    let mut salvage = table.salvage(&[]);
-    assert!(matches!(salvage.next(), Ok(Some(Salvaged::Lost { .. }))));
+    assert!(matches!(get(&table, &rows[1].0), Err(Error::Io { .. })));
     assert!(table.damage().is_some());
+    let mut salvage = table.reopen_for_salvage().salvage(&[]);
+    assert!(matches!(salvage.next(), Ok(Some(Salvaged::Lost { .. }))));
 }
 
 #[test]
@@ -260,7 +261,7 @@ fn a_search_for_blocks_goes_on_behind_a_bad_sector() {
     let top = places(&disk, &descriptor, Part::TopIndex)[0].clone();
     disk.0.lock().bytes[top].fill(0);
     disk.0.lock().bad_sectors = 2048..2560;
-    let lost = salvage(&disk.table(&descriptor), &rows).len();
+    let lost = salvage(&disk.table(&descriptor).reopen_for_salvage(), &rows).len();
     assert!((1..10).contains(&lost), "{lost}");
 }
 

@@ -101,10 +101,12 @@ fn a_delete_stays_above_lost_keys_although_no_sstable_has_them() {
 
 #[rstest::rstest]
 fn an_outage_of_the_disk_costs_no_key(#[values(false, true)] lasts_into_the_salvage: bool) {
-    let (mut rig, _, _) = with_two_runs();
+    let (mut rig, file, _) = with_two_runs();
     rig.reopen();
     rig.database.files.fail_reads_until_a_sync();
-    assert!(rig.engine.get(&key(1, 0, 5)).is_err());
+    // After `Corrupt` a flush would go on without the row.
+    let read = rig.engine.get(&key(1, 0, 5));
+    assert!(matches!(read, Err(Error::Io { .. })), "{read:?}");
     if lasts_into_the_salvage {
         let error = rig.engine.compact(CompactionGoal::Due).unwrap_err();
         assert!(error.to_string().contains("fail only at times"), "{error}");
@@ -113,6 +115,7 @@ fn an_outage_of_the_disk_costs_no_key(#[values(false, true)] lasts_into_the_salv
     }
     rig.engine.compact(CompactionGoal::Everything).unwrap();
     assert_eq!(rig.engine.damage(), backend::Damage::default());
+    assert!(!file.with_extension("damaged").exists());
     rig.check();
 }
 
