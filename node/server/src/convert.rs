@@ -3,6 +3,8 @@
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 
 use backend::Factory;
 use clap::{ArgMatches, Command, arg, value_parser};
@@ -44,6 +46,7 @@ pub(crate) fn run(
         log_directory: config.commitlog_directory(),
         ..StorageOptions::new(config.data_directory(), 1)
     };
+    check_owner(&options.directory)?;
     let mut progress = Progress::new()?;
     let converted = node_storage::convert(env, &options, engines, target, &mut |now| {
         progress.show(now)
@@ -62,6 +65,19 @@ pub(crate) fn run(
         );
     }
     Ok(text)
+}
+
+/// The node could not open the files that another user makes, and the original would be gone by then.
+fn check_owner(directory: &Path) -> Result<(), String> {
+    let user = rustix::process::geteuid().as_raw();
+    match std::fs::metadata(directory.join("FORMAT")).map(|format| format.uid()) {
+        Ok(owner) if owner != user => Err(format!(
+            "{} belongs to the user with ID {owner}; run the command as that user, for example with `sudo -u '#{owner}'`",
+            directory.display()
+        )),
+        // The conversion reports a directory without data.
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// A bar on a terminal, and otherwise a line for each tenth.

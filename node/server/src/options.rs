@@ -226,7 +226,7 @@ mod tests {
                 .map(Into::into)
                 .collect(),
             environment: Vec::new(),
-            read_file: &|path| panic!("nothing names {}", path.display()),
+            read_file: &|_| Err(std::io::ErrorKind::NotFound.into()),
             own_address: &|| panic!("nothing asks for it"),
             machine: Machine {
                 processors: 4,

@@ -15,6 +15,7 @@ pub(crate) async fn execute(
     group0: &Group0Handle,
     state: &ClusterState,
     is_authenticated: bool,
+    author: Author,
     text: &str,
     column_order: &[String],
 ) -> Result<Vec<String>, StepError> {
@@ -36,9 +37,7 @@ pub(crate) async fn execute(
         }
     } else {
         let change = schema_change(&statement, &state.schema, column_order)?;
-        group0
-            .change_schema(change, Author::default(), &description)
-            .await
+        group0.change_schema(change, author, &description).await
     };
     outcome.map(|outcome| outcome.warnings).map_err(|error| {
         let is_transient = matches!(

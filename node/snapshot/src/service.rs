@@ -230,10 +230,15 @@ impl BackupService {
         statement: &str,
         column_order: &[String],
     ) -> Result<Vec<String>, StepError> {
+        let author = node_group0::Author {
+            supports_table_options: self.snapshots.supports_table_options(),
+            ..Default::default()
+        };
         let warnings = execute(
             &self.group0,
             &self.states.load(),
             self.has_authenticator,
+            author,
             statement,
             column_order,
         )

@@ -293,6 +293,12 @@ impl Snapshots {
         factories.find(|factory| factory.name() == engine)
     }
 
+    /// Whether the node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`.
+    pub(crate) fn supports_table_options(&self) -> bool {
+        self.factory(self.engine)
+            .is_some_and(Factory::supports_range_options)
+    }
+
     /// Whether new snapshots are checkpoints.
     pub(crate) fn takes_checkpoints(&self) -> bool {
         self.factory(self.engine).is_some()

@@ -199,6 +199,8 @@ mod tests {
                 }
             }
         }
+        // These were part of the storage, and keep its name in the log.
+        found.retain(|name| !["node_commitlog", "node_index"].contains(&name.as_str()));
         found.sort();
         assert_eq!(found, LOGGERS);
     }

@@ -70,6 +70,7 @@ impl<'a> ConversionFiles<'a> {
     pub(super) fn is_engine_renamable(&self) -> bool {
         let engine = std::fs::symlink_metadata(self.options.engine_directory());
         // A bind mount has the device of its source, but Linux refuses a rename out of it before it looks for the file.
+        #[expect(clippy::disallowed_methods, reason = "it renames nothing")]
         let is_mounted = || {
             let inside = self.options.engine_directory().join(ABSENT);
             std::fs::rename(inside, self.path(ABSENT))

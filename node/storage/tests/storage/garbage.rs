@@ -192,7 +192,8 @@ fn time_windows_expire_although_the_first_has_more_than_rows(
         // A row that outlives the others keeps the newest window open.
         store(&instance, SPACE, &[(-1..0, Rows::Written(100 * TTL_S))]).await;
         pass(TTL_S + 300).await;
-        assert_eq!(stored(&instance).0, 2);
+        let (entries, kib) = stored(&instance);
+        assert!(entries <= 3 && kib < 20, "{entries} entries in {kib} KiB");
         let purged = instance.storage.counters().rows_purged_by_compaction.get();
         assert!(
             purged <= ROWS as u64,

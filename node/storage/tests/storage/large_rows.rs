@@ -480,6 +480,8 @@ fn a_merge_reads_no_long_value_beside_the_new_one() {
     run(async {
         let mut world = world(10, PART_BYTES);
         let instance = world.boot(1).await.unwrap();
+        // Their reads would count too.
+        instance.storage.pause_compactions(true);
         let value = vec![1; 2 << 20];
         for key in [10, 20, 30] {
             import(&instance, elements(1, MAP, &[(key, &value)])).await;
@@ -594,7 +596,13 @@ fn a_damaged_piece_costs_its_value() {
                     }
                 }
             }
-            assert_eq!(failed, 1, "seed {seed}");
+            // A block of an SSTable can also hold the entry next to the piece.
+            let failed_max = if world.engine == backend_memory::EngineKind::Sstable {
+                2
+            } else {
+                1
+            };
+            assert!((1..=failed_max).contains(&failed), "seed {seed}: {failed}");
             damaged_pieces += 1;
         });
     }
