@@ -36,7 +36,6 @@ UPDATE system.config SET value = 'false' WHERE name = 'enable_create_table_with_
 -- ok
 CREATE TABLE t (p int PRIMARY KEY, s set<int>) WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'HOURS', 'compaction_window_size': 1};
 -- created table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 -- warning: TimeWindowCompactionStrategy without default_time_to_live is not recommended by the guardrail restrict_twcs_without_default_ttl
 ALTER TABLE t WITH default_time_to_live = 180000;
 -- updated table $KS.t

@@ -31,14 +31,12 @@ ALTER TABLE t WITH bloom_filter_fp_chance = 0;
 -- error CONFIG_ERROR: bloom_filter_fp_chance must be larger than 0.0000671 and less than or equal to 1.0 (got 0) (line 1:19 'bloom_filter_fp_chance') [errors#definition]
 ALTER TABLE t WITH bloom_filter_fp_chance = 1;
 -- updated table $KS.t
--- warning: the property 'bloom_filter_fp_chance' is accepted but has no effect: all tables share their data files
 ALTER TABLE t WITH bloom_filter_fp_chance = 1.1;
 -- error CONFIG_ERROR: bloom_filter_fp_chance must be larger than 0.0000671 and less than or equal to 1.0 (got 1.1) (line 1:19 'bloom_filter_fp_chance') [errors#definition]
 ALTER TABLE t WITH bloom_filter_fp_chance = 0.00001;
 -- error CONFIG_ERROR: bloom_filter_fp_chance must be larger than 0.0000671 and less than or equal to 1.0 (got 0.00001) (line 1:19 'bloom_filter_fp_chance') [errors#definition]
 ALTER TABLE t WITH bloom_filter_fp_chance = 0.0001;
 -- updated table $KS.t
--- warning: the property 'bloom_filter_fp_chance' is accepted but has no effect: all tables share their data files
 ALTER TABLE t WITH bloom_filter_fp_chance = 'a';
 -- error SYNTAX_ERROR: Invalid double value a for 'bloom_filter_fp_chance' (line 1:19 'bloom_filter_fp_chance') [errors#definition]
 ALTER TABLE t WITH crc_check_chance = 2;
@@ -176,13 +174,10 @@ ALTER TABLE t WITH caching = 'all';
 -- error SYNTAX_ERROR: Invalid value for property 'caching'. It should be a map, not all (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH compression = {};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': false};
 -- ok
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': 'foo'};
 -- ok
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'enabled': true};
 -- error CONFIG_ERROR: Missing sub-option 'class' for the 'compression' option. (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor'};
@@ -194,7 +189,6 @@ ALTER TABLE t WITH compression = {'class': ''};
 ALTER TABLE t WITH compression = {'sstable_compression': ''};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'sstable_compression': 'LZ4Compressor'};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
@@ -211,7 +205,6 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb'
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_kb': 64};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 2097152};
 -- error CONFIG_ERROR: chunk_length_in_kb must be a power of 2 (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length': '16KiB'};
@@ -220,26 +213,26 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'foo': 1};
 -- error CONFIG_ERROR: Properties specified [foo] are not understood by LZ4Compressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'fast'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'foo'};
 -- error CONFIG_ERROR: Invalid value 'foo' for 'lz4_compressor_type' of compression (line 1:19 'compression'); expected fast, high [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_high_compressor_level': 18};
 -- error CONFIG_ERROR: Invalid value '18' for 'lz4_high_compressor_level' of compression (line 1:19 'compression'); expected a number from 1 to 17 [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'lz4_compressor_type': 'high', 'lz4_high_compressor_level': 9};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'lz4_compressor_type' is accepted but has no effect: the storage engine has no such setting
+-- warning: the sub-option 'lz4_high_compressor_level' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 0.5};
 -- error CONFIG_ERROR: min_compress_ratio can either be 0 or greater than or equal to 1 (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 1.5};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'min_compress_ratio' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 0};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'min_compress_ratio' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 0.5};
 -- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'crc_check_chance' is accepted but has no effect: checksums are always verified
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 2};
 -- error CONFIG_ERROR: Invalid value '2' for 'crc_check_chance' of compression (line 1:19 'compression'); expected a number from 0 to 1 [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'ZstdCompressor', 'compression_level': 3};
@@ -252,13 +245,12 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'compression_level':
 -- error CONFIG_ERROR: Properties specified [compression_level] are not understood by LZ4Compressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'SnappyCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'class' is accepted but has no effect: blocks are compressed with LZ4
 ALTER TABLE t WITH compression = {'class': 'DeflateCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
+-- warning: the sub-option 'class' is accepted but has no effect: blocks are compressed with LZ4
 ALTER TABLE t WITH compression = {'class': 'NoopCompressor'};
 -- updated table $KS.t
--- warning: the property 'compression' is accepted but has no effect: data files have LZ4, and only ZstdCompressor adds to that
 ALTER TABLE t WITH compression = {'class': 'DeflateCompressor', 'compression_level': 3};
 -- error CONFIG_ERROR: Properties specified [compression_level] are not understood by DeflateCompressor (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'org.apache.cassandra.io.compress.LZ4Compressor'};
@@ -275,13 +267,10 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabl
 -- error CONFIG_ERROR: Invalid value 'maybe' for 'enabled' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabled': 'false'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabled': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'enabled': 'TRUE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 1};
 -- error CONFIG_ERROR: Min compaction threshold cannot be less than 2 (got 1) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 0};
@@ -304,72 +293,69 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombs
 -- error CONFIG_ERROR: Invalid value 'abc' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'tombstone_threshold' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': -1};
 -- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 0.2};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'tombstone_threshold' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 2};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'tombstone_threshold' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'tombstone_compaction_interval' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': -1};
 -- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'tombstone_compaction_interval' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'unchecked_tombstone_compaction' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': 'TRUE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'unchecked_tombstone_compaction' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'unchecked_tombstone_compaction' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'log_all': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'log_all' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'log_all': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'log_all' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'only_purge_repaired_tombstones': 'x'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'only_purge_repaired_tombstones' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'only_purge_repaired_tombstones': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'only_purge_repaired_tombstones' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'provide_overlapping_tombstones': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'provide_overlapping_tombstones' of compaction (line 1:19 'compaction'); expected NONE, ROW, CELL [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'provide_overlapping_tombstones': 'row'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'provide_overlapping_tombstones' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'provide_overlapping_tombstones': 'CELL'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'provide_overlapping_tombstones' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'provide_overlapping_tombstones': 'NONE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'provide_overlapping_tombstones' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'foo': 1};
 -- error CONFIG_ERROR: Properties specified [foo] are not understood by LeveledCompactionStrategy (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'min_threshold': 1};
 -- error CONFIG_ERROR: Min compaction threshold cannot be less than 2 (got 1) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'foo': 1};
 -- error CONFIG_ERROR: Properties specified [foo] are not understood by TimeWindowCompactionStrategy (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_threshold': 1};
 -- error CONFIG_ERROR: Min compaction threshold cannot be less than 2 (got 1) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'foo': 1};
 -- error CONFIG_ERROR: Properties specified [foo] are not understood by UnifiedCompactionStrategy (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_threshold': 1};
@@ -378,21 +364,21 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucke
 -- error CONFIG_ERROR: bucket_high (1) must be greater than bucket_low (2) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_low': 0.5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_low' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_low': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_low' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_low': -1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_low' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_low': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'bucket_low' of compaction (line 1:19 'compaction'); expected a number [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_high': 1.5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_high' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_high': 1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_high' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_high': 0.1};
 -- error CONFIG_ERROR: bucket_high (0.1) must be greater than bucket_low (0.5) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_high': 'x'};
@@ -407,20 +393,20 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_s
 -- error CONFIG_ERROR: Invalid value '-1' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 1.5};
 -- error CONFIG_ERROR: Invalid value '1.5' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 1.5};
@@ -431,7 +417,7 @@ ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_
 -- error CONFIG_ERROR: Invalid value '0' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'sstable_size_in_mb' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 99999999999};
@@ -440,41 +426,38 @@ ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_s
 -- error CONFIG_ERROR: Invalid value '0' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'fanout_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': -1};
 -- error CONFIG_ERROR: Invalid value '-1' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 10};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'fanout_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 100};
 -- error CONFIG_ERROR: fanout_size 100 would create an unbounded number of levels (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 1000};
 -- error CONFIG_ERROR: fanout_size 1000 would create an unbounded number of levels (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'single_sstable_uplevel': 'x'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'single_sstable_uplevel' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'single_sstable_uplevel': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'single_sstable_uplevel' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'single_sstable_uplevel': 'FALSE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'single_sstable_uplevel' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'bucket_low': 0.5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'bucket_low' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'SECONDS'};
 -- error CONFIG_ERROR: Invalid value 'SECONDS' for 'compaction_window_unit' of compaction (line 1:19 'compaction'); expected MINUTES, HOURS, DAYS [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'MINUTES'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'HOURS'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'DAYS'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'days'};
 -- error CONFIG_ERROR: Invalid value 'days' for 'compaction_window_unit' of compaction (line 1:19 'compaction'); expected MINUTES, HOURS, DAYS [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'WEEKS'};
@@ -485,20 +468,18 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compa
 -- error CONFIG_ERROR: Invalid value '-1' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 1.5};
 -- error CONFIG_ERROR: Invalid value '1.5' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'MICROSECONDS'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'MILLISECONDS'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'timestamp_resolution' is accepted but has no effect: time windows take write times for microseconds
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'SECONDS'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'timestamp_resolution' is accepted but has no effect: time windows take write times for microseconds
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'timestamp_resolution' of compaction (line 1:19 'compaction'); expected SECONDS, MILLISECONDS, MICROSECONDS, NANOSECONDS [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'DAYS'};
@@ -507,56 +488,48 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expir
 -- error CONFIG_ERROR: Invalid value '-1' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'expired_sstable_check_frequency_seconds' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'expired_sstable_check_frequency_seconds' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'unsafe_aggressive_sstable_expiration': true};
 -- error CONFIG_ERROR: Invalid value 'true' for 'unsafe_aggressive_sstable_expiration' of compaction (line 1:19 'compaction'); expected false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'unsafe_aggressive_sstable_expiration': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'unsafe_aggressive_sstable_expiration' of compaction (line 1:19 'compaction'); expected false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'unsafe_aggressive_sstable_expiration': 'FALSE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'unsafe_aggressive_sstable_expiration' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'split_during_flush': true};
 -- error CONFIG_ERROR: Properties specified [split_during_flush] are not understood by TimeWindowCompactionStrategy (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'zzz'};
 -- error CONFIG_ERROR: Invalid value 'zzz' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L10'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'N'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4, T8, N, L4'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'scaling_parameters' is accepted but has no effect: 4 sorted runs are merged at a time
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4 T8'};
 -- error CONFIG_ERROR: Invalid value 'T4 T8' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '2'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '-8'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '+2'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T1'};
 -- error CONFIG_ERROR: Invalid value 'T1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T2'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L1'};
 -- error CONFIG_ERROR: Invalid value 'L1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L2'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 't4'};
 -- error CONFIG_ERROR: Invalid value 't4' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': ''};
@@ -567,19 +540,17 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_
 -- error CONFIG_ERROR: Invalid value 'T' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4,'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '1GiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '1GB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '1MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '500KiB'};
 -- error CONFIG_ERROR: Invalid value '500KiB' for 'target_sstable_size' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': 'x'};
@@ -588,20 +559,20 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_s
 -- error CONFIG_ERROR: Invalid value '1073741824' for 'target_sstable_size' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '1.5GiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '-1'};
 -- error CONFIG_ERROR: Invalid value '-1' for 'target_sstable_size' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '100000GiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '256 MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'target_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'target_sstable_size': '256m'};
 -- error CONFIG_ERROR: Invalid value '256m' for 'target_sstable_size' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '100MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '0'};
 -- error CONFIG_ERROR: Invalid value '0' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a size such as 100MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': 'x'};
@@ -614,15 +585,15 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_ssta
 -- error CONFIG_ERROR: min_sstable_size must be less than 70 % of target_sstable_size (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '500MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '700MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'min_sstable_size' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_sstable_size': '1GiB'};
 -- error CONFIG_ERROR: min_sstable_size must be less than 70 % of target_sstable_size (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': 4};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'base_shard_count' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': 0};
 -- error CONFIG_ERROR: Invalid value '0' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': -1};
@@ -631,13 +602,13 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_sha
 -- error CONFIG_ERROR: Invalid value 'x' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 0.5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'sstable_growth' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'sstable_growth' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'sstable_growth' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 1.1};
 -- error CONFIG_ERROR: Invalid value '1.1' for 'sstable_growth' of compaction (line 1:19 'compaction'); expected a number from 0 to 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': -0.1};
@@ -646,10 +617,10 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_
 -- error CONFIG_ERROR: Invalid value 'x' for 'sstable_growth' of compaction (line 1:19 'compaction'); expected a number from 0 to 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': '33%'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'sstable_growth' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'flush_size_override': '100MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'flush_size_override' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'flush_size_override': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'flush_size_override' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'flush_size_override': '0'};
@@ -658,23 +629,23 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'flush_si
 -- error CONFIG_ERROR: Invalid value '500KiB' for 'flush_size_override' of compaction (line 1:19 'compaction'); expected a size such as 100MiB, at least 1MiB [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'flush_size_override': '1MiB'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'flush_size_override' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': 0};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'max_sstables_to_compact' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': -1};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'max_sstables_to_compact' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': 32};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'max_sstables_to_compact' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'max_sstables_to_compact' of compaction (line 1:19 'compaction'); expected an integer [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 0};
 -- error CONFIG_ERROR: Invalid value '0' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 5};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'expired_sstable_check_frequency_seconds' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': -1};
@@ -683,16 +654,16 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'unsafe_a
 -- error CONFIG_ERROR: Invalid value 'x' for 'unsafe_aggressive_sstable_expiration' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'unsafe_aggressive_sstable_expiration': true};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'unsafe_aggressive_sstable_expiration' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'overlap_inclusion_method': 'NONE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'overlap_inclusion_method' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'overlap_inclusion_method': 'single'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'overlap_inclusion_method' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'overlap_inclusion_method': 'TRANSITIVE'};
 -- updated table $KS.t
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
+-- warning: the sub-option 'overlap_inclusion_method' is accepted but has no effect: the storage engine has no such setting
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'overlap_inclusion_method': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'overlap_inclusion_method' of compaction (line 1:19 'compaction'); expected NONE, SINGLE, TRANSITIVE [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'parallelize_output_shards': true};
@@ -719,7 +690,6 @@ ALTER TABLE t WITH compaction = {'class': 'org.apache.cassandra.db.compaction.Si
 # Defaults that depend on other options, and usual forms.
 CREATE TABLE usual (k int PRIMARY KEY) WITH compaction = {'class': 'LeveledCompactionStrategy'} AND caching = {'rows_per_partition': '0'} AND speculative_retry = 'max(50ms, 99PERCENTILE)';
 -- created table $KS.usual
--- warning: the property 'compaction' is accepted but has no effect: all tables are compacted together, and expired data is reclaimed automatically
 SELECT bloom_filter_fp_chance, caching, speculative_retry FROM system_schema.tables WHERE keyspace_name = '$KS' AND table_name = 'usual';
 -- bloom_filter_fp_chance double | caching map<text, text>                        | speculative_retry text
 -- 0.1                           | {'keys': 'NONE', 'rows_per_partition': 'NONE'} | 'MAX(99p,50ms)'

@@ -263,10 +263,22 @@ impl Builder<'_> {
         let mut names: Vec<_> = synced.keys().chain(live.keys()).collect();
         names.sort();
         names.dedup();
+        // A folder has exactly one name, so both ends of its rename share their fate.
+        let is_renamed = |node: &Node| {
+            let has_it = |names: &BTreeMap<OsString, Node>| names.values().any(|it| it == node);
+            matches!(node, Node::Folder(_)) && has_it(&synced) && has_it(&live)
+        };
+        let mut renames_made_it = None;
         for name in names {
             let (synced, live) = (synced.get(name), live.get(name));
-            let differs = synced != live;
-            let made_it = differs && self.rng.as_mut().is_some_and(Lcg::toss);
+            let mut toss = || self.rng.as_mut().is_some_and(Lcg::toss);
+            let made_it = if synced == live {
+                false
+            } else if synced.into_iter().chain(live).any(is_renamed) {
+                *renames_made_it.get_or_insert_with(toss)
+            } else {
+                toss()
+            };
             let node = if made_it { live } else { synced };
             let image = image.join(name);
             match node {
