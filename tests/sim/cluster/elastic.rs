@@ -54,7 +54,7 @@ const KEYS: i32 = 24;
 
 /// Nodes with the keyspace `k`; they are named by their numbers, from 1.
 struct Cluster {
-    /// That of its new machines, unless they keep their default.
+    /// The engine of new machines, unless they keep their default.
     engine: Option<EngineKind>,
     network: SimNetwork,
     members: Vec<Member>,

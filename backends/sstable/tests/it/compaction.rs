@@ -285,8 +285,8 @@ impl Rig {
         });
         let engine = Arc::clone(&self.engine);
         let thread = std::thread::spawn(move || engine.compact(CompactionGoal::Due));
-        let patience = std::time::Duration::from_secs(60);
-        reached.recv_timeout(patience).expect("a merge begins");
+        let timeout = std::time::Duration::from_secs(60);
+        reached.recv_timeout(timeout).expect("a merge begins");
         move || {
             drop(resume);
             thread.join().expect("it does not panic")

@@ -152,7 +152,7 @@ fn a_major_compaction_goes_in_steps_although_compactions_are_paused() {
     });
 }
 
-/// Its engines panic in their first `schedule_rewrite`.
+/// The engines of this factory panic in their first `schedule_rewrite`.
 struct PanickingFactory(Box<dyn Factory>);
 
 struct PanickingEngine(Arc<dyn Engine>, AtomicBool);

@@ -36,7 +36,7 @@ pub(super) struct DiskState {
     /// Nothing is in the page cache.
     pub(super) is_cold: bool,
     pub(super) fails: bool,
-    /// So many reads fail as those of a bad sector do.
+    /// The number of coming reads that fail as those of a bad sector do.
     pub(super) bad_reads: usize,
     /// Each read of one of these bytes fails in the same way.
     pub(super) bad_sectors: std::ops::Range<usize>,

@@ -260,7 +260,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// Creates an index while flushes are under way, compares it with the model, and drops it.
+    /// Creates an index while flushes are in progress, compares it with the model, and drops it.
     async fn build_index(
         &mut self,
         node: &Node,
