@@ -12,6 +12,9 @@ use node_storage::{ExportChunk, ExportCursor, StoredRows, StoredRowsError};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+/// Begins the refusal of a source that has lost a part of the tablet. Older receivers take it for any other refusal, and retry.
+pub(crate) const LOSS_PREFIX: &str = "the source has lost ";
+
 /// Asks for the next chunk of a tablet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ChunkRequest {

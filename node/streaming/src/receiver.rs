@@ -14,13 +14,13 @@ use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
 use node_replica::{Replica, WriteBatch, WriteError};
-use node_rpc::{CallError, Peer, Peers, body, verb};
+use node_rpc::{CallError, Peer, Peers, RemoteError, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
 use crate::copy::{CoverTime, TabletCopy};
 use crate::job::StreamJob;
-use crate::message::{ChunkError, ChunkRequest, decode_chunk, schema_time};
+use crate::message::{ChunkError, ChunkRequest, LOSS_PREFIX, decode_chunk, schema_time};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
 use crate::write::write_rows;
 
@@ -83,6 +83,8 @@ enum ReceiveError {
     SourceSilent,
     #[error("{0}")]
     Refused(CallError),
+    #[error("{0}")]
+    SourceDamaged(String),
 }
 
 /// Receives the tablets of one shard.
@@ -493,6 +495,12 @@ impl Stream<'_> {
                     Ok(chunk) => {
                         receiver.report_source(source, None);
                         return Ok(chunk);
+                    }
+                    // Asking again would only keep the tablet in transition, and so keep repair from ending the loss.
+                    Err(CallError::Remote(RemoteError::Rejected(why)))
+                        if why.starts_with(LOSS_PREFIX) =>
+                    {
+                        return Err(ReceiveError::SourceDamaged(why));
                     }
                     Err(error @ CallError::Remote(_)) if refusals == REFUSALS_MAX => {
                         return Err(ReceiveError::Refused(error));

@@ -7,17 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use futures_util::future::try_join_all;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, RepairTimes};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, Published, injected_bug};
 use node_replica::{FetchError, ShardHandle};
 use node_rpc::body::{self, BadBody};
 use node_rpc::{Handlers, Reply, Request, verb};
-use node_storage::{ExportCursor, SmallRows, Storage, StorageError, StoredRows};
+use node_storage::{ExportCursor, SmallRows, SpaceRange, Storage, StorageError, StoredRows};
 
 use crate::copy::TabletCopy;
 use crate::job::StreamJob;
-use crate::message::{ChunkRequest, encode_chunk, schema_time};
+use crate::message::{ChunkRequest, LOSS_PREFIX, encode_chunk, schema_time};
 use crate::streams::Streams;
 
 /// The receiver may have applied the stage a moment earlier.
@@ -38,6 +38,8 @@ enum SourceError {
     ReceiverBehind,
     #[error("the cursor is outside of the tablet")]
     Cursor,
+    #[error("{prefix}{0}; see docs/operations/repair.md#damaged-blocks", prefix = LOSS_PREFIX)]
+    Lost(String),
     #[error("the source cannot flush: {0}")]
     Flush(#[from] FetchError),
     #[error("the source cannot read the tablet: {0}")]
@@ -79,6 +81,9 @@ impl StreamSource {
             .run(self.await_session(&request))
             .await;
         let job = job.map_err(|_| SourceError::NoSession)?;
+        if let Some(loss) = self.describe_loss(&job) {
+            return Err(SourceError::Lost(loss));
+        }
         // The Raft group of a strongly consistent tablet has flushed it.
         if job.members.is_none()
             && !self.streams.is_flushed(job.session)
@@ -119,6 +124,39 @@ impl StreamSource {
         }
         self.streams.counters().sent_bytes.add(chunk.len() as u64);
         Ok(chunk.into())
+    }
+
+    /// What this node has lost of a tablet, and until when it cannot send it. Repair passes over a tablet in transition, so the
+    /// move must end before the loss can.
+    fn describe_loss(&self, job: &StreamJob) -> Option<String> {
+        // The copy of a strongly consistent tablet does not wait for repair.
+        if job.members.is_some() {
+            return None;
+        }
+        let losses = self.storage.for_repair().lost_ranges();
+        let is_lost = |range: SpaceRange| losses.iter().any(|lost| lost.within(range).is_some());
+        let has_lost_paxos_state = job.ranges.iter().any(|range| is_lost(range.companion()));
+        if !has_lost_paxos_state && !job.ranges.iter().copied().any(is_lost) {
+            return None;
+        }
+        let state = self.states.load();
+        let table = state.schema.table_by_id(job.table)?;
+        let node = state.topology.format_addresses([state.local.host_id])?;
+        let (what, end) = if has_lost_paxos_state {
+            let seconds = RepairTimes::ballot_age_s(table);
+            let end = format!(
+                "settled that state of lightweight transactions, which takes more than {seconds} s from the damage or the \
+                 node's last start"
+            );
+            ("Paxos state", end)
+        } else {
+            ("rows", "restored them".to_owned())
+        };
+        Some(format!(
+            "{what} of {}.{} to a damaged block, and the tablet cannot move until repair has {end}; try again when \
+             `nodetool health` on {node} no longer reports the loss",
+            table.keyspace, table.name
+        ))
     }
 
     /// Gets the writes that only the old replicas have into the engine. Each flush slows reads down until it is compacted, so one

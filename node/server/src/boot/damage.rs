@@ -72,13 +72,34 @@ pub(crate) fn lost_tables(node: &NodeShared) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
+fn has_lost_paxos_state(node: &NodeShared) -> bool {
+    let (state, lost) = (
+        node.published.load(),
+        node.storage.for_repair().lost_ranges(),
+    );
+    let has_lost = |space: Space| {
+        let companion = SpaceRange::whole(space).companion();
+        lost.iter().any(|lost| lost.within(companion).is_some())
+    };
+    state.user_tablets().any(|(id, _)| {
+        let spaces = state.space_assignments(id);
+        spaces.is_some_and(|spaces| spaces.iter().any(|one| has_lost(one.space)))
+    })
+}
+
 /// What the health check says of damage.
 pub(crate) fn notice(node: &NodeShared) -> Option<String> {
     let damage = node.storage.engine().damage();
     let what = if !damage.lost.is_empty() {
         let tables = lost_tables(node).map(|names| format!(" (in {names})"));
+        let paxos = if has_lost_paxos_state(node) {
+            ". It includes Paxos state of lightweight transactions: its tablets cannot move from this node until repair has \
+             settled it, which takes a little over the table's propagation_delay_in_seconds"
+        } else {
+            ""
+        };
         format!(
-            "Data was lost with a damaged block, and is not restored yet{}",
+            "Data was lost with a damaged block, and is not restored yet{}{paxos}",
             tables.unwrap_or_default()
         )
     } else if damage.awaits_compaction {

@@ -7,9 +7,12 @@ use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One, Quorum, Serial};
 use cql_types::Space;
 use node_env::injection::Action;
+use node_env::{InjectedBugs, Stopwatch};
+use node_group0::NodeOperation;
 use tokio::time::sleep;
 
 use super::super::super::Member;
+use super::super::nodes::assert_refused;
 use super::super::{Cluster, SECOND, TABLE, until};
 use crate::machine::run;
 
@@ -17,6 +20,13 @@ const PERIOD_S: u32 = 1_000_000;
 
 fn keys(first: Space, end: Space) -> Range<Vec<u8>> {
     first.0.to_be_bytes().to_vec()..end.0.to_be_bytes().to_vec()
+}
+
+fn empty_in_memory() -> Cluster {
+    Cluster {
+        engine: Some(EngineKind::Memory),
+        ..Cluster::empty(InjectedBugs::NONE)
+    }
 }
 
 async fn lose(member: &Member, keys: Range<Vec<u8>>) {
@@ -86,4 +96,39 @@ fn lost_paxos_state_is_unreadable_until_repair_has_settled_it() {
             assert_eq!(node.run(One, "SELECT v FROM k.t").await, [9]);
         });
     }
+}
+
+#[test]
+fn a_decommission_names_lost_paxos_state_and_lets_repair_settle_it() {
+    const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
+    run(1, async {
+        let table = format!("{TABLE} WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}");
+        let mut cluster = Cluster::found_for_repair(empty_in_memory(), 4, &table).await;
+        let node = cluster.replicas(1).0[0];
+        assert!(cas(node, "INSERT INTO k.t (p, v) VALUES (1, 7) IF NOT EXISTS").await);
+        // The rows and the Paxos state, as with a truncated file.
+        lose(node, keys(Space::FIRST_DYNAMIC, Space::POSTINGS)).await;
+        cluster.repair_automatically(PERIOD_S);
+
+        let began = Stopwatch::start();
+        assert_refused(
+            node.complete(DECOMMISSION).await,
+            "has lost Paxos state of k.t",
+        );
+        assert!(began.elapsed() < 60 * SECOND);
+        assert!(has_losses(node));
+
+        sleep(400 * SECOND).await;
+        assert!(!has_losses(node));
+        node.complete(DECOMMISSION).await.unwrap();
+        let number = node.number;
+        cluster.kill(number).await;
+        cluster.settle(3).await;
+        let other = &cluster.members[0];
+        assert!(cas(other, "UPDATE k.t SET v = 8 WHERE p = 1 IF v = 7").await);
+        assert_eq!(
+            other.run(Serial, "SELECT v FROM k.t WHERE p = 1").await,
+            [8]
+        );
+    });
 }
