@@ -13,6 +13,9 @@ use node_env::spawn::OffloadError;
 
 use crate::key::parse_space_token;
 
+const LOSS_REMEDY: &str = "repair restores them if there are other replicas; otherwise write them again from a backup, then \
+                           follow docs/operations/troubleshooting.md#corrupt-data-block";
+
 /// Why a write was not accepted, or is in doubt.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
@@ -95,6 +98,12 @@ pub enum StorageError {
         what: &'static str,
         /// The decoder's words, if it has any.
         why: Option<DecodeError>,
+    },
+    /// A read of a known table has met keys that were lost with a damaged block.
+    #[error("stored data is lost: {what}; {remedy}", remedy = LOSS_REMEDY)]
+    Lost {
+        /// The table, and its tokens if they are known.
+        what: String,
     },
     /// The directory holds other things, and no data of ours.
     #[error("{} has no FORMAT file, but contains {}; choose an empty directory, or restore the file if this is a \
@@ -219,6 +228,19 @@ impl StorageError {
         if let Self::Engine(backend::Error::Corrupt { what }) = &mut self {
             *what = format!("table {}.{}: {what}", table.keyspace, table.name);
         }
+        if let Self::Engine(backend::Error::Lost { keys, .. }) = &self {
+            // The bounds of a loss that spans several spaces may be tokens of other tables.
+            let tokens = parse_space_token(&keys.0)
+                .zip(parse_space_token(&keys.1))
+                .filter(|(start, end)| start.0 == end.0)
+                .map(|((_, first), (_, last))| format!(" with tokens from {first} to {last}"))
+                .unwrap_or_default();
+            let what = format!(
+                "table {}.{}: a damaged block held rows of its partitions{tokens}",
+                table.keyspace, table.name
+            );
+            return Self::Lost { what };
+        }
         self
     }
 
@@ -232,7 +254,11 @@ impl StorageError {
 
     /// Also if a damaged block may have had what was read.
     pub fn is_damage_or_loss(&self) -> bool {
-        self.is_damage() || matches!(self, Self::Engine(backend::Error::Lost { .. }))
+        self.is_damage()
+            || matches!(
+                self,
+                Self::Lost { .. } | Self::Engine(backend::Error::Lost { .. })
+            )
     }
 
     /// Whether a nonblocking read needs the disk.
@@ -250,6 +276,7 @@ impl StorageError {
             Self::Refused(error) => matches!(error, WriteError::DiskFull { .. }),
             Self::Replay(_)
             | Self::Corrupt { .. }
+            | Self::Lost { .. }
             | Self::Foreign { .. }
             | Self::Inside { .. }
             | Self::Format { .. }
@@ -277,9 +304,7 @@ fn engine_error(error: &backend::Error, f: &mut fmt::Formatter<'_>) -> fmt::Resu
     {
         return write!(
             f,
-            "stored data is lost: a damaged block held rows of partitions with tokens from {first} to {last}; repair \
-             restores them if there are other replicas; otherwise write them again from a backup, then follow \
-             docs/operations/troubleshooting.md#corrupt-data-block"
+            "stored data is lost: a damaged block held rows of partitions with tokens from {first} to {last}; {LOSS_REMEDY}"
         );
     }
     write!(f, "{error}")

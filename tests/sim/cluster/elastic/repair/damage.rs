@@ -132,3 +132,18 @@ fn a_decommission_names_lost_paxos_state_and_lets_repair_settle_it() {
         );
     });
 }
+
+#[test]
+fn a_read_of_lost_rows_names_the_table() {
+    run(1, async {
+        let cluster = Cluster::found(empty_in_memory(), 1, 1, TABLE).await;
+        let node = cluster.node(1);
+        cluster.fill(One).await;
+        lose(node, keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)).await;
+        let read = node.request(One, "SELECT p FROM k.t").await;
+        assert_refused(
+            read.map_err(|error| error.to_string()),
+            "stored data is lost: table k.t: ",
+        );
+    });
+}
