@@ -163,6 +163,13 @@ pub enum StorageError {
         /// Where its files should be.
         directory: PathBuf,
     },
+    /// A conversion is unfinished, and the folder that is to outlast it is gone.
+    #[error("{} is missing after an unfinished conversion, so the folders beside it may have the only data, and \
+         nothing was deleted; put it back, or replace the node", .directory.display())]
+    ConversionEngineMissing {
+        /// Where the engine's files should be.
+        directory: PathBuf,
+    },
     /// A read asks for a token of which the shard has no space.
     #[error("token {token} does not belong to this shard; refresh the topology and retry")]
     TokenNotOwned {
@@ -284,6 +291,7 @@ impl StorageError {
             | Self::OtherLog { .. }
             | Self::OtherEngine { .. }
             | Self::EngineMissing { .. }
+            | Self::ConversionEngineMissing { .. }
             | Self::TokenNotOwned { .. }
             | Self::RowOutgrowsPage
             | Self::Offload(_)

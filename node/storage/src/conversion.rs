@@ -111,6 +111,8 @@ pub fn convert(
     let conversion = ConversionFiles::new(files, options);
     if conversion.target()?.as_deref() != Some(target.name()) || source.name() == target.name() {
         conversion.settle(source.name())?;
+    } else {
+        conversion.check_engine(source.name(), target.name())?;
     }
     if source.name() == target.name() {
         return Ok(None);

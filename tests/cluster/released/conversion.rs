@@ -1,4 +1,5 @@
 //! `messina convert` on the released directories: in both directions, and with a loss of power at each sync.
+#![expect(clippy::disallowed_methods, reason = "it moves real files")]
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -137,4 +138,30 @@ async fn a_conversion_says_what_stands_in_its_way() {
     node.forget_option("--backend");
     node.start_again(1).await;
     assert!(node.log().contains("sstable"), "{}", node.log());
+}
+
+#[rstest]
+#[case::committed("sstable", "engine.old", "sstable")]
+#[case::resumed("lsm", "engine.new", "lsm")]
+#[case::abandoned("lsm", "engine.new", "sstable")]
+fn a_conversion_whose_engine_is_missing_deletes_nothing(
+    #[case] unfinished: &str,
+    #[case] kept: &str,
+    #[case] target: &str,
+) {
+    let folder = tempfile::tempdir().unwrap();
+    unpack("0.3", "n1/", folder.path());
+    let expected = summary(folder.path(), "sstable");
+    let data = folder.path().join("data");
+    let (engine, moved) = (data.join("engine"), data.join(kept));
+    std::fs::rename(&engine, &moved).unwrap();
+    std::fs::write(data.join("CONVERSION"), unfinished).unwrap();
+
+    let error = convert(folder.path(), target).unwrap_err();
+    assert!(error.contains("nothing was deleted"), "{error}");
+    assert_eq!(leftovers(folder.path()), ["CONVERSION", kept]);
+
+    std::fs::rename(&moved, &engine).unwrap();
+    assert_eq!(summary(folder.path(), "lsm"), expected);
+    assert_eq!(leftovers(folder.path()), [""; 0]);
 }

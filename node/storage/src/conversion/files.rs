@@ -113,11 +113,23 @@ impl<'a> ConversionFiles<'a> {
         self.files.sync_dir(&folder, SYNC_CONVERSION)
     }
 
+    /// Refuses to go on without the files of `engine`, since the other folders of the conversion may then have the only data.
+    pub(super) fn check_engine(&self, engine: &str, target: &str) -> Result<(), StorageError> {
+        let directory = self.options.engine_directory();
+        let awaits_rename = target == engine && self.files.entry(&self.copy())?.is_some();
+        if awaits_rename || self.files.entry(&directory)?.is_some() {
+            Ok(())
+        } else {
+            Err(StorageError::ConversionEngineMissing { directory })
+        }
+    }
+
     /// Leaves only the files of `engine`, which a durable `FORMAT` names. Each step may be repeated after a crash.
     pub(crate) fn settle(&self, engine: &str) -> Result<(), StorageError> {
         let Some(target) = self.target()? else {
             return Ok(());
         };
+        self.check_engine(engine, &target)?;
         let current = self.options.engine_directory();
         if target != engine {
             tracing::warn!(
