@@ -148,7 +148,8 @@ pub enum StorageError {
     },
     /// The data was written with another engine, which this one would not find.
     #[error("the data in {} was written with the engine {found}, and the engine {wanted} cannot read it; set the \
-         option backend to {found}, or choose an empty directory", .directory.display())]
+         option backend to {found}, choose an empty directory, or, if both engines persist data, run \
+         `messina convert --to {wanted} -- OPTIONS` with the options of the node", .directory.display())]
     OtherEngine {
         /// The data directory.
         directory: PathBuf,

@@ -295,6 +295,8 @@ fn what_was_called_fjall_once_is_not_opened_by_the_engine_of_that_name() {
             error.to_string().contains("set the option backend to lsm"),
             "{error}"
         );
+        let remedy = "`messina convert --to fjall -- OPTIONS`";
+        assert!(error.to_string().contains(remedy), "{error}");
         assert_eq!(content(&world.machine.files, Path::new("/node")), before);
     });
 }
