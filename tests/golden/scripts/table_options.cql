@@ -513,7 +513,7 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4, T8, N, L4'};
 -- updated table $KS.t
--- warning: the sub-option 'scaling_parameters' is accepted but has no effect: 4 sorted runs are merged at a time
+-- warning: the sub-option 'scaling_parameters' is accepted but has no effect beyond its first value: 4 sorted runs are merged at a time
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4 T8'};
 -- error CONFIG_ERROR: Invalid value 'T4 T8' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '2'};

@@ -146,17 +146,21 @@ impl TableOptions {
         !enabled.is_some_and(|text| text.eq_ignore_ascii_case("false"))
     }
 
-    /// How many sorted runs of similar size are merged at a time, from 2 to 32.
-    #[must_use]
-    pub fn compaction_fanout(&self) -> u8 {
-        let wanted = if self.has_strategy("LeveledCompactionStrategy") {
+    fn wanted_fanout(&self) -> Option<i64> {
+        if self.has_strategy("LeveledCompactionStrategy") {
             Some(2)
         } else if let Some(parameters) = self.compaction.get("scaling_parameters") {
             parameters.split(',').next().map(scaled_fanout)
         } else {
             let threshold = self.compaction.get("min_threshold");
             threshold.and_then(|text| text.parse().ok())
-        };
+        }
+    }
+
+    /// How many sorted runs of similar size are merged at a time, from 2 to 32.
+    #[must_use]
+    pub fn compaction_fanout(&self) -> u8 {
+        let wanted = self.wanted_fanout();
         let fanout = wanted.map(|wanted| wanted.clamp(2, FANOUT_MAX.into()));
         fanout
             .and_then(|fanout| u8::try_from(fanout).ok())
@@ -203,6 +207,16 @@ impl TableOptions {
             _ => "the storage engine has no such setting".to_owned(),
         };
         (!is_followed).then_some(why)
+    }
+
+    /// Narrows the warning about a sub-option that is followed in part.
+    pub(super) fn ignored_part(&self, key: &str) -> String {
+        let is_capped = self.wanted_fanout() > Some(i64::from(FANOUT_MAX));
+        match key {
+            "min_threshold" | "scaling_parameters" if is_capped => format!(" above {FANOUT_MAX}"),
+            "scaling_parameters" => " beyond its first value".to_owned(),
+            _ => String::new(),
+        }
     }
 }
 

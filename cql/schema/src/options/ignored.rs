@@ -9,8 +9,10 @@ pub(super) fn warnings(name: &str, options: &TableOptions, is_supported: bool) -
         let ignored = map
             .iter()
             .filter_map(|(key, value)| Some((key, why(key, value)?)));
-        let text =
-            |(key, why)| format!("the sub-option '{key}' is accepted but has no effect: {why}");
+        let text = |(key, why): (&String, String)| {
+            let part = options.ignored_part(key);
+            format!("the sub-option '{key}' is accepted but has no effect{part}: {why}")
+        };
         ignored.map(text).collect()
     };
     match name {
@@ -75,13 +77,24 @@ mod tests {
         let cases = [
             ("compaction", "min_threshold", "8", None),
             ("compaction", "enabled", "false", None),
-            ("compaction", "min_threshold", "40", Some("32 sorted runs")),
+            (
+                "compaction",
+                "min_threshold",
+                "40",
+                Some("no effect above 32: 32 sorted runs"),
+            ),
+            (
+                "compaction",
+                "scaling_parameters",
+                "T40",
+                Some("no effect above 32: 32 sorted runs"),
+            ),
             ("compaction", "scaling_parameters", "T8, T8", None),
             (
                 "compaction",
                 "scaling_parameters",
                 "T8, L4",
-                Some("8 sorted runs"),
+                Some("no effect beyond its first value: 8 sorted runs"),
             ),
             (
                 "compaction",
