@@ -51,7 +51,7 @@ pub struct OptionSpec {
     pub live: Live,
     /// Numbers that are allowed.
     pub range: Option<RangeInclusive<u64>>,
-    /// The default in words, for an option that is unset by default.
+    /// The default in words, for an option that is unset by default or depends on the node.
     derived_default: Option<&'static str>,
     pub(crate) set: fn(&mut Options, RawValue<'_>) -> Result<(), String>,
     pub(crate) get: fn(&Options) -> String,
@@ -78,9 +78,10 @@ impl OptionSpec {
 
     /// The default for `--help` and the reference page, with values in backticks.
     pub(crate) fn default_doc(&self) -> String {
-        match self.default_text() {
-            text if text.is_empty() => self.derived_default.unwrap_or("none").to_owned(),
-            text => format!("`{text}`"),
+        match (self.derived_default, self.default_text()) {
+            (Some(words), _) => words.to_owned(),
+            (None, text) if text.is_empty() => "none".to_owned(),
+            (None, text) => format!("`{text}`"),
         }
     }
 
