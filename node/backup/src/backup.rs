@@ -279,8 +279,9 @@ impl Upload<'_> {
             .extend(hosts.into_iter().map(|host| self.cluster.address(host)));
         let archived = self.repository.commit(backup).await?;
         if archived > 0 {
-            self.cluster
-                .warn(&format!("{archived} files were archived during the backup"));
+            self.cluster.warn(&format!(
+                "files were archived during the backup ({archived} in all)"
+            ));
             warnings += "\nWarning: some of its files are archived, and cannot be read until the storage service restores them.";
         }
         Ok(warnings)

@@ -66,7 +66,8 @@ pub(crate) async fn restore(
                 .progress
                 .note(&format!("repairing the view {keyspace}.{view}"));
             if let left @ 1.. = cluster.repair_view(keyspace, view).await? {
-                let why = format!("{left} rows cannot be repaired; drop it, and create it again");
+                let noun = if left == 1 { "row" } else { "rows" };
+                let why = format!("{left} {noun} cannot be repaired; drop it, and create it again");
                 failures.insert(format!("{keyspace}.{name}"), why);
             }
         }

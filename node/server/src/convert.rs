@@ -53,9 +53,12 @@ pub(crate) fn run(
     })?;
     let directory = options.directory.display();
     let mut text = match converted {
-        Some(Converted { entries, checksum }) => format!(
-            "{directory} now uses the engine {target}. Verified {entries} entries with checksum {checksum:016x}."
-        ),
+        Some(Converted { entries, checksum }) => {
+            let noun = if entries == 1 { "entry" } else { "entries" };
+            format!(
+                "{directory} now uses the engine {target}. Verified {entries} {noun} with checksum {checksum:016x}."
+            )
+        }
         None => format!("{directory} already uses the engine {target}."),
     };
     let source = config.source("backend");

@@ -44,7 +44,7 @@ pub fn describe_missing_tokens(table: &SavedTable) -> Option<String> {
     let named = gaps.iter().take(GAPS_NAMED_MAX);
     let mut named = Vec::from_iter(named.map(|(first, last)| format!("{} to {}", first.0, last.0)));
     if gaps.len() > named.len() {
-        named.push(format!("and {} more ranges", gaps.len() - named.len()));
+        named.push(format!("and {} more", gaps.len() - named.len()));
     }
     Some(format!(
         "The snapshot lacks {percent}% of the tokens of {}, whose rows are not restored: {}.",

@@ -46,7 +46,7 @@ pub enum ConversionError {
     },
     /// The original has lost ranges, which the copy could not mark.
     #[error(
-        "the data has {0} ranges that were lost to damage; start the node and run `messina nodetool repair` first"
+        "key ranges of the data were lost to damage ({0} in all); start the node and run `messina nodetool repair` first"
     )]
     Lost(usize),
     /// The engine's directory could not be replaced by a rename.

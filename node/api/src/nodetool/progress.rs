@@ -150,7 +150,8 @@ pub fn size(bytes: u64) -> String {
     let unit = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")]
         .into_iter()
         .find(|(bits, _)| bytes >> bits > 0);
-    unit.map_or(format!("{bytes} bytes"), |(bits, name)| {
+    let noun = if bytes == 1 { "byte" } else { "bytes" };
+    unit.map_or(format!("{bytes} {noun}"), |(bits, name)| {
         format!("{:.2} {name}", bytes as f64 / 2_f64.powi(bits))
     })
 }
@@ -185,6 +186,11 @@ mod tests {
             meter.show(sample, Duration::from_secs(seconds));
         }
         written.take()
+    }
+
+    #[test]
+    fn one_byte_is_singular() {
+        assert_eq!([0, 1, 2].map(size), ["0 bytes", "1 byte", "2 bytes"]);
     }
 
     #[test]

@@ -158,7 +158,10 @@ pub(super) fn compare(
     loop {
         let entry = expected.next()?;
         if entry != read_copy(|| found.next())? {
-            return Err(ConversionError::Differs(format!("after {entries} entries")));
+            return Err(ConversionError::Differs(format!(
+                "at entry {}",
+                entries + 1
+            )));
         }
         let Some((key, value)) = entry else {
             let checksum = hasher.digest();
