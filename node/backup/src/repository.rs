@@ -16,7 +16,7 @@ use crate::file_error::{Fault, FileError, cause};
 use crate::s3_error::S3Error;
 use crate::storage_class::{ListedClasses, StorageClass};
 
-/// The manifest of about 20 TB.
+/// A manifest of this size lists about 14 million chunks, which hold about 25 TB in rows of 200 bytes before compression.
 pub(crate) const FILE_BYTES_MAX: usize = 1 << 30;
 
 pub(crate) const READS_AT_ONCE: usize = 8;
