@@ -42,11 +42,11 @@ pub(crate) enum Admission {
 /// How far compactions are behind, in permille of what makes flushes wait for them.
 #[derive(Debug)]
 pub(crate) struct CompactionBacklog {
-    /// That of the worst range.
+    /// This is the backlog of the key range that is furthest behind.
     permille: AtomicU64,
-    /// It is up to date only while writes are delayed.
+    /// The congestion is up to date only while writes are delayed.
     congestion: Published<Arc<Congestion>, Arc<Congestion>>,
-    /// Without it, an older look could be stored last, and delay writes until the next flush.
+    /// Without this lock, an older look could be stored last, and delay writes until the next flush.
     updating: Mutex<()>,
 }
 

@@ -49,7 +49,7 @@ pub type Client = Connection<DuplexStream>;
 pub struct Machine {
     /// Clock, RNG and files.
     pub sim: SimMachine,
-    /// The engine of its nodes: `sstable`, unless `MESSINA_SIM_ENGINE` names another.
+    /// The machine's nodes run this engine, which is `sstable` unless `MESSINA_SIM_ENGINE` names another.
     pub engine: EngineKind,
     /// What the engine has kept.
     pub disk: MemoryDisk,
@@ -225,7 +225,7 @@ impl Machine {
         self
     }
 
-    /// Its node runs the engine that goes with its number in the network.
+    /// Chooses the engine by the last byte of the node's address, which is its number in the network.
     pub fn choose_engine(&mut self, engines: Engines) {
         let number = match self.options.identity.listen_address {
             IpAddr::V4(address) => address.octets()[3],

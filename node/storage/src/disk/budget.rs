@@ -12,7 +12,7 @@ use super::{DiskSpace, DiskState};
 pub(crate) struct Budget<'a> {
     disk: &'a DiskSpace,
     sizes: Sizes,
-    /// Its part of the disk's loans.
+    /// The step has borrowed this much, which the disk counts among the loans of all steps.
     loan_bytes: Cell<u64>,
 }
 
