@@ -1,5 +1,10 @@
 //! Backups and restores try their statements first, and compare the keyspaces.
 
+use std::process::Command;
+
+use messina_tests::program;
+use rstest::rstest;
+
 use super::{KEYSPACE, count, cql, location, messina, refused, single, with_rows};
 use crate::cluster::texts;
 
@@ -134,4 +139,45 @@ async fn another_consistency_or_replication_is_named_before_anything_changes() {
         .await
         .unwrap();
     assert_eq!(count(&node, "bank.t").await, 40);
+}
+
+#[rstest]
+#[case("--backend=sstable", "sub-option 'tombstone_threshold'", false)]
+#[case("--backend=lsm", "property 'compaction'", true)]
+#[tokio::test]
+async fn a_restore_warns_of_the_table_options_that_the_engine_ignores(
+    #[case] backend: &str,
+    #[case] ignored: &str,
+    #[case] warns_of_filter: bool,
+) {
+    let node = with_rows(&[backend]).await;
+    let directory = location(&node);
+    let compaction = "{'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': '0.1'}";
+    let alter =
+        format!("ALTER TABLE k.t WITH bloom_filter_fp_chance = 0.05 AND compaction = {compaction}");
+    cql(&node, &alter).await;
+    messina(&node, &format!("backup {directory}"))
+        .await
+        .unwrap();
+    cql(&node, "DROP KEYSPACE k").await;
+
+    // The helper `messina` drops the warnings of a command that succeeds.
+    let host = node.address().ip().to_string();
+    let port = node.api("GET", "/v2/config/api_port").await.unwrap().1;
+    let output = Command::new(program())
+        .env_clear()
+        .args(["restore", &directory, "--host", &host, "--port", &port])
+        .output()
+        .unwrap();
+    let is_success = output.status.success();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(is_success, "{said}");
+    let warning = format!("warning: the {ignored} is accepted but has no effect");
+    assert!(said.contains(&warning), "{said}");
+    assert_eq!(
+        said.contains("'bloom_filter_fp_chance'"),
+        warns_of_filter,
+        "{said}"
+    );
+    assert_eq!(count(&node, "k.t").await, 40);
 }
