@@ -23,6 +23,9 @@ const DISK_WAIT: Duration = Duration::from_secs(1);
 /// After so many other jobs a slice of an index build goes first, so that a build ends under any load.
 const JOBS_PER_SLICE: u32 = 4;
 
+/// Batches of tombstone GC go before the next queued job for this long at most, which is far less than a write waits for memory.
+const GC_PRECEDENCE: Duration = Duration::from_millis(500);
+
 /// A job that has asked for its lock. Nobody waits for background work.
 struct Waiting {
     job: Job,
@@ -51,6 +54,8 @@ pub(super) struct FlushLoop {
     running: VecDeque<Running>,
     job_age: Stopwatch,
     jobs_since_slice: u32,
+    /// The monotonic time until which tombstone GC goes first, if it has done so since the last queued job.
+    gc_precedes_until: Option<Duration>,
     /// The last job failed for lack of disk space.
     has_run_out: bool,
 }
@@ -72,6 +77,7 @@ impl FlushLoop {
             running: VecDeque::new(),
             job_age: Stopwatch::start(),
             jobs_since_slice: 0,
+            gc_precedes_until: None,
             has_run_out: false,
         };
         (body, waker)
@@ -130,6 +136,7 @@ impl FlushLoop {
             let Some((job, done)) = self.worker.queue.lock().pop_front() else {
                 return;
             };
+            self.gc_precedes_until = None;
             self.request(job, Some(done));
         }
     }
@@ -146,8 +153,19 @@ impl FlushLoop {
             return false;
         }
         let is_starved = self.jobs_since_slice >= JOBS_PER_SLICE;
-        is_starved && self.request_slice().is_ok()
-            || TombstoneGc::is_behind_flushes(&self.context) && self.request_gc_batch().is_ok()
+        is_starved && self.request_slice().is_ok() || self.request_overdue_gc_batch()
+    }
+
+    fn request_overdue_gc_batch(&mut self) -> bool {
+        let now = self.context.clock.monotonic();
+        let until = self.gc_precedes_until.unwrap_or(now + GC_PRECEDENCE);
+        let is_requested = now < until
+            && TombstoneGc::is_behind_flushes(&self.context)
+            && self.request_gc_batch().is_ok();
+        if is_requested && !self.worker.queue.lock().is_empty() {
+            self.gc_precedes_until = Some(until);
+        }
+        is_requested
     }
 
     /// The error is the time after which there may be one.

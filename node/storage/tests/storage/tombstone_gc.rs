@@ -156,6 +156,29 @@ fn a_flush_waits_for_one_gc_batch_at_most() {
     });
 }
 
+/// Each partition takes a step of its own, as it takes reads of the disk on a large node.
+#[test]
+fn a_flush_does_not_wait_for_a_round_over_many_partitions() {
+    const PARTITIONS: i32 = 8_000;
+    run(async {
+        let (_world, instance) = boot(3, 100).await;
+        let deletions = (0..PARTITIONS).map(|pk| (pk, Write::DeletePartition));
+        apply_all(&instance, 5, deletions).await;
+        instance.shards[0].flush().await.unwrap();
+        tokio::time::sleep(Duration::from_secs(101)).await;
+        // These rows let tombstone GC go before the next flush.
+        insert(&instance, 10, -1, 0..LARGE).await;
+        instance.shards[0].flush().await.unwrap();
+        until_looked_at(&instance, 1).await;
+        insert(&instance, 20, -1, 0..1).await;
+        instance.shards[0].flush().await.unwrap();
+        let purged = || instance.storage.counters().tombstones_purged.get();
+        assert!(purged() < PARTITIONS as u64 / 2, "{} went first", purged());
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!(purged(), PARTITIONS as u64);
+    });
+}
+
 #[test]
 fn the_tombstone_gc_keeps_up_though_merges_never_pause() {
     run(async {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use backend::Direction;
 use cql_types::{Seconds, Space, WriteTime};
@@ -37,12 +38,17 @@ const SHARE_MIN: WorkBudget = WorkBudget {
     bytes: 1 << 20,
 };
 
+/// After this time a batch begins no further partition. Each may cost reads of the disk, and flushes wait for the batch's lock.
+const TIME_MAX: Duration = Duration::from_millis(250);
+
 /// A batch in progress.
 pub(super) struct GcBatch {
     rules: Arc<SpaceRules>,
     now: Seconds,
     sink: Sink,
     left: WorkBudget,
+    /// The monotonic time at which it ends, counted from its first partition.
+    ends_at: Option<Duration>,
     /// The budget of each partition.
     share: WorkBudget,
     visit: Option<(DuePartition, PartitionGc)>,
@@ -61,6 +67,7 @@ impl GcBatch {
             now: context.clock.purge_seconds(),
             sink: Sink::of_background_work(context),
             left: WorkBudget::GC_BATCH,
+            ends_at: None,
             share: SHARE_MIN,
             visit: None,
             cursors: Vec::new(),
@@ -151,7 +158,7 @@ impl GcBatch {
                 (due, visited)
             }
             None => match page.pop_front() {
-                Some(due) if !self.left.is_spent() => {
+                Some(due) if !self.left.is_spent() && self.has_time(context) => {
                     let opened = self.open(context, &due);
                     (due, opened)
                 }
@@ -178,6 +185,11 @@ impl GcBatch {
             Err(error) => return Err(error),
         }
         Ok(Step::More)
+    }
+
+    fn has_time(&mut self, context: &FlushContext) -> bool {
+        let now = context.clock.monotonic();
+        now < *self.ends_at.get_or_insert(now + TIME_MAX)
     }
 
     fn open(&mut self, context: &FlushContext, due: &DuePartition) -> Result<Next, StorageError> {
