@@ -9,7 +9,7 @@
 use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::{Backlog, Engine, Published};
@@ -48,6 +48,8 @@ pub(crate) struct CompactionBacklog {
     congestion: Published<Arc<Congestion>, Arc<Congestion>>,
     /// Without this lock, an older look could be stored last, and delay writes until the next flush.
     updating: Mutex<()>,
+    /// A flush has failed while the engine had damage that awaits a compaction.
+    has_blocked_flush: AtomicBool,
 }
 
 /// The key ranges that delay writes, each with its backlog.
@@ -90,6 +92,7 @@ impl Default for CompactionBacklog {
             permille: AtomicU64::new(0),
             congestion: Published::new(Arc::default()),
             updating: Mutex::new(()),
+            has_blocked_flush: AtomicBool::new(false),
         }
     }
 }
@@ -116,6 +119,20 @@ impl CompactionBacklog {
             self.congestion.replace(Arc::new(congestion));
         }
         self.permille.store(behind, Ordering::Release);
+    }
+
+    pub(crate) fn note_blocked_flush(&self) {
+        self.has_blocked_flush.store(true, Ordering::Release);
+    }
+
+    /// Whether a flush may need a bad sector, and so fails until a compaction has given that up.
+    pub(crate) fn blocks_flushes(&self, engine: &dyn Engine) -> bool {
+        let is_blocked = self.has_blocked_flush.swap(false, Ordering::AcqRel)
+            && engine.damage().awaits_compaction;
+        if is_blocked {
+            self.note_blocked_flush();
+        }
+        is_blocked
     }
 
     pub(crate) fn delays_writes(&self) -> bool {

@@ -116,7 +116,8 @@ impl Schedule {
             }
             self.end_pass(&Ok(()));
         }
-        let delays_writes = self.node.backlog.delays_writes();
+        let backlog = &self.node.backlog;
+        let delays_writes = backlog.delays_writes() || backlog.blocks_flushes(&*self.node.engine);
         let is_awaited = |pass: &Pass| !pass.waiters.is_empty();
         let is_needed =
             self.pass.as_ref().is_some_and(is_awaited) || delays_writes || self.node.disk.is_full();

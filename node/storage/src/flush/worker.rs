@@ -261,6 +261,10 @@ impl FlushLoop {
                 self.has_run_out = true;
                 self.context.disk.engine_ran_out();
             }
+            Err(_) if self.context.engine.damage().awaits_compaction => {
+                self.context.backlog.note_blocked_flush();
+                self.context.compactor.wake();
+            }
             Err(_) => {}
         }
         done.complete(result);

@@ -1,5 +1,6 @@
 //! The pool of compaction threads, on the engine that compacts concurrently.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,7 +9,7 @@ use backend::{
     Bytes, Capability, CompactionGoal, Engine, Error, Factory, GcHooks, Health, Ingest,
     OpenOptions, Progress, Snapshot, Stats,
 };
-use backend_memory::EngineKind;
+use backend_memory::{EngineKind, Fault};
 use node_env::simulation::run;
 use node_env::spawn::{Job, OffloadError, StartShard};
 use node_env::{FailStop, Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn};
@@ -149,6 +150,32 @@ fn a_major_compaction_goes_in_steps_although_compactions_are_paused() {
         let history = storage.compaction_log().history();
         assert!(history.len() > 1 && history.iter().all(|step| step.is_major));
         assert!(storage.compaction_log().in_progress().is_empty());
+    });
+}
+
+#[test]
+fn paused_compactions_isolate_damage_once_a_flush_fails() {
+    run(async {
+        let mut world = World::on(EngineKind::Sstable, 5);
+        let factory = world.factory();
+        let (storage, _) = open(&mut world, &*factory);
+        storage.pause_compactions(true);
+        replay(&storage).await;
+        load(&world, &storage).await;
+        assert!(world.disk.damage(Path::new("/node/engine"), 5));
+        storage.engine().verify(&AtomicBool::new(false)).unwrap();
+        tokio::time::sleep(MINUTE).await;
+        assert!(storage.engine().damage().awaits_compaction);
+
+        // The simulated disk has no bad sectors, so the flush fails for another reason.
+        world.disk.refuse_writes(Some(Fault::Io));
+        let writes = vec![(0, Write::DeleteRow { ck: 1 })];
+        let batch = write_batch(&world.table, &Batch { time: 7, writes }, i64::MAX / 2);
+        assert!(storage.import(batch.mutations).await.is_err());
+        world.disk.refuse_writes(None);
+        tokio::time::sleep(MINUTE).await;
+        assert!(!storage.engine().damage().awaits_compaction);
+        assert_eq!(storage.counters().compactions.get(), 1, "the pause goes on");
     });
 }
 
