@@ -24,7 +24,13 @@ pub(crate) fn verify(state: &State, cancel: &AtomicBool) -> Result<VerifyReport,
                 return Ok(report);
             }
             if checked.insert((physical.file.number, physical.table.descriptor().offset)) {
-                let found = physical.table.verify(cancel)?;
+                let found = match physical.table.verify(cancel) {
+                    // Only the reader of a salvage goes on behind a bad sector.
+                    Err(Error::Io { .. }) if physical.table.damage().is_some() => {
+                        physical.table.reopen_for_salvage().verify(cancel)?
+                    }
+                    found => found?,
+                };
                 report.entries += found.entries;
                 report.bytes += found.bytes;
                 report.damage.extend(found.damage);

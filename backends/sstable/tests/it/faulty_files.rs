@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
@@ -21,6 +21,8 @@ struct Shared {
     gate: RwLock<()>,
     /// Reads of data files fail as those of a bad sector do, until a directory is synced.
     has_outage: AtomicBool,
+    /// The reads that include this offset of this file fail.
+    bad_sector: Mutex<Option<(PathBuf, u64)>>,
 }
 
 #[derive(Clone, Default)]
@@ -42,6 +44,10 @@ impl FaultyFiles {
 
     pub(crate) fn fail_reads_until_a_sync(&self) {
         self.0.has_outage.store(true, SeqCst);
+    }
+
+    pub(crate) fn fail_reads_of(&self, path: &Path, offset: u64) {
+        *self.0.bad_sector.lock() = Some((path.to_owned(), offset));
     }
 
     pub(crate) fn heal(&self) {
@@ -118,7 +124,7 @@ impl FileSystem for FaultyFiles {
     fn open(&self, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
         self.call("open", path)?;
         let file = RealFileSystem.open(path)?;
-        Ok(Arc::new(FaultyReads(self.clone(), file)))
+        Ok(Arc::new(FaultyReads(self.clone(), file, path.to_owned())))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -147,7 +153,7 @@ impl FileSystem for FaultyFiles {
 }
 
 #[derive(Debug)]
-struct FaultyReads(FaultyFiles, Arc<dyn ReadFile>);
+struct FaultyReads(FaultyFiles, Arc<dyn ReadFile>, PathBuf);
 
 impl ReadFile for FaultyReads {
     fn size(&self) -> io::Result<u64> {
@@ -155,7 +161,10 @@ impl ReadFile for FaultyReads {
     }
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        if self.0.0.has_outage.load(SeqCst) {
+        let (shared, read) = (&self.0.0, offset..offset + out.len() as u64);
+        let is_read = |(path, at): &(PathBuf, u64)| *path == self.2 && read.contains(at);
+        if shared.has_outage.load(SeqCst) || shared.bad_sector.lock().as_ref().is_some_and(is_read)
+        {
             return Err(rustix::io::Errno::IO.into());
         }
         self.1.read_at(offset, out)
@@ -170,7 +179,7 @@ impl ReadFile for FaultyReads {
 struct FaultyFile {
     files: FaultyFiles,
     file: Box<dyn WriteFile>,
-    path: std::path::PathBuf,
+    path: PathBuf,
 }
 
 impl WriteFile for FaultyFile {

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 
 use super::*;
 
@@ -117,6 +118,20 @@ fn an_outage_of_the_disk_costs_no_key(#[values(false, true)] lasts_into_the_salv
     assert_eq!(rig.engine.damage(), backend::Damage::default());
     assert!(!file.with_extension("damaged").exists());
     rig.check();
+}
+
+#[test]
+fn a_bad_sector_is_reported_by_verify_and_costs_its_block() {
+    let (rig, file, _) = with_two_runs();
+    rig.set_strategy(1, CompactionStrategy::Disabled);
+    let middle = file.metadata().unwrap().len() / 2;
+    rig.database.files.fail_reads_of(&file, middle);
+    let report = rig.engine.verify(&AtomicBool::new(false)).unwrap();
+    assert!(report.complete && report.damage.len() == 1, "{report:?}");
+    assert!(rig.engine.damage().awaits_compaction);
+    rig.settle();
+    assert!(!rig.engine.damage().awaits_compaction);
+    assert_eq!(report.entries + lost_keys(&rig).len() as u64, 600);
 }
 
 #[test]
