@@ -41,7 +41,8 @@ pub fn load_marks(engine: &dyn Engine) -> Result<BTreeMap<IndexId, Mark>, Storag
     let read = || Mark::read_all(&Reader::for_flush(engine));
     for _ in 0..STEPS_MAX {
         match read() {
-            Err(error) if error.is_damage() && engine.damage().awaits_compaction => {
+            // A bad sector gives an I/O error until it is isolated.
+            Err(error) if engine.damage().awaits_compaction => {
                 tracing::warn!(target: LOGGER, %error, "looking for the damaged block, which reads all data files");
                 // The step may go on to fail at other damage.
                 drop(engine.compact(CompactionGoal::Due));
