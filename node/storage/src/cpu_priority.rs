@@ -60,7 +60,8 @@ impl Urgency {
     }
 }
 
-/// The highest urgency since the last job of a flush worker ended. Each worker has one, and the node one for all other work.
+/// The highest urgency since a job of a flush worker last ended while compactions kept up.
+/// Each worker has one, and the node one for all other work.
 #[derive(Debug, Default)]
 pub(crate) struct CpuPriority(AtomicU8);
 

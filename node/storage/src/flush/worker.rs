@@ -253,6 +253,8 @@ impl FlushLoop {
             .fetch_sub(disk_bytes, Ordering::Relaxed);
         let Some(done) = done else { return };
         match &result {
+            // Only an arriving write would raise the urgency again, and all writers may wait for another worker's compaction step.
+            Ok(()) if self.context.backlog.delays_writes() => {}
             Ok(()) => {
                 self.context.cpu_priority.reset();
                 self.shared.node_priority().reset();

@@ -179,12 +179,12 @@ fn paused_compactions_isolate_damage_once_a_flush_fails() {
     });
 }
 
-/// The engines of this factory panic in their first `schedule_rewrite`.
-struct PanickingFactory(Box<dyn Factory>);
+/// The engines of this factory panic in their first `schedule_rewrite`, and report so many runs of at most 100, if given.
+struct FaultyFactory(Box<dyn Factory>, Option<u64>);
 
-struct PanickingEngine(Arc<dyn Engine>, AtomicBool);
+struct FaultyEngine(Arc<dyn Engine>, AtomicBool, Option<u64>);
 
-impl Factory for PanickingFactory {
+impl Factory for FaultyFactory {
     fn name(&self) -> &'static str {
         self.0.name()
     }
@@ -203,11 +203,15 @@ impl Factory for PanickingFactory {
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
         let engine = self.0.open(options, hooks)?;
-        Ok(Arc::new(PanickingEngine(engine, AtomicBool::new(true))))
+        Ok(Arc::new(FaultyEngine(
+            engine,
+            AtomicBool::new(true),
+            self.1,
+        )))
     }
 }
 
-impl Engine for PanickingEngine {
+impl Engine for FaultyEngine {
     fn schedule_rewrite(&self) {
         assert!(
             !self.1.swap(false, Ordering::Relaxed),
@@ -237,7 +241,11 @@ impl Engine for PanickingEngine {
     }
 
     fn stats(&self) -> Stats {
-        self.0.stats()
+        let mut stats = self.0.stats();
+        if let Some(runs) = self.2 {
+            (stats.runs, stats.runs_limit) = (runs, Some(100));
+        }
+        stats
     }
 
     fn health(&self) -> Health {
@@ -253,7 +261,7 @@ impl Engine for PanickingEngine {
 fn a_rewrite_that_was_never_scheduled_does_not_pass_for_finished() {
     run(async {
         let mut world = World::on(EngineKind::Sstable, 4);
-        let factory = PanickingFactory(world.factory());
+        let factory = FaultyFactory(world.factory(), None);
         let (storage, _) = open(&mut world, &factory);
         replay(&storage).await;
         load(&world, &storage).await;
@@ -261,4 +269,20 @@ fn a_rewrite_that_was_never_scheduled_does_not_pass_for_finished() {
         assert!(error.contains("see the log"), "{error}");
         storage.compact().await.unwrap();
     });
+}
+
+#[test]
+fn compactions_stay_urgent_after_a_flush_while_they_delay_writes() {
+    for (runs, stays_urgent) in [(45, false), (90, true)] {
+        run(async {
+            let mut world = World::on(EngineKind::Sstable, 6);
+            let (options, factory) = (world.options(1), FaultyFactory(world.factory(), Some(runs)));
+            let instance = world.boot_on(options, &factory).await.unwrap();
+            load(&world, &instance.storage).await;
+            instance.shards[0].admit(1).await.unwrap();
+            assert!(instance.shards[0].is_flush_urgent());
+            load(&world, &instance.storage).await;
+            assert_eq!(instance.shards[0].is_flush_urgent(), stays_urgent);
+        });
+    }
 }
