@@ -10,7 +10,7 @@ mod windows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
+use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering::SeqCst};
 use std::sync::mpsc;
 
 use backend::{
@@ -34,6 +34,7 @@ struct Knobs {
     options: Mutex<BTreeMap<u8, RangeOptions>>,
     visitor: Mutex<Option<Visitor>>,
     expired_below: AtomicU8,
+    expired_answers: AtomicUsize,
     minds_deletes: Mutex<bool>,
     overdue_below: AtomicU8,
     is_starting: Mutex<bool>,
@@ -124,7 +125,11 @@ impl PropertyHooks for Hooks {
     }
 
     fn is_expired(&self, sstable: Sstable<'_>, _others: &mut dyn OverlappingSstables) -> bool {
-        sstable.properties.first() < Some(&self.0.expired_below.load(SeqCst))
+        let is_expired = sstable.properties.first() < Some(&self.0.expired_below.load(SeqCst));
+        self.0
+            .expired_answers
+            .fetch_add(usize::from(is_expired), SeqCst);
+        is_expired
     }
 
     fn is_overdue(&self, sstables: &[Sstable<'_>], _window_seconds: u64) -> bool {

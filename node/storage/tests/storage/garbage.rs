@@ -70,7 +70,7 @@ async fn store(instance: &Instance, space: Space, batches: &[(Range<i32>, Rows)]
     pass(10).await;
 }
 
-/// The rows of user tables, live or dead, and the KiB on disk.
+/// The entries of user tables and of tombstone GC, live or dead, and the KiB on disk.
 fn stored(instance: &Instance) -> (usize, u64) {
     let (engine, start) = (instance.storage.engine(), SPACE.0.to_be_bytes());
     let scan = engine.snapshot().scan(
@@ -193,7 +193,9 @@ fn time_windows_expire_although_the_first_has_more_than_rows(
         store(&instance, SPACE, &[(-1..0, Rows::Written(100 * TTL_S))]).await;
         pass(TTL_S + 300).await;
         let (entries, kib) = stored(&instance);
-        assert!(entries <= 3 && kib < 20, "{entries} entries in {kib} KiB");
+        // The row and the partition's header stay, and a deletion also has an entry in the index of tombstone GC.
+        assert_eq!(entries, 2 + usize::from(!has_static_row));
+        assert!(kib < 20, "{kib} KiB");
         let purged = instance.storage.counters().rows_purged_by_compaction.get();
         assert!(
             purged <= ROWS as u64,

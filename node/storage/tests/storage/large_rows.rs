@@ -584,6 +584,10 @@ fn a_damaged_piece_costs_its_value() {
             if damaged.is_none_or(|(_, value)| value.len() < PART_BYTES) {
                 return; // It was no piece.
             }
+            if world.engine == backend_memory::EngineKind::Sstable {
+                // Until the salvage, a scan of the parts fails too if the block behind its end is damaged.
+                instance.storage.compact().await.unwrap();
+            }
             let mut failed = 0;
             for key in 0..4_i32 {
                 let mut columns = ColumnSet::new();
@@ -591,18 +595,12 @@ fn a_damaged_piece_costs_its_value() {
                 match read(&instance, Some(columns)).await {
                     Ok(output) => assert_eq!(seen(&output, MAP)[&key], value),
                     Err(error) => {
-                        assert!(error.to_string().contains("damaged"), "{error}");
+                        assert!(error.is_damage_or_loss(), "{error}");
                         failed += 1;
                     }
                 }
             }
-            // A block of an SSTable can also hold the entry next to the piece.
-            let failed_max = if world.engine == backend_memory::EngineKind::Sstable {
-                2
-            } else {
-                1
-            };
-            assert!((1..=failed_max).contains(&failed), "seed {seed}: {failed}");
+            assert_eq!(failed, 1, "seed {seed}");
             damaged_pieces += 1;
         });
     }

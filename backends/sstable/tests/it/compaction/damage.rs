@@ -100,6 +100,37 @@ fn a_delete_stays_above_lost_keys_although_no_sstable_has_them() {
     assert_eq!(rig.engine.damage(), backend::Damage::default());
 }
 
+#[test]
+fn expired_sstables_stay_above_the_loss_of_a_running_salvage() {
+    let mut rig = Rig::new();
+    rig.time = 50;
+    rig.write(Write::Put, &rows(1, 0, 0..100));
+    std::fs::write(rig.database.data_files().remove(0), b"").unwrap();
+    rig.time = 1;
+    rig.write(Write::Merge, &rows(1, 0, [5]));
+    rig.write(Write::Merge, &rows(1, 0, [6]));
+    assert!(rig.engine.get(&key(1, 0, 50)).is_err());
+    let (engine, files, knobs) = (&rig.engine, &rig.database.files, &rig.hooks.0);
+    knobs.expired_below.store(30, SeqCst);
+    files.take_calls();
+    std::thread::scope(|scope| {
+        let _held = files.hold_manifest_syncs();
+        let step = || engine.compact(CompactionGoal::Due).unwrap();
+        scope.spawn(step);
+        files.wait_for(1, "sync manifest");
+        // This step does not see the loss yet. At its second answer it has claimed the first SSTable.
+        scope.spawn(step);
+        while knobs.expired_answers.load(SeqCst) < 2 {
+            std::thread::yield_now();
+        }
+    });
+    assert!(!engine.damage().lost.is_empty());
+    for row in [5, 6] {
+        let kept = engine.snapshot().get_since_loss(&key(1, 0, row));
+        assert!(kept.unwrap().is_some(), "row {row}");
+    }
+}
+
 #[rstest::rstest]
 fn an_outage_of_the_disk_costs_no_key(#[values(false, true)] lasts_into_the_salvage: bool) {
     let (mut rig, file, _) = with_two_runs();
