@@ -59,11 +59,16 @@ impl DataFiles {
         self.obsolete.lock().insert(file.number(), file);
     }
 
-    /// Takes the retired files that nobody holds any more.
-    pub(crate) fn take_unused(&self) -> Vec<Arc<TableFile>> {
+    /// Takes up to `count` of the retired files that nobody holds any more, the newest first.
+    pub(crate) fn take_unused(&self, count: usize) -> Vec<Arc<TableFile>> {
         let mut obsolete = self.obsolete.lock();
-        let unused = obsolete.extract_if(.., |_, file| Arc::strong_count(file) == 1);
-        unused.map(|(_, file)| file).collect()
+        let files = obsolete.values().rev();
+        let unused = files.filter(|file| Arc::strong_count(file) == 1);
+        let unused = Vec::from_iter(unused.take(count).cloned());
+        for file in &unused {
+            obsolete.remove(&file.number());
+        }
+        unused
     }
 
     /// Removes unused files. One that cannot be removed is retired again.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use crate::compaction::Compactor;
 use crate::ingest::{IngestCounts, SstableIngest};
-use crate::sizes::RUNS_LIMIT;
+use crate::sizes::{INGEST_REMOVALS, RUNS_LIMIT};
 use crate::state::{State, estimate};
 use crate::version::{Loss, Version, VirtualSstable};
 use crate::view::OnLoss;
@@ -142,7 +142,7 @@ impl Engine for SstableEngine {
             // What keeps compactions from working must not keep writes from coming in.
             self.compact(CompactionGoal::Due).ok();
         }
-        self.state.remove_unused_files();
+        self.state.remove_newest_unused_files(INGEST_REMOVALS);
         Ok(Box::new(SstableIngest::begin(&self.state, &self.ingests)?))
     }
 

@@ -118,7 +118,7 @@ impl Ingest for SstableIngest {
         let mut output = self.output.take().ok_or(Error::IngestFailed)?;
         if self.taken != Ingested::default() {
             let installed = output.finish().and_then(|sstables| {
-                self.state.install(|change| {
+                self.state.install_and_keep_files(|change| {
                     let run = change.version().next_run();
                     sstables.iter().for_each(|sstable| change.add(run, sstable));
                     Ok(())

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{Error, MAX_PROPERTIES_BYTES, PropertyCollector, RangeOptions};
 use bytes::Bytes;
 
+use crate::sizes::INGEST_REMOVALS;
 use crate::state::State;
 use crate::table::{Descriptor, Kind, Purpose, Table, TableFile, TableWriter};
 use crate::version::{DataFile, PhysicalSstable, VirtualSstable};
@@ -165,6 +166,10 @@ impl Drop for Output {
     fn drop(&mut self) {
         self.open = None;
         self.sstables.clear();
+        let removals = match self.purpose {
+            Purpose::Ingest => self.created.len() + INGEST_REMOVALS,
+            Purpose::Compaction => usize::MAX,
+        };
         // After a close nobody knows what was installed, and the next open removes the rest.
         if let Ok(version) = self.state.version() {
             let created = self.created.drain(..);
@@ -172,6 +177,6 @@ impl Drop for Output {
                 self.state.files.retire(handle);
             }
         }
-        self.state.remove_unused_files();
+        self.state.remove_newest_unused_files(removals);
     }
 }

@@ -6,6 +6,9 @@
 /// together with a flush of each of 32 shards.
 pub(crate) const RUNS_LIMIT: u64 = 128;
 
+/// An ingest removes about this many unused files of others when it begins, and again when it ends. Compaction calls remove the rest.
+pub(crate) const INGEST_REMOVALS: usize = 2;
+
 /// The sizes that shape a database. Tests and benchmarks shrink them, so that little data behaves like much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -146,6 +146,16 @@ impl State {
         &self,
         build: impl FnOnce(&mut Change<'_>) -> Result<R, Error>,
     ) -> Result<R, Error> {
+        let result = self.install_and_keep_files(build);
+        self.remove_unused_files();
+        result
+    }
+
+    /// As [`Self::install`], for an ingest, which must not wait for the removal of many files.
+    pub(crate) fn install_and_keep_files<R>(
+        &self,
+        build: impl FnOnce(&mut Change<'_>) -> Result<R, Error>,
+    ) -> Result<R, Error> {
         let (result, outcome) = {
             let mut queue = self.queue.lock();
             let mut change = Change::new(queue.head.clone().ok_or(Error::Closed)?, &estimate);
@@ -165,7 +175,6 @@ impl State {
                 self.commit(&mut manifest);
             }
         }
-        self.remove_unused_files();
         match outcome.get() {
             Some(Ok(())) => Ok(result),
             Some(Err(error)) => Err(duplicate(error)),
@@ -258,11 +267,16 @@ impl State {
 
     /// Removes the files that no version, snapshot or scan has any more. Only writers call it.
     pub(crate) fn remove_unused_files(&self) {
+        self.remove_newest_unused_files(usize::MAX);
+    }
+
+    /// As [`Self::remove_unused_files`], up to `count` of them. After a DROP there may be terabytes, which take minutes.
+    pub(crate) fn remove_newest_unused_files(&self, count: usize) {
         // After a close, another engine may have made files with the same names.
         let Ok(_context) = self.context() else {
             return;
         };
-        let unused = self.files.take_unused();
+        let unused = self.files.take_unused(count);
         if unused.is_empty() {
             return;
         }
