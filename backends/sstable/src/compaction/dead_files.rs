@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::claims::Area;
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
 use super::room::REMNANT_SHARE;
-use crate::version::{FileUse, Version};
+use crate::version::{FileUse, Version, VirtualSstable};
 
 /// Dead bytes may stay until they reach this part of the living ones. Most are in the files of
 /// flushes, whose other SSTables are about to be merged anyway.
@@ -49,7 +49,8 @@ impl DeadFiles {
             let (live, all) = (used.live_bytes, used.file.bytes);
             is_tight
                 || are_many && live <= all / 3
-                || live <= all / REMNANT_SHARE && all >= file_bytes / WORTHWHILE_SHARE
+                || all >= file_bytes / WORTHWHILE_SHARE
+                    && (live <= all / REMNANT_SHARE || is_left_by_a_split(version, used))
         };
         let files = self.0.iter().filter_map(|number| version.file(*number));
         let mut due = Vec::from_iter(files.filter(is_due));
@@ -67,4 +68,19 @@ impl DeadFiles {
             (!is_awaited).then(|| jobs.first_step(scene, &Job { area, reason }).0)?
         })
     }
+}
+
+/// Whether all that lives of a file is in one group, for which the part that a split has cut off is too large to tolerate.
+///
+/// A small table beside a large one may never be merged. It would keep old rows of the large one, and be rewritten after its DROP.
+fn is_left_by_a_split(version: &Version, used: &FileUse) -> bool {
+    let group = version.group_of(&used.start);
+    let is_cut_off = |sstable: &VirtualSstable| {
+        let written = sstable.physical.table.descriptor();
+        written.first_key < group.range.start || !group.range.ends_after(&written.last_key)
+    };
+    let mut sstables = version.sstables_of_file(used.file.number);
+    group.range.end.as_ref().is_none_or(|end| used.end <= end)
+        && used.dead_bytes() > group.bytes() / TOLERATED_SHARE
+        && sstables.any(|(_, _, sstable)| is_cut_off(sstable))
 }

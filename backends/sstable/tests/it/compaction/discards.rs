@@ -44,6 +44,23 @@ fn a_large_table_goes_at_once_on_a_full_disk_and_nothing_is_rewritten() {
 }
 
 #[test]
+fn a_neighbour_that_once_shared_a_file_is_not_rewritten_after_the_drop() {
+    let mut rig = Rig::new();
+    rig.write(
+        Write::Put,
+        &[rows(4, 0, 0..100), rows(5, 0, 0..100)].concat(),
+    );
+    for _ in 0..6 {
+        rig.write(Write::Put, &rows(5, 0, 0..2000));
+        rig.settle();
+    }
+    drop_table(&mut rig, 5);
+    assert!(rig.bytes_in_files() < 12_000, "{}", rig.bytes_in_files());
+    assert_eq!(rig.settle(), 0);
+    rig.check();
+}
+
+#[test]
 fn a_discard_cancels_the_step_in_its_range() {
     let mut rig = with_a_large_table();
     (0..2).for_each(|_| rig.write(Write::Put, &rows(5, 0, 0..400)));
