@@ -25,6 +25,10 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
+/// The node's allocator, since opening is mostly allocation.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const GIB: u64 = 1 << 30;
 const FLUSH_BYTES: u64 = 128 << 20;
 const ROW_BYTES: u64 = 256;

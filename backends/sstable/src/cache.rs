@@ -4,6 +4,7 @@ pub(crate) mod blocks;
 pub(crate) mod filter_memory;
 mod lookups;
 pub(crate) mod open_files;
+pub(crate) mod recent_blocks;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -112,6 +112,7 @@ fn find_orphans(version: &Version, mut present: Vec<u64>) -> Result<Vec<u64>, Er
     };
     let others = match others.len() {
         0 => String::new(),
+        1 => ", and so is 1 more".to_owned(),
         count => format!(", and so are {count} more"),
     };
     Err(Error::Corrupt {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{Error, Merged, ReadOptions};
 use bytes::Bytes;
 
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::{Cursor, Kind, Lookup, Table};
 use crate::version::RunId;
 use crate::view::{OnLoss, View, unknown_kind};
@@ -44,13 +45,21 @@ impl Cursors {
     }
 }
 
+/// What a read keeps for the next one.
+pub(crate) enum Kept<'a> {
+    /// Blocks go to the block cache, unless it is bypassed.
+    Nothing,
+    Blocks(&'a RecentBlocks),
+    Cursors(&'a mut Cursors),
+}
+
 /// The value of a key (C36, C37).
 pub(crate) fn get(
     view: &View,
     key: &[u8],
     on_loss: OnLoss,
     options: ReadOptions,
-    mut cursors: Option<&mut Cursors>,
+    mut kept: Kept<'_>,
 ) -> Result<Option<Bytes>, Error> {
     let losses = view.version.losses().iter();
     let losses = losses.filter(|loss| on_loss != OnLoss::Skip && loss.contains(key));
@@ -83,9 +92,10 @@ pub(crate) fn get(
                 break;
             }
         }
-        let found = match &mut cursors {
-            Some(cursors) => cursors.get(run, &sstable.table, lookup, options),
-            None => sstable.table.get(lookup, options),
+        let found = match &mut kept {
+            Kept::Nothing => sstable.table.get(lookup, options),
+            Kept::Blocks(recent) => sstable.table.get_remembering(lookup, options, Some(recent)),
+            Kept::Cursors(cursors) => cursors.get(run, &sstable.table, lookup, options),
         };
         let found = match found {
             // Damage that no compaction has recorded yet is a loss too.

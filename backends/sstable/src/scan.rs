@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 pub(crate) use self::bounds::Bounds;
 use self::source::Source;
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::{Cursor, Kind, Lookup};
 use crate::version::Group;
 use crate::view::{OnLoss, ThreadView, unknown_kind};
@@ -21,6 +22,7 @@ pub(crate) struct MergingScan {
     view: Arc<ThreadView>,
     bounds: Bounds,
     options: ReadOptions,
+    recent: Option<Arc<RecentBlocks>>,
     /// The error at the end of the bounds, if they were cut short at lost keys.
     loss: Option<Error>,
     /// The group that is being read, from the first entry on.
@@ -45,6 +47,7 @@ impl MergingScan {
         mut bounds: Bounds,
         on_loss: OnLoss,
         options: ReadOptions,
+        recent: Option<Arc<RecentBlocks>>,
     ) -> Self {
         let losses = view.0.version.losses();
         let loss = (on_loss == OnLoss::Fail).then(|| bounds.stop_at_first(losses));
@@ -54,6 +57,7 @@ impl MergingScan {
             view,
             bounds,
             options,
+            recent,
             group: None,
             sources: Vec::new(),
             order: SmallVec::new(),
@@ -135,7 +139,7 @@ impl MergingScan {
         let Some(source) = self.sources.get_mut(moved) else {
             unreachable!("the order lists sources");
         };
-        if !source.advance(group, &self.bounds, self.options)? {
+        if !source.advance(group, &self.bounds, self.options, self.recent.as_ref())? {
             self.order.remove(position);
             return Ok(false);
         }

@@ -7,7 +7,8 @@ use backend::{Direction, Error, ReadOptions, Scan, Snapshot, SstableVisitor};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::point_read::{self, Cursors};
+use crate::cache::recent_blocks::RecentBlocks;
+use crate::point_read::{self, Cursors, Kept};
 use crate::scan::{Bounds, MergingScan};
 use crate::view::{OnLoss, ThreadView, View};
 
@@ -54,6 +55,8 @@ pub(crate) struct ViewSnapshot {
     on_loss: OnLoss,
     options: ReadOptions,
     /// Reads that bypass the cache would otherwise read a block again for each of its keys.
+    recent: Option<Arc<RecentBlocks>>,
+    /// Those that may also block are mostly a flush's, whose keys ascend, so its cursors read ahead.
     cursors: Mutex<Cursors>,
 }
 
@@ -63,6 +66,7 @@ impl ViewSnapshot {
             view,
             on_loss,
             options,
+            recent: options.bypass_cache.then(Arc::default),
             cursors: Mutex::default(),
         })
     }
@@ -77,18 +81,14 @@ impl ViewSnapshot {
 
     #[inline]
     fn read(&self, key: &[u8], on_loss: OnLoss) -> Result<Option<Bytes>, Error> {
-        let mut cursors = self
-            .options
-            .bypass_cache
-            .then(|| self.cursors.try_lock())
-            .flatten();
-        point_read::get(
-            &self.view()?.0,
-            key,
-            on_loss,
-            self.options,
-            cursors.as_deref_mut(),
-        )
+        let has_cursors = self.options.bypass_cache && !self.options.nonblocking;
+        let mut cursors = has_cursors.then(|| self.cursors.try_lock()).flatten();
+        let kept = match (&mut cursors, &self.recent) {
+            (Some(cursors), _) => Kept::Cursors(cursors),
+            (None, Some(recent)) => Kept::Blocks(recent),
+            (None, None) => Kept::Nothing,
+        };
+        point_read::get(&self.view()?.0, key, on_loss, self.options, kept)
     }
 }
 
@@ -104,9 +104,13 @@ impl Snapshot for ViewSnapshot {
         out.reserve(keys.len());
         for key in keys {
             out.push(match &mut cursors {
-                Some(cursors) => {
-                    point_read::get(view, key, self.on_loss, self.options, Some(cursors))?
-                }
+                Some(cursors) => point_read::get(
+                    view,
+                    key,
+                    self.on_loss,
+                    self.options,
+                    Kept::Cursors(cursors),
+                )?,
                 None => self.get(key)?,
             });
         }
@@ -125,6 +129,7 @@ impl Snapshot for ViewSnapshot {
             bounds,
             self.on_loss,
             self.options,
+            self.recent.clone(),
         )))
     }
 

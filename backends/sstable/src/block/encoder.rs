@@ -10,10 +10,10 @@ use zstd_safe::CCtx;
 use crate::block::frame::{Codec, Encoding, Payload};
 use crate::block::split::Splitter;
 
-/// The size of blocks for point reads.
+/// The usual size of blocks. A read that misses the cache decodes a whole block, even for one row.
 pub(crate) const SMALL_BLOCK_BYTES: usize = 4 << 10;
 
-/// The size of blocks for scans, and for data that needs it to compress.
+/// The size of blocks for Zstandard, which is chosen for space, if they compress much better.
 pub(crate) const LARGE_BLOCK_BYTES: usize = 16 << 10;
 
 /// The most blocks between two samples.
@@ -174,7 +174,8 @@ impl Encoder {
         self.blocks_until_sample = self.interval;
         (self.method, self.sample_ratio) = (method, length * 256 / plain.len());
         let was_large = std::mem::take(&mut self.wants_large_blocks);
-        if chooses_size && method == Method::Compressed && plain.len() <= LARGE_BLOCK_BYTES {
+        let may_grow = chooses_size && compression != Compression::Lz4;
+        if may_grow && method == Method::Compressed && plain.len() <= LARGE_BLOCK_BYTES {
             if was_large && plain.len() > 2 * SMALL_BLOCK_BYTES {
                 let small = plain.split_at(SMALL_BLOCK_BYTES).0;
                 let small =

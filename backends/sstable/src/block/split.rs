@@ -134,14 +134,15 @@ fn put_matrix(out: &mut Vec<u8>, rows: &[u8], width: usize, changes: &mut Vec<u8
     }
 }
 
-/// A matrix that is being decoded.
+/// A matrix as it is stored.
 struct Matrix<'a> {
     shape: Shape,
     rows: usize,
-    rows_taken: usize,
-    row: Vec<u8>,
-    /// Each column that changes, and its differences.
-    streams: Vec<(usize, &'a [u8])>,
+    first: &'a [u8],
+    /// A bit for each column, which is set if it changes.
+    bitmap: &'a [u8],
+    /// The differences of those columns, one column after another.
+    streams: &'a [u8],
 }
 
 impl<'a> Matrix<'a> {
@@ -158,41 +159,36 @@ impl<'a> Matrix<'a> {
         {
             return Err(Malformed);
         }
-        let row = take(input, shape.width())?.to_vec();
-        let mut streams = Vec::new();
-        if rows > 1 {
-            let bitmap = take(input, row.len().div_ceil(8))?;
-            for column in 0..row.len() {
-                if bitmap
-                    .get(column / 8)
-                    .is_some_and(|bits| bits >> (column % 8) & 1 == 1)
-                {
-                    streams.push((column, take(input, rows - 1)?));
-                }
-            }
-        }
+        let first = take(input, shape.width())?;
+        let bitmap = take(input, if rows > 1 { first.len().div_ceil(8) } else { 0 })?;
+        let columns: u32 = bitmap.iter().map(|bits| bits.count_ones()).sum();
         Ok(Self {
             shape,
             rows,
-            rows_taken: 0,
-            row,
-            streams,
+            first,
+            bitmap,
+            streams: take(input, (columns as usize).saturating_mul(rows - 1))?,
         })
     }
 
-    #[inline]
-    fn next_row(&mut self) -> Result<(&[u8], &[u8]), Malformed> {
-        if self.rows_taken == self.rows {
-            return Err(Malformed);
-        }
-        if let Some(above) = self.rows_taken.checked_sub(1) {
-            for (column, stream) in &self.streams {
-                let byte = self.row.get_mut(*column).ok_or(Malformed)?;
-                *byte = byte.wrapping_add(*stream.get(above).ok_or(Malformed)?);
+    /// Its rows, one after another. It fills a column at a time, which keeps the running sum in a register.
+    fn restore(&self) -> Result<Vec<u8>, Malformed> {
+        let mut rows = self.first.repeat(self.rows);
+        let later = rows.split_at_mut(self.first.len()).1;
+        let mut streams = self.streams;
+        for (at, mut bits) in self.bitmap.iter().copied().enumerate() {
+            while bits != 0 {
+                let column = 8 * at + bits.trailing_zeros() as usize;
+                bits &= bits - 1;
+                let mut sum = *self.first.get(column).ok_or(Malformed)?;
+                let differences = take(&mut streams, self.rows - 1)?;
+                for (row, difference) in later.chunks_exact_mut(self.first.len()).zip(differences) {
+                    sum = sum.wrapping_add(*difference);
+                    *row.get_mut(column).ok_or(Malformed)? = sum;
+                }
             }
         }
-        self.rows_taken += 1;
-        Ok(self.row.split_at(self.shape.key_bytes))
+        Ok(rows)
     }
 }
 
@@ -203,29 +199,29 @@ pub(crate) fn decode(mut input: &[u8]) -> Result<Vec<u8>, Malformed> {
     if plain_bytes > RAW_BYTES_MAX / 4 || !(1..=SHAPES_MAX).contains(&shapes) {
         return Err(Malformed);
     }
-    let matrices = (0..shapes).map(|_| Matrix::take(&mut input));
-    let mut matrices = matrices.collect::<Result<Vec<_>, _>>()?;
-    let entries: usize = matrices.iter().map(|matrix| matrix.rows).sum();
-    let raw_bytes: usize = matrices
-        .iter()
-        .map(|matrix| matrix.rows * matrix.row.len())
-        .sum();
-    if raw_bytes > RAW_BYTES_MAX || input.len() != if shapes > 1 { entries } else { 0 } {
-        return Err(Malformed);
-    }
-    let mut builder = DataBuilder::with_capacity(plain_bytes);
-    let mut last_key = Vec::new();
-    for entry in 0..entries {
-        let shape = input.get(entry).map_or(0, |shape| usize::from(*shape));
-        let matrix = matrices.get_mut(shape).ok_or(Malformed)?;
-        let kind = matrix.shape.kind;
-        let (key, value) = matrix.next_row()?;
-        builder.add(key, common_prefix(key, &last_key), kind, value);
-        last_key.clear();
-        last_key.extend_from_slice(key);
-        if builder.len() > plain_bytes {
+    let (mut entries, mut raw_bytes) = (0, 0);
+    let mut restored = Vec::with_capacity(shapes);
+    for _ in 0..shapes {
+        let matrix = Matrix::take(&mut input)?;
+        entries += matrix.rows;
+        raw_bytes += matrix.rows * matrix.first.len();
+        if raw_bytes > RAW_BYTES_MAX {
             return Err(Malformed);
         }
+        restored.push((matrix.shape, matrix.restore()?));
+    }
+    if input.len() != if shapes > 1 { entries } else { 0 } {
+        return Err(Malformed);
+    }
+    let mut unread = Vec::from_iter(restored.iter().map(|(shape, rows)| (*shape, &rows[..])));
+    let mut builder = DataBuilder::with_capacity(plain_bytes);
+    let mut last_key: &[u8] = &[];
+    for entry in 0..entries {
+        let number = input.get(entry).map_or(0, |number| usize::from(*number));
+        let (shape, rows) = unread.get_mut(number).ok_or(Malformed)?;
+        let (key, value) = (take(rows, shape.key_bytes)?, take(rows, shape.value_bytes)?);
+        builder.add(key, common_prefix(key, last_key), shape.kind, value);
+        last_key = key;
     }
     if builder.len() != plain_bytes {
         return Err(Malformed);

@@ -1,10 +1,12 @@
 //! One sorted run as the source of a scan. Each SSTable is opened only when the scan reaches it.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use backend::{Direction, Error, ReadOptions};
 
 use super::bounds::Bounds;
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::Cursor;
 use crate::version::{Group, VirtualSstable};
 
@@ -59,12 +61,13 @@ impl Source {
         group: &Group,
         bounds: &Bounds,
         options: ReadOptions,
+        recent: Option<&Arc<RecentBlocks>>,
     ) -> Result<bool, Error> {
         let direction = bounds.direction;
         let has_entry = match (&mut self.cursor, direction) {
             (Some(cursor), Direction::Forward) => cursor.next()?,
             (Some(cursor), Direction::Reverse) => cursor.prev()?,
-            (None, _) => self.open(group, bounds, options)?,
+            (None, _) => self.open(group, bounds, options, recent)?,
         };
         if has_entry && self.is_within_limit(group, bounds) {
             return Ok(true);
@@ -95,6 +98,7 @@ impl Source {
         group: &Group,
         bounds: &Bounds,
         options: ReadOptions,
+        recent: Option<&Arc<RecentBlocks>>,
     ) -> Result<bool, Error> {
         let sstable = self.sstable(group, bounds.direction);
         let table = &sstable.physical.table;
@@ -112,7 +116,9 @@ impl Source {
             Direction::Reverse if *start > *descriptor.first_key => lower,
             Direction::Forward | Direction::Reverse => Limit::None,
         };
-        let cursor = self.cursor.insert(table.cursor(options));
+        let cursor = self
+            .cursor
+            .insert(table.cursor(options).remembering(recent.cloned()));
         match bounds.direction {
             Direction::Forward => cursor.seek(start),
             Direction::Reverse => cursor.seek_before(end),

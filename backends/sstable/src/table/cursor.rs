@@ -7,6 +7,7 @@ use backend::{Bytes, Direction, Error, ReadOptions};
 use crate::block::data::{DataCursor, Kind};
 use crate::block::frame::Part;
 use crate::block::input::Malformed;
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::indexes::Access;
 use crate::table::position::Position;
 use crate::table::read_ahead::ReadAhead;
@@ -19,6 +20,7 @@ use crate::table::reader::Table;
 pub(crate) struct Cursor {
     table: Arc<Table>,
     options: ReadOptions,
+    recent: Option<Arc<RecentBlocks>>,
     is_sequential: bool,
     read_ahead: ReadAhead,
     /// The block of `entries`. It stays when the cursor leaves the SSTable.
@@ -35,6 +37,7 @@ impl Table {
         Cursor {
             table: Arc::clone(self),
             options,
+            recent: None,
             is_sequential: false,
             read_ahead: ReadAhead::default(),
             position: None,
@@ -55,6 +58,11 @@ impl Table {
 }
 
 impl Cursor {
+    /// Makes it share the blocks that its seeks find with the other reads of a snapshot.
+    pub(crate) fn remembering(self, recent: Option<Arc<RecentBlocks>>) -> Self {
+        Self { recent, ..self }
+    }
+
     #[cfg(test)]
     pub(crate) fn set_options(&mut self, options: ReadOptions) {
         self.options = options;
@@ -191,7 +199,9 @@ impl Cursor {
         let key = sought.map_or(self.entries.key(), |key| {
             key.max(&table.descriptor().first_key)
         });
-        table.cached_block(handle, key, self.options, read)
+        // Nobody returns to the blocks that a long scan has passed.
+        let recent = self.recent.as_deref().filter(|_| sought.is_some());
+        table.cached_block(handle, key, self.options, recent, read)
     }
 
     fn access(&self) -> Access {

@@ -7,6 +7,7 @@ use backend::{Bytes, Error, ReadOptions};
 use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
 use crate::cache::filter_memory::{Filters, Rank};
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
 use crate::table::indexes::{Access, Indexes, parse_index, parse_top};
@@ -68,12 +69,22 @@ impl Table {
         lookup: &Lookup<'_>,
         options: ReadOptions,
     ) -> Result<Option<(Kind, Bytes)>, Error> {
+        self.get_remembering(lookup, options, None)
+    }
+
+    /// As [`Self::get`], for a snapshot that bypasses the cache and has blocks of its own.
+    pub(crate) fn get_remembering(
+        &self,
+        lookup: &Lookup<'_>,
+        options: ReadOptions,
+        recent: Option<&RecentBlocks>,
+    ) -> Result<Option<(Kind, Bytes)>, Error> {
         if !self.may_contain(lookup, options)? {
             return Ok(None);
         }
         let handle = self.block_of(lookup.key, Access::caching(options.nonblocking))?;
         let read = || self.source.read(Part::Data, handle, options.nonblocking);
-        let mut block = self.cached_block(handle, lookup.key, options, read)?;
+        let mut block = self.cached_block(handle, lookup.key, options, recent, read)?;
         let entry = DataBlock::parse(&block).and_then(|block| block.get(lookup.key));
         let entry = entry.map_err(|fault| self.source.fault(Part::Data, handle.offset, fault))?;
         let Some((kind, value)) = entry.map(|entry| (entry.kind, entry.value)) else {
@@ -104,19 +115,24 @@ impl Table {
         handle: Handle,
         key: &[u8],
         options: ReadOptions,
+        recent: Option<&RecentBlocks>,
         read: impl FnOnce() -> Result<Bytes, Error>,
     ) -> Result<Bytes, Error> {
         let cache = self.source.cache();
         // A rebuilt index has one empty block for a stretch of damage. A cached block at its offset has only some of its keys.
         if handle.length > HEADER_BYTES as u64
-            && let Some(block) = cache.blocks.get(self.source.id, handle.offset)
+            && let Some(block) = recent
+                .and_then(|recent| recent.get(self.source.id, handle.offset))
+                .or_else(|| cache.blocks.get(self.source.id, handle.offset))
         {
             cache.lookups.count(key, true);
             return Ok(block);
         }
         let block = read()?;
         cache.lookups.count(key, false);
-        if !options.bypass_cache {
+        if let Some(recent) = recent {
+            recent.insert(self.source.id, handle.offset, &block);
+        } else if !options.bypass_cache {
             cache
                 .blocks
                 .insert(self.source.id, handle.offset, block.clone());

@@ -64,8 +64,6 @@ struct OpenBlock {
     builder: DataBuilder,
     options: BlockOptions,
     separator: Vec<u8>,
-    /// The entries that have the prefix of the one before.
-    entries_in_same_partition: usize,
     /// The first four key bytes of the last block, by which the owner tells its tables apart.
     space: Option<[u8; 4]>,
 }
@@ -125,7 +123,6 @@ impl TableWriter {
                 builder: DataBuilder::default(),
                 options,
                 separator: Vec::new(),
-                entries_in_same_partition: 0,
                 space: None,
             },
             encoder: Encoder::default(),
@@ -180,7 +177,6 @@ impl TableWriter {
         }
         self.add_to_filter(key, prefix, is_same_partition)?;
         self.block.builder.add(key, common, kind, value);
-        self.block.entries_in_same_partition += usize::from(is_same_partition);
         *self
             .table
             .counts
@@ -251,8 +247,7 @@ impl TableWriter {
     fn is_block_full(&self, entry_bytes: usize) -> bool {
         let block = &self.block;
         let limit = block.options.bytes.unwrap_or_else(|| {
-            let is_scanned = 2 * block.entries_in_same_partition > block.builder.entries();
-            if is_scanned || self.encoder.wants_large_blocks() {
+            if self.encoder.wants_large_blocks() {
                 LARGE_BLOCK_BYTES
             } else {
                 SMALL_BLOCK_BYTES
@@ -267,7 +262,7 @@ impl TableWriter {
         if (block.options, block.space) != (self.options.0, space) {
             self.encoder.resample();
         }
-        (block.options, block.space, block.entries_in_same_partition) = (self.options.0, space, 0);
+        (block.options, block.space) = (self.options.0, space);
         separator(&self.last_key, key).clone_into(&mut block.separator);
     }
 

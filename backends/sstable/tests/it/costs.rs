@@ -1,8 +1,8 @@
 //! What opening, ingests and reads ask of the disk.
 
-use std::ops::Bound::{Excluded, Included};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 
-use backend::{CompactionGoal, Direction, Engine};
+use backend::{CompactionGoal, Direction, Engine, ReadOptions};
 use backend_sstable::Sizes;
 
 use crate::support::{Database, compact_until_idle, key, list, merge};
@@ -64,6 +64,20 @@ fn an_ingest_into_many_groups_is_one_file_and_four_syncs() {
 }
 
 #[test]
+fn an_ingest_leaves_the_removal_of_many_files_to_compaction() {
+    let database = Database::new();
+    let engine = database.open();
+    (0..20).for_each(|number| merge(&*engine, [number], b"a").unwrap());
+    let snapshot = engine.snapshot();
+    engine.discard_range(b"", None).unwrap();
+    drop(snapshot);
+    merge(&*engine, [0], b"a").unwrap();
+    assert!(database.data_files().len() > 15);
+    compact_until_idle(&*engine);
+    assert_eq!(database.data_files().len(), 1);
+}
+
+#[test]
 fn a_huge_ingest_is_one_run_of_several_files() {
     let mut sizes = Sizes::default();
     sizes.file_bytes = 2_000;
@@ -115,6 +129,29 @@ fn a_scan_reads_only_the_sstables_that_it_needs() {
         first(&[0], &[1], Direction::Reverse),
         (key(partition(20)), 1)
     );
+}
+
+#[test]
+fn a_snapshot_that_bypasses_the_cache_decodes_a_block_once() {
+    let database = Database::new();
+    let engine = database.open();
+    merge(&*engine, 0..10, b"a").unwrap();
+    let misses = |nonblocking| {
+        let snapshot = engine.snapshot_with(ReadOptions {
+            nonblocking,
+            bypass_cache: true,
+        });
+        for number in [1, 2] {
+            let scan = snapshot.scan(Included(&key(number)), Unbounded, Direction::Forward);
+            assert_eq!(scan.unwrap().next().unwrap().unwrap().0, key(number));
+        }
+        if nonblocking {
+            assert_eq!(snapshot.get(&key(3)).unwrap().unwrap(), "a");
+        }
+        let lookups = engine.take_cache_lookups().unwrap();
+        lookups.iter().map(|(_, it)| it.misses).sum::<u64>()
+    };
+    assert_eq!([false, true].map(misses), [1, 1]);
 }
 
 #[test]

@@ -26,9 +26,9 @@ fn write(rows: &[Row], options: &RangeOptions) -> (f64, Vec<[u8; 2]>) {
 fn a_time_series_is_split_also_with_odd_entries() {
     let mut rows = series(10, 1000);
     let (bytes, blocks) = write(&rows, &options(|_| ()));
-    assert!(bytes < 5.0, "{bytes}");
+    assert!(bytes < 7.0, "{bytes}");
     assert!(
-        blocks.len() < 30 && blocks.iter().all(|block| *block == [1, 1]),
+        blocks.len() < 130 && blocks.iter().all(|block| *block == [1, 1]),
         "{blocks:?}"
     );
     for (number, row) in rows.iter_mut().enumerate() {
@@ -40,20 +40,29 @@ fn a_time_series_is_split_also_with_odd_entries() {
         }
     }
     let (bytes, _) = write(&rows, &options(|_| ()));
-    assert!(bytes < 8.0, "{bytes}");
+    assert!(bytes < 13.0, "{bytes}");
 }
 
 #[test]
-fn documents_get_large_blocks_and_take_no_more_than_in_cassandra() {
+fn documents_in_large_blocks_take_no_more_than_in_cassandra() {
     let rows = documents(3000);
-    for (compression, cassandra) in [
-        (Compression::Lz4, 156.0),
-        (Compression::Zstd { level: 3 }, 105.0),
+    for (compression, block_bytes, cassandra) in [
+        (Compression::Lz4, Some(16 << 10), 156.0),
+        (Compression::Zstd { level: 3 }, None, 105.0),
     ] {
-        let (bytes, blocks) = write(&rows, &options(|options| options.compression = compression));
+        let chosen = options(|options| {
+            (options.compression, options.block_bytes) = (compression, block_bytes)
+        });
+        let (bytes, blocks) = write(&rows, &chosen);
         assert!(bytes < cassandra, "{bytes} with {compression:?}");
         assert!(blocks.len() < 100, "{}", blocks.len());
     }
+}
+
+#[test]
+fn lz4_keeps_small_blocks_for_cheap_reads() {
+    let (bytes, blocks) = write(&documents(3000), &options(|_| ()));
+    assert!(blocks.len() > 300 && bytes < 200.0, "{bytes}");
 }
 
 #[test]
