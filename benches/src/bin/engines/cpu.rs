@@ -9,41 +9,78 @@ use crate::workloads::{Client, Workload};
 /// A node gets so many requests before the next one does.
 const TURN: u64 = 50_000;
 
+/// The name, the workload, and how many requests warm up and are measured.
+type Case = (&'static str, Workload, u64, u64);
+
+const HEADING: [&str; 4] = [
+    "workload",
+    "engine",
+    "CPU µs/request",
+    "relative to the last",
+];
+
 pub(crate) fn run(setup: &Setup) -> BenchResult {
     let keys = setup.rows;
     let uniform = |reads| Workload::Uniform { keys, reads };
-    let mut table = Table::new(&[
-        "workload",
-        "engine",
-        "CPU µs/request",
-        "relative to the last",
-    ]);
-    // The name, the workload, and how many requests warm up and are measured.
     let small = [("sustained overwrites", uniform(0), 0, 2 * keys)];
     let large = [
         ("flushed-read", uniform(2), 2 * keys, keys),
         ("flushed-mixed", uniform(1), 0, 3 * keys),
         ("series-append", Workload::Series, 0, 3 * keys),
     ];
-    for (memory, cases) in [("256MB", &small[..]), ("1024MB", &large[..])] {
-        let mut servers = Vec::new();
-        for engine in &setup.engines {
-            let mut server = Server::start(setup, engine, &["--smp", "1", "--memory", memory])?;
-            server.run(Workload::Insert, keys)?;
-            server.settle()?;
-            servers.push(server);
+    let (mut table, load) = (Table::new(&HEADING), [(Workload::Insert, keys)]);
+    compare(setup, "256MB", &load, &small, &mut table)?;
+    compare(setup, "1024MB", &load, &large, &mut table)?;
+    table.print();
+    Ok(())
+}
+
+/// Reads of compressed tables that find their blocks only in the page cache.
+pub(crate) fn run_uncached(setup: &Setup) -> BenchResult {
+    let (keys, points, count) = (setup.rows * 3 / 20, setup.rows / 2, setup.rows / 4);
+    let load = [(Workload::Documents, keys), (Workload::Series, points)];
+    let slice = |limit| Workload::UncachedPoints { points, limit };
+    let cases = [
+        (
+            "a JSON order",
+            Workload::UncachedDocument { keys },
+            0,
+            count,
+        ),
+        ("a point", slice(1), 0, count),
+        ("100 points", slice(100), 0, count / 2),
+    ];
+    let mut table = Table::new(&HEADING);
+    compare(setup, "1024MB", &load, &cases, &mut table)?;
+    table.print();
+    Ok(())
+}
+
+fn compare(
+    setup: &Setup,
+    memory: &str,
+    load: &[(Workload, u64)],
+    cases: &[Case],
+    table: &mut Table,
+) -> BenchResult {
+    let mut servers = Vec::new();
+    for engine in &setup.engines {
+        let mut server = Server::start(setup, engine, &["--smp", "1", "--memory", memory])?;
+        for &(workload, count) in load {
+            server.run(workload, count)?;
         }
-        for &(name, workload, warm_up, count) in cases {
-            let micros = measure(&mut servers, workload, warm_up, count)?;
-            let last = micros.last().copied().unwrap_or(1.0);
-            for (engine, micros) in setup.engines.iter().zip(micros) {
-                let figures = [format!("{micros:.2}"), format!("{:.2}", micros / last)];
-                let [micros, ratio] = figures;
-                table.row([name.to_owned(), engine.clone(), micros, ratio]);
-            }
+        server.settle()?;
+        servers.push(server);
+    }
+    for &(name, workload, warm_up, count) in cases {
+        let micros = measure(&mut servers, workload, warm_up, count)?;
+        let last = micros.last().copied().unwrap_or(1.0);
+        for (engine, micros) in setup.engines.iter().zip(micros) {
+            let figures = [format!("{micros:.2}"), format!("{:.2}", micros / last)];
+            let [micros, ratio] = figures;
+            table.row([name.to_owned(), engine.clone(), micros, ratio]);
         }
     }
-    table.print();
     Ok(())
 }
 

@@ -1,12 +1,17 @@
-//! What the DROP of a large table frees at once, and what is rewritten after it, while a smaller table stays.
+//! How soon the DROP of a large table frees its space, and what is rewritten after it, while a smaller table stays.
+
+use std::time::Duration;
 
 use messina_benches::BenchResult;
-use messina_benches::stats::Table;
+use messina_benches::stats::{Table, ms};
+use messina_benches::stopwatch::{Stopwatch, sleep};
 
 use crate::server::{Server, Setup};
 use crate::workloads::Workload;
 
 const WRITTEN: &str = "messina_engine_compaction_written_bytes_total";
+
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 pub(crate) fn run(setup: &Setup) -> BenchResult {
     let options = [
@@ -20,7 +25,7 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
     let heading = [
         "engine",
         "MB before DROP",
-        "at once",
+        "ms until a tenth is left",
         "when idle",
         "rewritten",
     ];
@@ -31,14 +36,21 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
         server.run(Workload::Insert, setup.rows * 2)?;
         server.settle()?;
         let (before, written) = (server.node.engine_bytes()?, server.node.metric(WRITTEN)?);
+        let watch = Stopwatch::start();
         server.connection.query("DROP TABLE bench.rows")?;
-        let at_once = server.node.engine_bytes()?;
+        while server.node.engine_bytes()? > before / 10 {
+            if watch.elapsed() > WAIT_MAX {
+                return Err(format!("{engine} has not freed the table's space").into());
+            }
+            sleep(Duration::from_millis(5));
+        }
+        let freed = format!("{:.0}", ms(watch.elapsed()));
         server.settle()?;
         let rewritten = server.node.metric(WRITTEN)? - written;
-        let sizes = [before, at_once, server.node.engine_bytes()?];
-        let [before, at_once, idle] = sizes.map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
+        let sizes = [before, server.node.engine_bytes()?];
+        let [before, idle] = sizes.map(|bytes| format!("{:.1}", bytes as f64 / 1e6));
         let rewritten = format!("{:.2}", rewritten / 1e6);
-        table.row([engine.clone(), before, at_once, idle, rewritten]);
+        table.row([engine.clone(), before, freed, idle, rewritten]);
     }
     table.print();
     Ok(())

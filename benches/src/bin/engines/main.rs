@@ -20,9 +20,10 @@ use self::server::Setup;
 /// Each part prints a table.
 type Part = fn(&Setup) -> BenchResult;
 
-const PARTS: [(&str, Part); 5] = [
+const PARTS: [(&str, Part); 6] = [
     ("serial", serial::run),
     ("cpu", cpu::run),
+    ("uncached", cpu::run_uncached),
     ("space", space::run),
     ("drop", drop_table::run),
     ("tables", many_tables::run),
@@ -36,7 +37,7 @@ fn main() -> BenchResult {
             option::<String>("engines", "The engines, separated by commas")
                 .default_value("sstable,lsm"),
             option::<String>("parts", "The parts to run, separated by commas")
-                .default_value("serial,cpu,space,drop,tables"),
+                .default_value("serial,cpu,uncached,space,drop,tables"),
             option::<u64>("rows", "Rows of 210 bytes; the other sizes follow")
                 .default_value("2000000"),
             option::<SocketAddr>(

@@ -20,6 +20,10 @@ pub(crate) enum Workload {
     Series,
     /// Inserts orders as JSON of about 450 bytes.
     Documents,
+    /// Reads one of so many orders, past the caches.
+    UncachedDocument { keys: u64 },
+    /// Reads `limit` successive points of a time series, of `points` in all, past the caches.
+    UncachedPoints { points: u64, limit: u32 },
 }
 
 pub(crate) struct Client {
@@ -38,13 +42,13 @@ impl Client {
                 "(id blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)",
                 "(id, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)",
             ),
-            Workload::Series => (
+            Workload::Series | Workload::UncachedPoints { .. } => (
                 "series",
                 "(id bigint, moment bigint, value bigint, note text, PRIMARY KEY (id, moment)) \
                  WITH CLUSTERING ORDER BY (moment DESC)",
                 "(id, moment, value, note) VALUES (?, ?, ?, ?)",
             ),
-            Workload::Documents => (
+            Workload::Documents | Workload::UncachedDocument { .. } => (
                 "documents",
                 "(id bigint PRIMARY KEY, body text)",
                 "(id, body) VALUES (?, ?)",
@@ -53,10 +57,21 @@ impl Client {
         connection.query(&format!(
             "CREATE TABLE IF NOT EXISTS bench.{name} {definition}"
         ))?;
+        let clauses = match workload {
+            Workload::UncachedDocument { .. } => "BYPASS CACHE".to_owned(),
+            Workload::UncachedPoints { limit, .. } => {
+                format!("AND moment <= ? LIMIT {limit} BYPASS CACHE")
+            }
+            Workload::Insert
+            | Workload::Uniform { .. }
+            | Workload::Series
+            | Workload::Documents => String::new(),
+        };
+        let read = format!("SELECT * FROM bench.{name} WHERE id = ? {clauses}");
         Ok(Self {
             workload,
             write: connection.prepare(&format!("INSERT INTO bench.{name} {columns}"))?,
-            read: connection.prepare(&format!("SELECT * FROM bench.{name} WHERE id = ?"))?,
+            read: connection.prepare(&read)?,
             rng: Rng::new(1),
         })
     }
@@ -100,6 +115,15 @@ impl Client {
                 let body = order(number, &mut self.rng);
                 let values: [&[u8]; 2] = [&number.to_be_bytes(), body.as_bytes()];
                 execute(out, stream, &self.write, &values);
+            }
+            Workload::UncachedDocument { keys } => {
+                let key = self.rng.below(keys).to_be_bytes();
+                execute(out, stream, &self.read, &[&key]);
+            }
+            Workload::UncachedPoints { points, .. } => {
+                let point = self.rng.below(points);
+                let [id, moment] = [point % SERIES, point / SERIES].map(u64::to_be_bytes);
+                execute(out, stream, &self.read, &[&id, &moment]);
             }
         }
     }
