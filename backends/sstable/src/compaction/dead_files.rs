@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::claims::Area;
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
 use super::room::REMNANT_SHARE;
-use crate::version::{FileUse, Version, VirtualSstable};
+use crate::version::{FileUse, Version};
 
 /// Dead bytes may stay until they reach this part of the living ones. Most are in the files of
 /// flushes, whose other SSTables are about to be merged anyway.
@@ -70,17 +70,17 @@ impl DeadFiles {
     }
 }
 
-/// Whether all that lives of a file is in one group, for which the part that a split has cut off is too large to tolerate.
+/// Whether a file lives on for a group that a split has cut off, and for which its dead bytes are too many to tolerate.
 ///
 /// A small table beside a large one may never be merged. It would keep old rows of the large one, and be rewritten after its DROP.
 fn is_left_by_a_split(version: &Version, used: &FileUse) -> bool {
-    let group = version.group_of(&used.start);
-    let is_cut_off = |sstable: &VirtualSstable| {
-        let written = sstable.physical.table.descriptor();
-        written.first_key < group.range.start || !group.range.ends_after(&written.last_key)
-    };
     let mut sstables = version.sstables_of_file(used.file.number);
-    group.range.end.as_ref().is_none_or(|end| used.end <= end)
-        && used.dead_bytes() > group.bytes() / TOLERATED_SHARE
-        && sstables.any(|(_, _, sstable)| is_cut_off(sstable))
+    // A split leaves a part on either side of the large table. Finding the many SSTables of a flush would walk all groups.
+    used.sstables <= 2
+        && sstables.any(|(group, _, sstable)| {
+            let written = sstable.physical.table.descriptor();
+            let is_cut_off =
+                written.first_key < group.range.start || !group.range.ends_after(&written.last_key);
+            is_cut_off && used.dead_bytes() > group.bytes() / TOLERATED_SHARE
+        })
 }
