@@ -1,6 +1,7 @@
 //! The blocks of an SSTable as bytes. Nothing here touches a file.
 
 pub(crate) mod data;
+pub(crate) mod dictionary;
 pub(crate) mod encoder;
 pub(crate) mod filter;
 pub(crate) mod frame;

@@ -4,9 +4,12 @@
 //! so data that does not compress costs almost nothing.
 
 use backend::Compression;
-use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_output_size};
+use lz4_flex::block::{
+    CompressTable, compress_into_with_dict, compress_into_with_table, get_maximum_output_size,
+};
 use zstd_safe::CCtx;
 
+use crate::block::dictionary::Dictionary;
 use crate::block::frame::{Codec, Encoding, Payload};
 use crate::block::split::Splitter;
 
@@ -27,6 +30,7 @@ enum Method {
     #[default]
     Uncompressed,
     Compressed,
+    WithDictionary,
     Split,
 }
 
@@ -39,10 +43,7 @@ struct Compressor {
 impl Compressor {
     /// Compresses into the front of `out`, and returns the length; `usize::MAX` if it fails.
     fn compress(&mut self, compression: Compression, input: &[u8], out: &mut Vec<u8>) -> usize {
-        let room = get_maximum_output_size(input.len()).max(zstd_safe::compress_bound(input.len()));
-        if out.len() < room || out.len() > room.max(BUFFER_BYTES_KEPT) {
-            *out = vec![0; room];
-        }
+        make_room(out, input);
         let length = match compression {
             Compression::None => None,
             Compression::Lz4 => {
@@ -61,6 +62,14 @@ impl Compressor {
     }
 }
 
+/// Sizes a buffer for the worst compression of `input`.
+fn make_room(out: &mut Vec<u8>, input: &[u8]) {
+    let room = get_maximum_output_size(input.len()).max(zstd_safe::compress_bound(input.len()));
+    if out.len() < room || out.len() > room.max(BUFFER_BYTES_KEPT) {
+        *out = vec![0; room];
+    }
+}
+
 /// Encodes the data blocks of one writer.
 #[derive(Default)]
 pub(crate) struct Encoder {
@@ -69,6 +78,9 @@ pub(crate) struct Encoder {
     split: Vec<u8>,
     compressed: Vec<u8>,
     compressed_split: Vec<u8>,
+    compressed_with_dictionary: Vec<u8>,
+    /// `None` if the SSTable may have none.
+    dictionary: Option<Dictionary>,
     method: Method,
     /// What the last sample was stored in, in 1/256 of its plain length.
     sample_ratio: usize,
@@ -78,6 +90,19 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
+    /// Begins an SSTable, which shares no dictionary with the one before.
+    pub(crate) fn begin_table(&mut self, allows_dictionary: bool) {
+        self.dictionary = allows_dictionary.then(Dictionary::default);
+        if self.method == Method::WithDictionary {
+            self.resample();
+        }
+    }
+
+    /// The dictionary with which the SSTable's blocks were compressed, if any were.
+    pub(crate) fn dictionary(&self) -> &[u8] {
+        self.dictionary.as_ref().map_or(&[], Dictionary::bytes)
+    }
+
     /// Makes the next block a sample, because other data begins.
     pub(crate) fn resample(&mut self) {
         (self.interval, self.blocks_until_sample) = (0, 0);
@@ -88,34 +113,44 @@ impl Encoder {
         self.wants_large_blocks
     }
 
-    /// Gives the stored form of a plain block. With `chooses_size` it also finds out which size is best.
+    /// Gives the stored form of a plain block, and the dictionary that it may need. With `chooses_size` it also finds out which size is best.
     pub(crate) fn encode<'a>(
         &'a mut self,
         plain: &'a [u8],
         compression: Compression,
         chooses_size: bool,
-    ) -> Payload<'a> {
+    ) -> (Payload<'a>, &'a [u8]) {
         let codec = match compression {
             Compression::None => {
                 self.wants_large_blocks = false;
-                return Payload::plain(plain);
+                return (Payload::plain(plain), &[]);
             }
             Compression::Lz4 => Codec::Lz4,
             Compression::Zstd { .. } => Codec::Zstd,
         };
         let repeated = self.repeat(plain, compression);
         let length = repeated.unwrap_or_else(|| self.sample(plain, compression, chooses_size));
-        let (stored, encoding, uncompressed_bytes) = match self.method {
-            Method::Uncompressed => return Payload::plain(plain),
-            Method::Compressed => (&self.compressed, Encoding::Plain, plain.len()),
-            Method::Split => (&self.compressed_split, Encoding::Split, self.split.len()),
+        if let Some(dictionary) = &mut self.dictionary {
+            dictionary.count_block(plain);
+        }
+        let (stored, codec) = match self.method {
+            Method::Uncompressed => return (Payload::plain(plain), &[]),
+            Method::Compressed => (&self.compressed, codec),
+            Method::WithDictionary => (&self.compressed_with_dictionary, Codec::Lz4WithDictionary),
+            Method::Split => (&self.compressed_split, codec),
         };
-        Payload {
+        let (encoding, uncompressed_bytes) = if self.method == Method::Split {
+            (Encoding::Split, self.split.len())
+        } else {
+            (Encoding::Plain, plain.len())
+        };
+        let payload = Payload {
             bytes: stored.split_at(length).0,
             encoding,
             codec,
             uncompressed_bytes,
-        }
+        };
+        (payload, self.dictionary())
     }
 
     /// The stored length with the method of the last sample; `None` if a sample is due, or this block is unlike it.
@@ -130,11 +165,22 @@ impl Encoder {
                 self.compressor
                     .compress(compression, plain, &mut self.compressed)
             }
+            Method::WithDictionary => self.compress_with_dictionary(plain, compression),
             Method::Split => self.compress_split(plain, compression),
         };
         let is_alike =
             length < plain.len() && length * 256 / plain.len() <= 2 * self.sample_ratio + 8;
         is_alike.then_some(length)
+    }
+
+    fn compress_with_dictionary(&mut self, plain: &[u8], compression: Compression) -> usize {
+        let usable = |it: &&Dictionary| compression == Compression::Lz4 && it.is_worth_trying();
+        let Some(dictionary) = self.dictionary.as_ref().filter(usable) else {
+            return usize::MAX;
+        };
+        let out = &mut self.compressed_with_dictionary;
+        make_room(out, plain);
+        compress_into_with_dict(plain, out, dictionary.bytes()).unwrap_or(usize::MAX)
     }
 
     fn compress_split(&mut self, plain: &[u8], compression: Compression) -> usize {
@@ -164,6 +210,13 @@ impl Encoder {
         let split = self.compress_split(plain, compression);
         if split < length - length / 4 {
             (method, length) = (Method::Split, split);
+        }
+        let with_dictionary = self.compress_with_dictionary(plain, compression);
+        if with_dictionary < length - length / 8 {
+            (method, length) = (Method::WithDictionary, with_dictionary);
+        }
+        if let Some(dictionary) = &mut self.dictionary {
+            dictionary.note_sample(plain, method == Method::WithDictionary);
         }
         let interval = if method == self.method {
             2 * self.interval

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::fmt;
 
 use backend::{Bytes, MAX_VALUE_BYTES};
+use lz4_flex::block::{decompress_into, decompress_into_with_dict};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zstd_safe::DCtx;
 
@@ -24,6 +25,7 @@ pub(crate) enum Part {
     Filter = 3,
     TopIndex = 4,
     Footer = 5,
+    Dictionary = 6,
 }
 
 impl fmt::Display for Part {
@@ -34,6 +36,7 @@ impl fmt::Display for Part {
             Self::Filter => "filter partition",
             Self::TopIndex => "top index",
             Self::Footer => "footer",
+            Self::Dictionary => "compression dictionary",
         })
     }
 }
@@ -49,6 +52,7 @@ pub(crate) enum Codec {
     None = 0,
     Lz4 = 1,
     Zstd = 2,
+    Lz4WithDictionary = 3,
 }
 
 /// Where a block is in its SSTable, with its header.
@@ -142,7 +146,7 @@ pub(crate) fn peek(header: &[u8; HEADER_BYTES], seed: Seed) -> Option<(u64, bool
     let [_, _, _, _, _, _, _, _, low, high, fields @ ..] = header;
     let [a, b, c, d, _, _, _, _, part, ..] = *fields;
     let stored = u32::from_le_bytes([a, b, c, d]) as usize;
-    let is_header = (Part::Data as u8..=Part::Footer as u8).contains(&part)
+    let is_header = (Part::Data as u8..=Part::Dictionary as u8).contains(&part)
         && stored <= BLOCK_BYTES_MAX
         && seed.header_check(fields) == [*low, *high];
     is_header.then_some(((HEADER_BYTES + stored) as u64, part == Part::Data as u8))
@@ -156,8 +160,18 @@ pub(crate) fn is_intact(frame: &[u8], seed: Seed) -> bool {
         })
 }
 
+/// Whether [`decode`] needs the dictionary of the frame's SSTable.
+pub(crate) fn needs_dictionary(frame: &[u8]) -> bool {
+    frame.get(HEADER_BYTES - 2) == Some(&(Codec::Lz4WithDictionary as u8))
+}
+
 /// Checks a frame, and returns its block in the plain encoding. An owned frame that needs no decoding is not copied.
-pub(crate) fn decode(frame: Cow<'_, [u8]>, part: Part, seed: Seed) -> Result<Bytes, Fault> {
+pub(crate) fn decode(
+    frame: Cow<'_, [u8]>,
+    part: Part,
+    seed: Seed,
+    dictionary: Option<&[u8]>,
+) -> Result<Bytes, Fault> {
     if !is_intact(&frame, seed) {
         return Err(Fault::Damaged("has a wrong checksum"));
     }
@@ -192,8 +206,10 @@ pub(crate) fn decode(frame: Cow<'_, [u8]>, part: Part, seed: Seed) -> Result<Byt
     let block = match codec {
         0 if length == stored.len() => Cow::Borrowed(stored),
         0 => return Err(Malformed.into()),
-        1 => Cow::Owned(decompress_lz4(stored, length)?),
+        1 => Cow::Owned(decompress_lz4(stored, length, None)?),
         2 => Cow::Owned(decompress_zstd(stored, length)?),
+        3 if dictionary.is_some() => Cow::Owned(decompress_lz4(stored, length, dictionary)?),
+        3 => return Err(Fault::Damaged("needs a dictionary that has no intact copy")),
         _ => return Err(Fault::Unsupported(format!("has compression {codec}"))),
     };
     match (encoding, block) {
@@ -208,14 +224,23 @@ pub(crate) fn decode(frame: Cow<'_, [u8]>, part: Part, seed: Seed) -> Result<Byt
     }
 }
 
-fn decompress_lz4(stored: &[u8], length: usize) -> Result<Vec<u8>, Malformed> {
+fn decompress_lz4(
+    stored: &[u8],
+    length: usize,
+    dictionary: Option<&[u8]>,
+) -> Result<Vec<u8>, Malformed> {
     // No byte of LZ4 stands for more than 255.
     if length / 255 > stored.len() {
         return Err(Malformed);
     }
     let mut block = vec![0; length];
-    let written = lz4_flex::block::decompress_into(stored, &mut block).ok();
-    (written == Some(length)).then_some(block).ok_or(Malformed)
+    let written = match dictionary {
+        Some(dictionary) => decompress_into_with_dict(stored, &mut block, dictionary),
+        None => decompress_into(stored, &mut block),
+    };
+    (written.ok() == Some(length))
+        .then_some(block)
+        .ok_or(Malformed)
 }
 
 fn decompress_zstd(stored: &[u8], length: usize) -> Result<Vec<u8>, Malformed> {

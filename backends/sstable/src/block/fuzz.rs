@@ -37,7 +37,7 @@ pub(crate) fn blocks(bytes: &[u8]) {
         let (mut sealed, seed) = (bytes.to_vec(), Seed::new(0, 0));
         frame::seal(&mut sealed, seed);
         let _ = frame::peek(header, seed);
-        if let Ok(block) = frame::decode(Cow::Owned(sealed), Part::Data, seed) {
+        if let Ok(block) = frame::decode(Cow::Owned(sealed), Part::Data, seed, Some(bytes)) {
             let _ = data(&block, key);
         }
     }

@@ -13,6 +13,7 @@ const MAGIC: &[u8; 8] = b"MSNASSTB";
 
 const LAST_RUN: u8 = 1;
 const HAS_EXTRACTOR: u8 = 2;
+const HAS_DICTIONARY: u8 = 4;
 
 /// What the manifest keeps of an SSTable, so that startup opens no file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub(crate) struct Descriptor {
     /// It enters each checksum, so that a block of another SSTable fails.
     pub(crate) salt: u64,
     pub(crate) top_index: Handle,
+    /// The two copies of its compression dictionary.
+    pub(crate) dictionaries: Option<[Handle; 2]>,
 }
 
 impl Descriptor {
@@ -52,7 +55,8 @@ impl Descriptor {
     /// Appends it to a manifest record.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let flags = u8::from(self.is_last_run) * LAST_RUN
-            + u8::from(self.extractor.is_some()) * HAS_EXTRACTOR;
+            + u8::from(self.extractor.is_some()) * HAS_EXTRACTOR
+            + u8::from(self.dictionaries.is_some()) * HAS_DICTIONARY;
         out.extend_from_slice(&[VERSION, flags, self.extractor.unwrap_or(0)]);
         out.extend_from_slice(&self.salt.to_le_bytes());
         let places = [
@@ -69,6 +73,10 @@ impl Descriptor {
             put_length(out, key.len());
             out.extend_from_slice(key);
         }
+        for copy in self.dictionaries.iter().flatten() {
+            put_varint(out, copy.offset);
+            put_varint(out, copy.length);
+        }
     }
 
     /// Takes one from the front of `input`; `None` if it is malformed.
@@ -82,7 +90,7 @@ impl Descriptor {
 
     fn take(input: &mut &[u8]) -> Result<Self, Malformed> {
         let [version, flags, extractor] = [take_byte(input)?, take_byte(input)?, take_byte(input)?];
-        if version != VERSION || flags & !(LAST_RUN | HAS_EXTRACTOR) != 0 {
+        if version != VERSION || flags & !(LAST_RUN | HAS_EXTRACTOR | HAS_DICTIONARY) != 0 {
             return Err(Malformed);
         }
         let take_key = |input: &mut &[u8]| match take_length(input)? {
@@ -95,10 +103,7 @@ impl Descriptor {
             salt: u64::from_le_bytes(take(input, 8)?.try_into().map_err(|_| Malformed)?),
             offset: take_varint(input)?,
             length: take_varint(input)?,
-            top_index: Handle {
-                offset: take_varint(input)?,
-                length: take_varint(input)?,
-            },
+            top_index: take_handle(input)?,
             raw_bytes: take_varint(input)?,
             filter_bytes: take_varint(input)?,
             index_bytes: take_varint(input)?,
@@ -111,6 +116,10 @@ impl Descriptor {
             },
             first_key: take_key(input)?,
             last_key: take_key(input)?,
+            dictionaries: match flags & HAS_DICTIONARY {
+                0 => None,
+                _ => Some([take_handle(input)?, take_handle(input)?]),
+            },
         })
     }
 
@@ -130,4 +139,11 @@ impl Descriptor {
         footer.extend_from_slice(MAGIC);
         footer
     }
+}
+
+fn take_handle(input: &mut &[u8]) -> Result<Handle, Malformed> {
+    Ok(Handle {
+        offset: take_varint(input)?,
+        length: take_varint(input)?,
+    })
 }

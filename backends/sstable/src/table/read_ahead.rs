@@ -54,7 +54,9 @@ impl ReadAhead {
             self.fill(source, handle, is_backward, nonblocking);
         }
         let block = match self.buffered(handle.offset, length) {
-            Some(frame) => source.decode(Part::Data, handle.offset, Cow::Borrowed(frame))?,
+            Some(frame) => {
+                source.decode(Part::Data, handle.offset, Cow::Borrowed(frame), nonblocking)?
+            }
             None => {
                 let block = source.read(Part::Data, handle, nonblocking)?;
                 self.bytes_read += handle.length;

@@ -148,7 +148,7 @@ impl Source {
     ) -> Result<Bytes, Error> {
         let mut frame = vec![0; self.checked_length(part, handle)?];
         self.read_bytes(part, handle.offset, &mut frame, nonblocking)?;
-        self.decode(part, handle.offset, Cow::Owned(frame))
+        self.decode(part, handle.offset, Cow::Owned(frame), nonblocking)
     }
 
     pub(super) fn decode(
@@ -156,17 +156,42 @@ impl Source {
         part: Part,
         offset: u64,
         frame: Cow<'_, [u8]>,
+        nonblocking: bool,
     ) -> Result<Bytes, Error> {
-        let block = frame::decode(frame, part, self.seed(offset));
+        let dictionary = if part == Part::Data && frame::needs_dictionary(&frame) {
+            self.dictionary(nonblocking)?
+        } else {
+            None
+        };
+        let block = frame::decode(frame, part, self.seed(offset), dictionary.as_deref());
         let block = block.map_err(|fault| self.fault(part, offset, fault))?;
         let parsed: Result<(), Malformed> = match part {
             Part::Index => Index::parse(&block).map(drop),
             Part::TopIndex => TopIndex::parse(&block).map(drop),
             Part::Filter => Filter::parse(&block).map(drop),
-            Part::Data | Part::Footer => Ok(()),
+            Part::Data | Part::Footer | Part::Dictionary => Ok(()),
         };
         parsed.map_err(|fault| self.fault(part, offset, fault))?;
         Ok(block)
+    }
+
+    /// The compression dictionary, from the block cache or either copy; `None` if both are damaged.
+    fn dictionary(&self, nonblocking: bool) -> Result<Option<Bytes>, Error> {
+        let Some([first, second]) = self.descriptor.dictionaries else {
+            return Ok(None);
+        };
+        let cache = &self.cache().blocks;
+        if let Some(dictionary) = cache.get(self.id, first.offset) {
+            return Ok(Some(dictionary));
+        }
+        let read = |copy| unless_damaged(self.read(Part::Dictionary, copy, nonblocking));
+        let dictionary = match read(first) {
+            Ok(None) => read(second)?,
+            // A fault that may pass must not look like the loss of both copies.
+            Err(error) => Some(read(second).ok().flatten().ok_or(error)?),
+            Ok(found) => found,
+        };
+        Ok(dictionary.inspect(|it| cache.insert(self.id, first.offset, it.clone())))
     }
 }
 

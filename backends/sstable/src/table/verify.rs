@@ -44,6 +44,9 @@ impl Table {
         let is_cancelled = || cancel.load(Ordering::Relaxed);
         verifier.check(Part::TopIndex, source.descriptor.top_index)?;
         verifier.check_footer()?;
+        for copy in source.descriptor.dictionaries.into_iter().flatten() {
+            verifier.check(Part::Dictionary, copy)?;
+        }
         let top = self.indexes.top(source, Access::ONCE)?;
         let top = parse_top(&top);
         for (part, index) in [(Part::Index, top.partitions), (Part::Filter, top.filters)] {

@@ -46,7 +46,8 @@ pub(super) fn rebuild_index(source: &Source, range: Range<u64>) -> Result<Bytes,
         if !is_data {
             continue;
         }
-        let block = unless_damaged(source.decode(Part::Data, handle.offset, Cow::Owned(bytes)))?;
+        let block =
+            unless_damaged(source.decode(Part::Data, handle.offset, Cow::Owned(bytes), false))?;
         let keys = block.and_then(|block| {
             DataBlock::parse(&block)
                 .and_then(|block| block.check())

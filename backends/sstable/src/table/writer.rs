@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::block::data::{DataBuilder, Kind};
 use crate::block::encoder::{BUFFER_BYTES_KEPT, Encoder, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES};
 use crate::block::filter::{FilterSize, hash_key, hash_prefix};
-use crate::block::frame::{Handle, Part, Payload};
+use crate::block::frame::{Codec, Handle, Part, Payload};
 use crate::block::index::{IndexBuilder, TopIndex, separator};
 use crate::block::input::common_prefix;
 use crate::file_system::WriteFile;
@@ -209,6 +209,10 @@ impl TableWriter {
         self.finish_block()?;
         self.finish_index_partition()?;
         self.finish_filter_partition()?;
+        if let Some([_, second]) = &mut self.table.dictionaries {
+            let dictionary = Payload::plain(self.encoder.dictionary());
+            *second = self.output.put_block(Part::Dictionary, dictionary)?;
+        }
         let top = TopIndex::encode(&mut self.index_partitions, &mut self.filter_partitions);
         let mut table = std::mem::take(&mut self.table);
         table.top_index = self
@@ -240,6 +244,9 @@ impl TableWriter {
             ..Descriptor::default()
         };
         self.output.begin_table(self.table.salt);
+        // An ingest holds up writes, and a dictionary slows compression.
+        self.encoder
+            .begin_table(self.purpose == Purpose::Compaction);
         self.filter.size = self.options.1;
     }
 
@@ -269,7 +276,14 @@ impl TableWriter {
     fn finish_block(&mut self) -> Result<(), Error> {
         let BlockOptions { compression, bytes } = self.block.options;
         let mut plain = self.block.builder.finish(std::mem::take(&mut self.scratch));
-        let payload = self.encoder.encode(&plain, compression, bytes.is_none());
+        let (payload, dictionary) = self.encoder.encode(&plain, compression, bytes.is_none());
+        // The dictionary goes before the blocks that need it, so that they survive a truncation of the file.
+        if payload.codec == Codec::Lz4WithDictionary && self.table.dictionaries.is_none() {
+            let first = self
+                .output
+                .put_block(Part::Dictionary, Payload::plain(dictionary))?;
+            self.table.dictionaries = Some([first; 2]);
+        }
         let handle = self.output.put_block(Part::Data, payload)?;
         plain.clear();
         plain.shrink_to(BUFFER_BYTES_KEPT);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use backend::{Error, ReadOptions};
 
 use super::support::{
-    BLOCKING, Disk, EXTRACTOR, Row, frames, get, index, open, options, random_rows, scan, series,
-    verify,
+    BLOCKING, Disk, EXTRACTOR, Row, documents, frames, get, index, open, options, random_rows,
+    scan, series, verify,
 };
 use crate::block::frame::{Part, Seed, seal};
 use crate::table::{Descriptor, Lookup, Salvaged, Table};
@@ -141,6 +141,45 @@ fn a_truncated_file_keeps_the_blocks_before_its_end() {
         disk.0.lock().bytes.truncate(end);
         assert_eq!(check_reads(&disk, &descriptor, &rows), lost);
     }
+}
+
+#[test]
+fn a_dictionary_costs_keys_only_if_both_copies_are_damaged() {
+    let (disk, rows) = (Disk::default(), documents(1000));
+    let descriptor = disk.write(&rows, &options(|_| ()), true);
+    assert_eq!(verify(&disk.table(&descriptor)).damage, [""; 0]);
+    let original = disk.0.lock().bytes.clone();
+    let [first, second] = places(&disk, &descriptor, Part::Dictionary)
+        .try_into()
+        .unwrap();
+    let top = places(&disk, &descriptor, Part::TopIndex)[0].clone();
+    let lost_without = |stretches: &[&Range<usize>]| {
+        disk.0.lock().bytes.clone_from(&original);
+        for stretch in stretches {
+            disk.0.lock().bytes[stretch.start + 30..stretch.end].fill(0);
+        }
+        check_reads(&disk, &descriptor, &rows)
+    };
+    assert_eq!(lost_without(&[&first]), 0);
+    assert_eq!(lost_without(&[&first, &top]), 0);
+    assert_eq!(lost_without(&[&second]), 0);
+    assert!((300..600).contains(&lost_without(&[&first, &second])));
+    disk.0.lock().bytes = original[..second.start].to_vec();
+    assert_eq!(check_reads(&disk, &descriptor, &rows), 0);
+}
+
+#[test]
+fn a_dictionary_that_the_disk_refuses_is_not_lost() {
+    let (disk, rows) = (Disk::default(), documents(1000));
+    let descriptor = disk.write(&rows, &options(|_| ()), true);
+    let [first, second] = places(&disk, &descriptor, Part::Dictionary)
+        .try_into()
+        .unwrap();
+    let read = || get(&disk.table(&descriptor), &rows[999].0);
+    disk.0.lock().bad_sectors = first;
+    assert!(read().unwrap().is_some());
+    disk.0.lock().bytes[second].fill(0);
+    assert!(matches!(read(), Err(Error::Io { .. })));
 }
 
 #[test]

@@ -85,6 +85,32 @@ fn the_pinned_bytes_are_read_by_their_footer_alone_at_any_offset() {
             .step_by(2)
             .map(|at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap()),
     );
+    check_by_footer(&bytes, &rows());
+}
+
+#[test]
+fn an_sstable_with_a_dictionary_is_pinned_too() {
+    let mut rows = series(1, 200);
+    let value = Rng(0).bytes(100).repeat(30);
+    rows.iter_mut().for_each(|row| row.2.extend(&value));
+    let disk = Disk::default();
+    assert!(
+        disk.write(&rows, &options(|_| ()), true)
+            .dictionaries
+            .is_some()
+    );
+    let mut mint = goldenfile::Mint::new("tests/golden");
+    let differ = Box::new(goldenfile::differs::binary_diff);
+    let file = mint.new_goldenfile_with_differ("dictionary.sst", differ);
+    file.unwrap().write_all(&disk.0.lock().bytes).unwrap();
+    drop(mint);
+    check_by_footer(
+        &std::fs::read("tests/golden/dictionary.sst").unwrap(),
+        &rows,
+    );
+}
+
+fn check_by_footer(bytes: &[u8], rows: &[Row]) {
     let (rest, length) = bytes
         .strip_suffix(b"\x01MSNASSTB")
         .unwrap()
@@ -97,9 +123,9 @@ fn the_pinned_bytes_are_read_by_their_footer_alone_at_any_offset() {
         ..Descriptor::decode(&mut footer).unwrap()
     };
     let disk = Disk::default();
-    disk.0.lock().bytes = [&[0; 5], &bytes[..]].concat();
+    disk.0.lock().bytes = [&[0; 5][..], bytes].concat();
     let table = disk.table(&descriptor);
-    assert_eq!(scan(table.cursor(BLOCKING)).unwrap(), rows());
+    assert_eq!(scan(table.cursor(BLOCKING)).unwrap(), rows);
     assert_eq!(verify(&table).damage, [""; 0]);
 }
 
@@ -111,7 +137,7 @@ fn samples() -> Vec<Vec<u8>> {
     for (offset, length, _) in frames(&disk, &descriptor) {
         let frame = disk.0.lock().bytes[offset..offset + length].to_vec();
         let seed = Seed::new(descriptor.salt, offset as u64);
-        if let Ok(plain) = frame::decode(Cow::Borrowed(&frame), Part::Data, seed) {
+        if let Ok(plain) = frame::decode(Cow::Borrowed(&frame), Part::Data, seed, None) {
             let mut split = Vec::new();
             if crate::block::split::Splitter::default().encode(&plain, &mut split) {
                 assert_eq!(crate::block::split::decode(&split).unwrap(), plain);

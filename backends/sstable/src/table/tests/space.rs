@@ -44,25 +44,38 @@ fn a_time_series_is_split_also_with_odd_entries() {
 }
 
 #[test]
-fn documents_in_large_blocks_take_no_more_than_in_cassandra() {
-    let rows = documents(3000);
-    for (compression, block_bytes, cassandra) in [
-        (Compression::Lz4, Some(16 << 10), 156.0),
-        (Compression::Zstd { level: 3 }, None, 105.0),
-    ] {
-        let chosen = options(|options| {
-            (options.compression, options.block_bytes) = (compression, block_bytes)
-        });
-        let (bytes, blocks) = write(&rows, &chosen);
-        assert!(bytes < cassandra, "{bytes} with {compression:?}");
-        assert!(blocks.len() < 100, "{}", blocks.len());
-    }
+fn documents_keep_small_blocks_with_lz4_and_take_no_more_than_in_cassandra() {
+    let (bytes, blocks) = write(&documents(20_000), &options(|_| ()));
+    assert!(bytes < 156.0 && blocks.len() > 2_000, "{bytes}");
+    assert_eq!((blocks[0], blocks[2_000]), ([0, 1], [0, 3]));
 }
 
 #[test]
-fn lz4_keeps_small_blocks_for_cheap_reads() {
-    let (bytes, blocks) = write(&documents(3000), &options(|_| ()));
-    assert!(blocks.len() > 300 && bytes < 200.0, "{bytes}");
+fn documents_get_large_blocks_with_zstandard() {
+    let chosen = options(|options| options.compression = Compression::Zstd { level: 3 });
+    let (bytes, blocks) = write(&documents(3000), &chosen);
+    assert!(bytes < 105.0 && blocks.len() < 100, "{bytes}");
+}
+
+#[test]
+fn only_large_sstables_of_compactions_get_a_dictionary_and_each_its_own() {
+    let (disk, rows) = (Disk::default(), documents(3000));
+    let flushed = finish(disk.writer(EXTRACTOR, Purpose::Ingest), &rows);
+    assert_eq!(flushed.dictionaries, None);
+    let mut writer = disk.writer(EXTRACTOR, Purpose::Compaction);
+    let parts = [&rows[..1400], &rows[1400..1600], &rows[1600..]];
+    let tables = parts.map(|rows| {
+        for (key, kind, value) in rows {
+            writer.add(key, *kind, value).unwrap();
+        }
+        writer.finish_table().unwrap().unwrap()
+    });
+    writer.finish().unwrap();
+    let has_dictionary = tables.each_ref().map(|it| it.dictionaries.is_some());
+    assert_eq!(has_dictionary, [true, false, true]);
+    for (table, rows) in tables.iter().zip(parts) {
+        assert!(scan(disk.table(table).sequential_cursor()).unwrap() == rows);
+    }
 }
 
 #[test]
