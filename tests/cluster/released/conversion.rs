@@ -160,6 +160,9 @@ fn a_conversion_whose_engine_is_missing_deletes_nothing(
     let error = convert(folder.path(), target).unwrap_err();
     assert!(error.contains("nothing was deleted"), "{error}");
     assert_eq!(leftovers(folder.path()), ["CONVERSION", kept]);
+    std::fs::create_dir(&engine).unwrap();
+    let error = convert(folder.path(), target).unwrap_err();
+    assert!(error.contains("nothing was deleted"), "{error}");
 
     std::fs::rename(&moved, &engine).unwrap();
     assert_eq!(summary(folder.path(), "lsm"), expected);

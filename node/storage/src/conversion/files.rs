@@ -117,7 +117,9 @@ impl<'a> ConversionFiles<'a> {
     pub(super) fn check_engine(&self, engine: &str, target: &str) -> Result<(), StorageError> {
         let directory = self.options.engine_directory();
         let awaits_rename = target == engine && self.files.entry(&self.copy())?.is_some();
-        if awaits_rename || self.files.entry(&directory)?.is_some() {
+        let has_files =
+            self.files.entry(&directory)?.is_some() && !self.files.list(&directory)?.is_empty();
+        if awaits_rename || has_files {
             Ok(())
         } else {
             Err(StorageError::ConversionEngineMissing { directory })
