@@ -56,7 +56,7 @@ pub(crate) struct ViewSnapshot {
     options: ReadOptions,
     /// Reads that bypass the cache would otherwise read a block again for each of its keys.
     recent: Option<Arc<RecentBlocks>>,
-    /// Those that may also block are mostly a flush's, whose keys ascend, so its cursors read ahead.
+    /// Blocking reads that bypass the cache keep a cursor in each run, which reads ahead for the ascending keys of a flush.
     cursors: Mutex<Cursors>,
 }
 

@@ -14,7 +14,7 @@
 //! A page is divided among the flush workers, whose batches run side by side.
 //!
 //! Flushes go first. Only when they have merged as many rows as a batch looks at, batches go before the next flush,
-//! for half a second: writers slow down until what they leave behind is cleaned, but are not refused for it.
+//! for half a second at most. That slows writers down without refusing them; if they delete faster still, tombstones stay longer.
 //!
 //! It also forgets the marks of dead spaces of which nothing is left: neither in the engine nor pinned, so neither in a
 //! memtable nor in a log that a replay would read. Numbers never come back, so nobody asks for such a space again.

@@ -56,6 +56,8 @@ pub(super) struct FlushLoop {
     jobs_since_slice: u32,
     /// The monotonic time until which tombstone GC goes first, if it has done so since the last queued job.
     gc_precedes_until: Option<Duration>,
+    /// A job has ended, and the urgency has not been reset since.
+    owes_reset: bool,
     /// The last job failed for lack of disk space.
     has_run_out: bool,
 }
@@ -78,6 +80,7 @@ impl FlushLoop {
             job_age: Stopwatch::start(),
             jobs_since_slice: 0,
             gc_precedes_until: None,
+            owes_reset: false,
             has_run_out: false,
         };
         (body, waker)
@@ -196,6 +199,7 @@ impl FlushLoop {
 
     /// Takes background work, or says when to come again.
     fn poll_background(&mut self) -> LoopPoll {
+        self.reset_urgency();
         let Err(sleep) = self.request_gc_batch() else {
             return LoopPoll::Again;
         };
@@ -238,6 +242,16 @@ impl FlushLoop {
         priority.yield_unless_behind();
     }
 
+    /// Lowers the urgency after a job, but not while compactions delay writes: only an arriving write would raise it again,
+    /// and all writers may wait for another worker's compaction step.
+    fn reset_urgency(&mut self) {
+        if self.owes_reset && !self.context.backlog.delays_writes() {
+            self.owes_reset = false;
+            self.context.cpu_priority.reset();
+            self.shared.node_priority().reset();
+        }
+    }
+
     fn finish(&mut self, running: Running, result: Result<(), StorageError>) {
         let Running {
             job,
@@ -253,11 +267,9 @@ impl FlushLoop {
             .fetch_sub(disk_bytes, Ordering::Relaxed);
         let Some(done) = done else { return };
         match &result {
-            // Only an arriving write would raise the urgency again, and all writers may wait for another worker's compaction step.
-            Ok(()) if self.context.backlog.delays_writes() => {}
             Ok(()) => {
-                self.context.cpu_priority.reset();
-                self.shared.node_priority().reset();
+                self.owes_reset = true;
+                self.reset_urgency();
             }
             Err(error) if error.is_no_space() => {
                 self.has_run_out = true;
