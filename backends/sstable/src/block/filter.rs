@@ -92,16 +92,41 @@ impl<'a> Filter<'a> {
         }
     }
 
+    pub(crate) fn may_contain(&self, hash: u64) -> bool {
+        let line = self.lines.get(line_of(hash, self.lines.len()));
+        line.is_none_or(|line| has_bits(line, hash, self.probes))
+    }
+
+    pub(crate) fn load(&self) -> LoadedFilter {
+        LoadedFilter {
+            lines: self.lines.iter().copied().map(Line).collect(),
+            probes: self.probes,
+        }
+    }
+}
+
+#[inline]
+fn has_bits(line: &[u8; LINE_BYTES], hash: u64, probes: u8) -> bool {
+    let is_set = |bit: usize| {
+        line.get(bit / 8)
+            .is_none_or(|byte| byte >> (bit % 8) & 1 == 1)
+    };
+    bits_of(hash, probes).all(is_set)
+}
+
+#[repr(align(64))]
+struct Line([u8; LINE_BYTES]);
+
+/// A filter partition as reads keep it. A lookup touches one cache line of it, and three of the stored form.
+pub(crate) struct LoadedFilter {
+    lines: Box<[Line]>,
+    probes: u8,
+}
+
+impl LoadedFilter {
     #[inline]
     pub(crate) fn may_contain(&self, hash: u64) -> bool {
-        self.lines
-            .get(line_of(hash, self.lines.len()))
-            .is_none_or(|line| {
-                let is_set = |bit: usize| {
-                    line.get(bit / 8)
-                        .is_none_or(|byte| byte >> (bit % 8) & 1 == 1)
-                };
-                bits_of(hash, self.probes).all(is_set)
-            })
+        let line = self.lines.get(line_of(hash, self.lines.len()));
+        line.is_none_or(|line| has_bits(&line.0, hash, self.probes))
     }
 }

@@ -97,7 +97,11 @@ pub(crate) struct Index<'a> {
 }
 
 impl<'a> Index<'a> {
-    #[inline]
+    #[inline(always)]
+    #[expect(
+        clippy::inline_always,
+        reason = "a point read calls it for each run, and needs few of its fields"
+    )]
     pub(crate) fn parse(mut input: &'a [u8]) -> Result<Self, Malformed> {
         let input = &mut input;
         let (blocks, base) = (take_length(input)?, take_varint(input)?);
@@ -219,12 +223,24 @@ impl<'a> TopIndex<'a> {
     }
 
     #[inline]
-    pub(crate) fn parse(mut input: &'a [u8]) -> Result<Self, Malformed> {
-        let length = take_length(&mut input)?;
-        let partitions = Index::parse(take(&mut input, length)?)?;
+    pub(crate) fn parse(input: &'a [u8]) -> Result<Self, Malformed> {
         Ok(Self {
-            partitions,
-            filters: Index::parse(input)?,
+            partitions: Self::parse_partitions(input)?,
+            filters: Self::parse_filters(input)?,
         })
+    }
+
+    /// Each step of a point read needs only one of the two, and the other would cost it a miss of the processor's cache.
+    #[inline]
+    pub(crate) fn parse_partitions(mut input: &'a [u8]) -> Result<Index<'a>, Malformed> {
+        let length = take_length(&mut input)?;
+        Index::parse(take(&mut input, length)?)
+    }
+
+    #[inline]
+    pub(crate) fn parse_filters(mut input: &'a [u8]) -> Result<Index<'a>, Malformed> {
+        let length = take_length(&mut input)?;
+        take(&mut input, length)?;
+        Index::parse(input)
     }
 }

@@ -11,7 +11,7 @@ use arc_swap::ArcSwapOption;
 use backend::{Bytes, Error, FilterMemory};
 use parking_lot::Mutex;
 
-use crate::block::filter::Filter;
+use crate::block::filter::{Filter, LoadedFilter};
 use crate::cache::blocks::{BlockCache, Pin};
 
 /// What a partition costs beyond its stored bytes.
@@ -20,7 +20,7 @@ const PARTITION_OVERHEAD_BYTES: u64 = 64;
 /// The partitions that an SSTable has loaded. They take their bytes from the block cache.
 pub(crate) struct Partitions {
     /// A damaged partition is `None`.
-    slots: OnceLock<Box<[OnceLock<Option<Bytes>>]>>,
+    slots: OnceLock<Box<[OnceLock<Option<LoadedFilter>>]>>,
     pinned_bytes: AtomicU64,
     cache: Arc<BlockCache>,
 }
@@ -41,23 +41,21 @@ impl Partitions {
         (number, count): (usize, usize),
         length: u64,
         read: impl FnOnce() -> Result<Option<Bytes>, Error>,
-    ) -> Result<Option<Filter<'_>>, Error> {
+    ) -> Result<Option<&LoadedFilter>, Error> {
         let slots = self
             .slots
-            .get_or_init(|| vec![OnceLock::new(); count].into());
+            .get_or_init(|| (0..count).map(|_| OnceLock::new()).collect());
         let Some(slot) = slots.get(number) else {
             return Ok(None);
         };
         let bytes = length.saturating_add(PARTITION_OVERHEAD_BYTES);
         if slot.get().is_none() && self.cache.has_room(Pin::Filter, bytes) {
-            let filter = read()?;
+            let filter = read()?.and_then(|bytes| Some(Filter::parse(&bytes).ok()?.load()));
             if self.cache.pin(Pin::Filter, bytes, slot, || filter) {
                 self.pinned_bytes.fetch_add(bytes, Ordering::Relaxed);
             }
         }
-        Ok(slot
-            .get()
-            .and_then(|filter| Filter::parse(filter.as_ref()?).ok()))
+        Ok(slot.get().and_then(Option::as_ref))
     }
 }
 

@@ -6,6 +6,7 @@ use backend::{Bytes, Error, ReadOptions};
 
 use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
+use crate::block::index::TopIndex;
 use crate::cache::filter_memory::{Filters, Rank};
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::descriptor::Descriptor;
@@ -100,7 +101,7 @@ impl Table {
     #[inline]
     fn block_of(&self, key: &[u8], access: Access) -> Result<Handle, Error> {
         let top = self.indexes.top(&self.source, access)?;
-        let partitions = parse_top(&top).partitions;
+        let partitions = TopIndex::parse_partitions(&top).expect("it was parsed when it was read");
         let index =
             self.indexes
                 .partition(&self.source, &partitions, partitions.find(key), access)?;
@@ -184,7 +185,7 @@ impl Table {
         let top = self
             .indexes
             .top(&self.source, Access::caching(options.nonblocking))?;
-        let partitions = parse_top(&top).filters;
+        let partitions = TopIndex::parse_filters(&top).expect("it was parsed when it was read");
         let number = partitions.find(key);
         let handle = partitions.handle(number);
         if handle.length == 0 {
