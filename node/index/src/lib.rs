@@ -10,7 +10,7 @@
 //! A [vector index](vector) has postings too, and lists of codes beside them.
 //!
 //! # Invariants
-//! * Every live cell of an entry before its index's [mark](mark) has a posting, in the same snapshot.
+//! * Every live cell of an entry before its index's [mark] has a posting, in the same snapshot.
 //! * A posting only proposes a row; the filter decides. So a surplus posting costs time, and only a missing one is a bug.
 //! * A read that cannot rely on the mark, or on the posting set of a memtable, scans.
 
