@@ -39,31 +39,60 @@ impl DataBuilder {
     pub(crate) fn with_capacity(bytes: usize) -> Self {
         Self {
             bytes: Vec::with_capacity(bytes),
-            ..Self::default()
+            restarts: Vec::with_capacity(16),
+            entries: 0,
         }
     }
 
     /// Adds an entry whose key has exactly `common` leading bytes in common with the one before.
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], common: usize, kind: Kind, value: &[u8]) {
+        let shared = self.begin_entry(key.len(), common, kind, value.len());
+        self.bytes.extend_from_slice(key.split_at(shared).1);
+        self.bytes.extend_from_slice(value);
+    }
+
+    /// As [`Self::add`], for a `row` that is a key of `key_bytes` and then its value. It takes one copy.
+    #[inline]
+    pub(crate) fn add_row(&mut self, row: &[u8], key_bytes: usize, common: usize, kind: Kind) {
+        let shared = self.begin_entry(key_bytes, common, kind, row.len() - key_bytes);
+        self.bytes.extend_from_slice(row.split_at(shared).1);
+    }
+
+    /// Writes the lengths of an entry, and returns how many bytes of its key are left out.
+    #[inline(always)]
+    #[expect(
+        clippy::inline_always,
+        reason = "decoding a split block calls it for each row"
+    )]
+    fn begin_entry(
+        &mut self,
+        key_bytes: usize,
+        common: usize,
+        kind: Kind,
+        value_bytes: usize,
+    ) -> usize {
         let mut shared = common;
         let is_far = |last: &u32| self.bytes.len() - *last as usize >= RESTART_BYTES;
-        if self.entries.is_multiple_of(RESTART_INTERVAL)
-            || (self.entries.is_multiple_of(4) && self.restarts.last().is_some_and(is_far))
+        if self.entries.is_multiple_of(4)
+            && (self.entries.is_multiple_of(RESTART_INTERVAL)
+                || self.restarts.last().is_some_and(is_far))
         {
             self.restarts.push(narrow(self.bytes.len()));
             shared = 0;
         }
-        let suffix = key.split_at(shared).1;
-        put_length(&mut self.bytes, shared);
-        put_length(
-            &mut self.bytes,
-            suffix.len() * Kind::COUNT + usize::from(kind.0),
-        );
-        put_length(&mut self.bytes, value.len());
-        self.bytes.extend_from_slice(suffix);
-        self.bytes.extend_from_slice(value);
+        let suffix_and_kind = (key_bytes - shared) * Kind::COUNT + usize::from(kind.0);
+        let lengths = [shared, suffix_and_kind, value_bytes];
+        if shared | suffix_and_kind | value_bytes < 0x80 {
+            self.bytes
+                .extend_from_slice(&lengths.map(|it| it.to_le_bytes()[0]));
+        } else {
+            for length in lengths {
+                put_length(&mut self.bytes, length);
+            }
+        }
         self.entries += 1;
+        shared
     }
 
     pub(crate) fn entries(&self) -> usize {

@@ -72,6 +72,12 @@ pub(crate) fn common_prefix(a: &[u8], b: &[u8]) -> usize {
         }
         common += 8;
     }
-    let rest = a.iter().skip(common).zip(b.iter().skip(common));
-    common + rest.take_while(|(a, b)| a == b).count()
+    let length = a.len().min(b.len());
+    // The last eight bytes overlap those that are known to be equal. Neighbouring keys mostly differ there.
+    let last = |bytes: &[u8]| Some(u64::from_le_bytes(*bytes.get(..length)?.last_chunk()?));
+    if let (Some(a), Some(b)) = (last(a), last(b)) {
+        return length - 8 + (a ^ b).trailing_zeros() as usize / 8;
+    }
+    let rest = a.iter().zip(b);
+    rest.take_while(|(a, b)| a == b).count()
 }

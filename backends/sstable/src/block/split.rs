@@ -219,8 +219,9 @@ pub(crate) fn decode(mut input: &[u8]) -> Result<Vec<u8>, Malformed> {
     for entry in 0..entries {
         let number = input.get(entry).map_or(0, |number| usize::from(*number));
         let (shape, rows) = unread.get_mut(number).ok_or(Malformed)?;
-        let (key, value) = (take(rows, shape.key_bytes)?, take(rows, shape.value_bytes)?);
-        builder.add(key, common_prefix(key, last_key), shape.kind, value);
+        let row = take(rows, shape.width())?;
+        let key = row.get(..shape.key_bytes).ok_or(Malformed)?;
+        builder.add_row(row, key.len(), common_prefix(key, last_key), shape.kind);
         last_key = key;
     }
     if builder.len() != plain_bytes {

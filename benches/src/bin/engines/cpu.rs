@@ -7,7 +7,7 @@ use crate::server::{Server, Setup};
 use crate::workloads::{Client, Workload};
 
 /// A node gets so many requests before the next one does.
-const TURN: u64 = 50_000;
+const TURN: u64 = 5_000;
 
 /// The name, the workload, and how many requests warm up and are measured.
 type Case = (&'static str, Workload, u64, u64);
