@@ -584,9 +584,16 @@ fn a_damaged_piece_costs_its_value() {
             if damaged.is_none_or(|(_, value)| value.len() < PART_BYTES) {
                 return; // It was no piece.
             }
+            // An SSTable knows only the range of a lost block's keys, so older pieces in that range are refused too.
+            let mut expected = 1;
             if world.engine == backend_memory::EngineKind::Sstable {
-                // Until the salvage, a scan of the parts fails too if the block behind its end is damaged.
                 instance.storage.compact().await.unwrap();
+                let engine = instance.storage.engine();
+                assert_eq!(engine.damage().lost.len(), 1, "seed {seed}");
+                let pieces = Vec::from_iter(before.iter().filter(|it| it.1.len() >= PART_BYTES));
+                let is_lost =
+                    |value: &&[&(Bytes, Bytes)]| value.iter().any(|it| engine.get(&it.0).is_err());
+                expected = pieces.chunks(pieces.len() / 4).filter(is_lost).count();
             }
             let mut failed = 0;
             for key in 0..4_i32 {
@@ -600,7 +607,7 @@ fn a_damaged_piece_costs_its_value() {
                     }
                 }
             }
-            assert_eq!(failed, 1, "seed {seed}");
+            assert_eq!(failed, expected, "seed {seed}");
             damaged_pieces += 1;
         });
     }
