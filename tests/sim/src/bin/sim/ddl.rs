@@ -76,6 +76,15 @@ impl Workload for Ddl {
     const COLUMNS: Option<&str> = None;
     const THINK_TIME_MS: u64 = 1_200;
 
+    async fn inject_fault(&self, kind: &str, world: &World, rng: &mut SeededRng) {
+        // Chance alone seldom puts a crash between two frames of a snapshot.
+        if kind == "all" && rng.one_in(6) {
+            crate::faults::die_while_catching_up(world, rng).await;
+        } else {
+            crate::faults::inject(kind, world, true, rng).await;
+        }
+    }
+
     async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
         let (table, began) = (rng.index(self.tables.len()), self.now());
         // A frame takes none of the longest, and the tables need several frames with two of the next.

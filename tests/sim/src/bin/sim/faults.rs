@@ -167,6 +167,20 @@ pub(crate) async fn die_before_applying(host: &Host, rng: &mut SeededRng) {
     host.kill();
 }
 
+/// Cuts a node off until it needs a snapshot of group 0, and lets it die at one of the first frames after that.
+pub(crate) async fn die_while_catching_up(world: &World, rng: &mut SeededRng) {
+    let victim = rng.index(world.hosts().len());
+    let cut = SimLink {
+        is_cut: true,
+        ..SimLink::default()
+    };
+    world.network.heal();
+    world.set_links(|from, to| (from == victim || to == victim).then(|| cut.clone()));
+    sleep(8 * TRIGGER_TIMEOUT).await;
+    world.network.heal();
+    die_before_applying(&world.host(victim), rng).await;
+}
+
 async fn die_at_a_verb(host: &Host, rng: &mut SeededRng) {
     if host.shared().is_none() {
         return host.kill();
