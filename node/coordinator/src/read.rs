@@ -52,6 +52,7 @@ pub(crate) use dropped_index::DroppedIndexGuard;
 pub(crate) use executor::ReplicatedReader;
 pub use outcome::{PendingRead, ReadOutcome};
 pub(crate) use paged::PagedReader;
+pub(crate) use read_repair::REPAIR_BYTES;
 pub(crate) use speculation::Speculation;
 
 impl Coordinator {

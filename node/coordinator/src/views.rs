@@ -8,6 +8,7 @@
 //!
 //! `docs/internals/views.md` has the whole design.
 
+mod base_repair;
 mod builder;
 mod delivery;
 mod key_check;

@@ -27,7 +27,7 @@ use node_replica::{Fence, PART_BYTES_MAX, ReadCause, ReadError, ReadMode, WriteC
 use super::executor::{ReplicatedRead, ReplicatedReader};
 
 /// What repairs a replica goes in messages of about so many bytes, which the smallest commit log takes.
-const REPAIR_BYTES: usize = 1 << 18;
+pub(crate) const REPAIR_BYTES: usize = 1 << 18;
 
 /// After a response without a row, replicas are asked for so many times as many.
 const WIDENING_FACTOR: u64 = 8;

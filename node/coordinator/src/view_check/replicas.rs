@@ -17,6 +17,7 @@ use node_replica::{Fence, LocalShards, ReadError, ReadMode, ShardView};
 
 use super::error::ViewCheckError;
 use crate::options::CoordinatorOptions;
+use crate::read::REPAIR_BYTES;
 use crate::remote_replicas::RemoteReplicas;
 
 /// The rows of a page of a scan, and the most of a lookup.
@@ -24,9 +25,6 @@ pub(super) const PAGE_ROWS: usize = 256;
 
 /// About the most bytes of all responses to one scan or lookup; each may be one row longer than its share.
 const RESPONSE_BYTES: u64 = 1 << 20;
-
-/// A repair goes in mutations of about so many bytes, which the smallest commit log takes.
-const REPAIR_BYTES: usize = 1 << 18;
 
 /// What each replica has of some rows; see [`flat_row`].
 pub(super) type RowVersions = BTreeMap<PrimaryKey, Vec<(HostId, RowBuf)>>;

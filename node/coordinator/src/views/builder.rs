@@ -4,7 +4,8 @@
 //! commute with those of the page, and the cursor moves only when a page is delivered.
 //!
 //! A replica may have missed a write before the view existed, and then nobody has retracted the row that it asserts. So the page
-//! of a materialized view is compared with those of the other base replicas. A global index needs none: its reads check the base.
+//! of a materialized view is compared with those of the other base replicas, and their differences are repaired. A global index
+//! needs neither: its reads check the base.
 
 use std::cmp;
 use std::ops::Bound;
@@ -23,6 +24,7 @@ use node_env::{Deadline, Injected, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
+use super::base_repair::repair_base;
 use super::delivery::ViewDelivery;
 use crate::injection_points::BUILD_VIEW_PAGE;
 
@@ -50,6 +52,9 @@ pub enum BuildError {
     /// Too few view replicas take the rows.
     #[error("cannot write the view: {0}")]
     Write(#[from] WriteError),
+    /// A base replica does not take the rows that it lacks.
+    #[error("cannot repair the base table: {0}")]
+    Repair(WriteError),
     /// An injection point failed it.
     #[error(transparent)]
     Injected(#[from] Injected),
@@ -236,7 +241,12 @@ impl ViewBuilder {
         let others = self
             .read_peers(&peers, updater, &command, state.topology.version)
             .await?;
-        let ends = others.iter().map(|page| cursor.behind(page, end));
+        let pages = others.iter().map(|(host, page)| (*host, page));
+        let pages = pages.chain([(state.local.host_id, &rows)]);
+        repair_base(&self.delivery, &state, updater.base(), &command, pages)
+            .await
+            .map_err(BuildError::Repair)?;
+        let ends = others.iter().map(|(_, page)| cursor.behind(page, end));
         let next = ends.fold(cursor.behind(&rows, end), |a, b| {
             cmp::min_by_key(a, b, BuildCursor::progress)
         });
@@ -245,7 +255,10 @@ impl ViewBuilder {
             let own = Mutation::new(updater.base(), partition.key, partition.update);
             updater.assert_rows(&own, now, &mut derived);
             let mut compared = SmallVec::<[&PartitionUpdate; 4]>::from_slice(&[&own.update]);
-            for other in others.iter().filter_map(|page| partition_of(page, &own)) {
+            for other in others
+                .iter()
+                .filter_map(|(_, page)| partition_of(page, &own))
+            {
                 if !compared.contains(&other) {
                     compared.push(other);
                     // What this replica would derive from a repair by the other; that retracts the losers of both.
@@ -312,7 +325,7 @@ impl ViewBuilder {
         updater: &ViewUpdater,
         command: &ReadCommand,
         version: i64,
-    ) -> Result<Vec<ReplicaRows>, ReadError> {
+    ) -> Result<Vec<(HostId, ReplicaRows)>, ReadError> {
         let deadline = Deadline::after(self.delivery.options.get().range_timeout);
         let read = |host: &HostId| {
             self.delivery.remote.read_mutations(
@@ -323,9 +336,10 @@ impl ViewBuilder {
                 (version, deadline),
             )
         };
-        let pages = join_all(peers.iter().map(read)).await.into_iter();
+        let pages = peers.iter().zip(join_all(peers.iter().map(read)).await);
         pages
-            .filter(|page| !matches!(page, Err(ReadError::RowOutgrowsPage)))
+            .filter(|(_, page)| !matches!(page, Err(ReadError::RowOutgrowsPage)))
+            .map(|(host, page)| Ok((*host, page?)))
             .collect()
     }
 

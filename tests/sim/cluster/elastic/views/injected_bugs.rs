@@ -7,7 +7,7 @@ use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
-use super::super::{Cluster, SECOND, begin_move, end_move, move_tablet};
+use super::super::{Cluster, SECOND, begin_move, end_move, move_tablet, until};
 use super::builds::filled;
 use super::{BY_A, insert};
 
@@ -107,6 +107,36 @@ fn a_build_retracts_what_a_stale_base_replica_asserts(
             .select(All, "SELECT p FROM k.by_a WHERE a = 1")
             .await
             .is_empty()
+    });
+}
+
+#[rstest]
+fn a_late_hint_of_a_value_that_was_overwritten_before_the_build_asserts_nothing(
+    #[values(
+        "UPDATE k.t SET a = 2 WHERE p = 0 AND c = 0",
+        "DELETE FROM k.t WHERE p = 0"
+    )]
+    missed: &str,
+) {
+    assert_needed(InjectedBug::BuildFromOwnRows, async |bugs| {
+        let mut cluster = Cluster::with_views(bugs, 3, 3, &[]).await;
+        cluster.stop_hints();
+        let (_, machine) = cluster.lose(3).await;
+        cluster.node(1).run(Quorum, &insert(0, 0, 1)).await;
+        sleep(SECOND).await;
+        cluster.node(2).run(Quorum, missed).await;
+        cluster.start(3, machine).await;
+        sleep(5 * SECOND).await;
+        cluster.create_views(&[BY_A]).await;
+        // The hint of the second write stays on its coordinator.
+        let first = cluster.node(1);
+        first.end_injections();
+        let hints = &first.node.shared.hint_backlog;
+        assert!(hints.queues() > 0);
+        until("the first hint is delivered", || hints.queues() == 0).await;
+        cluster.await_view_updates().await;
+        let rows = first.select(All, "SELECT p FROM k.by_a WHERE a = 1").await;
+        rows.is_empty()
     });
 }
 
