@@ -31,6 +31,9 @@ const SCANNED: u32 = 100;
 /// Clock ticks of `/proc` in a second.
 const TICKS: f64 = 100.0;
 
+/// Each read is measured for at least this much processor time.
+const MEASURED_SECONDS: f64 = 1.0;
+
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
 fn main() -> Outcome<()> {
@@ -94,23 +97,17 @@ fn measure(factory: &dyn Factory) -> Outcome<[f64; 7]> {
     let disk_bytes = engine.stats().disk_bytes;
     // Once without measuring: the cache is cold.
     read(&*engine, 0)?;
-    let hits = microseconds(u64::from(ROWS), || read(&*engine, 0))?;
-    let misses = microseconds(u64::from(ROWS), || read(&*engine, 1))?;
-    let snapshots = microseconds(u64::from(ROWS), || {
+    let hits = repeated(u64::from(ROWS), || read(&*engine, 0))?;
+    let misses = repeated(u64::from(ROWS), || read(&*engine, 1))?;
+    let snapshots = repeated(u64::from(ROWS), || {
         (0..ROWS).for_each(|_| drop(engine.snapshot()));
         Ok(())
     })?;
     let scans = u64::from(ROWS / SCANNED);
-    let scans = microseconds(scans, || scan(&*engine))?;
+    let scans = repeated(scans, || scan(&*engine))?;
     engine.close()?;
     drop(engine);
-    let opens = 20;
-    let opening = microseconds(opens, || {
-        for _ in 0..opens {
-            open()?.close()?;
-        }
-        Ok(())
-    })?;
+    let opening = repeated(1, || Ok(open()?.close()?))?;
     let row_bytes = f64::from(ROWS) * (key(0, 0).len() + VALUE_BYTES) as f64;
     Ok([
         filling,
@@ -190,6 +187,19 @@ fn scan(engine: &dyn Engine) -> Outcome<()> {
         }
     }
     Ok(())
+}
+
+/// As [`microseconds`], for a `body` that is repeated until the ticks are too many to matter.
+fn repeated(operations: u64, mut body: impl FnMut() -> Outcome<()>) -> Outcome<f64> {
+    let (before, mut done) = (processor_seconds()?, 0);
+    loop {
+        body()?;
+        done += operations;
+        let seconds = processor_seconds()? - before;
+        if seconds >= MEASURED_SECONDS {
+            return Ok(seconds * 1e6 / done as f64);
+        }
+    }
 }
 
 /// Processor time of each of so many operations.
