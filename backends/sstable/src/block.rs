@@ -9,3 +9,4 @@ pub(crate) mod fuzz;
 pub(crate) mod index;
 pub(crate) mod input;
 pub(crate) mod split;
+pub(crate) mod training;

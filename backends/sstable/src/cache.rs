@@ -14,18 +14,20 @@ use backend::directory::cached_files;
 use backend::{CacheLookups, FilterMemory, PrefixExtractor};
 use parking_lot::Mutex;
 
+use crate::block::training::SharedDictionaries;
 use crate::cache::blocks::BlockCache;
 use crate::cache::filter_memory::FilterBudget;
 use crate::cache::lookups::LookupCounters;
 use crate::cache::open_files::OpenFiles;
 use crate::file_system::FileSystem;
 
-/// The block cache, the filters' memory, open files and reports of damage.
+/// The block cache, the filters' memory, open files, trained dictionaries and reports of damage.
 pub(crate) struct TableCache {
     pub(crate) blocks: Arc<BlockCache>,
     pub(crate) filters: FilterBudget,
     pub(crate) lookups: LookupCounters,
     pub(crate) files: OpenFiles,
+    pub(crate) dictionaries: Arc<SharedDictionaries>,
     /// The file number and offset of each damaged SSTable, by its ID.
     pub(crate) damaged: Mutex<BTreeMap<u64, (u64, u64)>>,
     extractor: Option<PrefixExtractor>,
@@ -44,6 +46,7 @@ impl TableCache {
             blocks,
             lookups: LookupCounters::default(),
             files: OpenFiles::new(file_system, cached_files()),
+            dictionaries: Arc::default(),
             damaged: Mutex::default(),
             extractor,
             next_id: AtomicU64::new(0),

@@ -153,6 +153,9 @@ impl Output {
         let extractor = self.state.hooks.extractor;
         let mut writer = TableWriter::new(file, handle.number(), 0, extractor, self.purpose);
         writer.set_last_run(self.is_last_run);
+        if self.purpose == Purpose::Ingest {
+            writer.share_dictionaries(Arc::clone(&files.cache.dictionaries));
+        }
         Ok(OpenFile {
             handle,
             writer,

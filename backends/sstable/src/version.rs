@@ -15,6 +15,7 @@ pub(crate) use self::group::{
     DataFile, Group, Loss, PhysicalSstable, Rating, Run, RunId, VirtualSstable,
 };
 use self::group_map::GroupMap;
+use crate::block::input::compare;
 use crate::key_range::KeyRange;
 
 /// The smallest changes of a version, as the manifest stores them.
@@ -95,7 +96,7 @@ impl Version {
     /// The group that has `key`.
     #[inline]
     pub(crate) fn group_of(&self, key: &[u8]) -> &Arc<Group> {
-        self.groups.last_where(|start| start <= key)
+        self.groups.last_where(|start| compare(start, key).is_le())
     }
 
     /// The group that has the keys just below `end`; `None` is the end of the key space.

@@ -431,6 +431,6 @@ impl DataCursor {
     }
 
     pub(crate) fn value_bytes(&self) -> Bytes {
-        self.block.slice_ref(self.value())
+        self.block.slice(self.value.clone())
     }
 }

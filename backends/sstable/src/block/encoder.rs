@@ -3,6 +3,8 @@
 //! It tries every way on a sample block, and repeats the best on the blocks that follow. Samples become rare while they agree,
 //! so data that does not compress costs almost nothing.
 
+use std::sync::Arc;
+
 use backend::Compression;
 use lz4_flex::block::{
     CompressTable, compress_into_with_dict, compress_into_with_table, get_maximum_output_size,
@@ -12,6 +14,7 @@ use zstd_safe::CCtx;
 use crate::block::dictionary::Dictionary;
 use crate::block::frame::{Codec, Encoding, Payload};
 use crate::block::split::Splitter;
+use crate::block::training::SharedDictionaries;
 
 /// The usual size of blocks. A read that misses the cache decodes a whole block, even for one row.
 const SMALL_BLOCK_BYTES: usize = 4 << 10;
@@ -88,6 +91,10 @@ pub(crate) struct Encoder {
     compressed_with_dictionary: Vec<u8>,
     dictionary: Dictionary,
     allows_lz4_dictionary: bool,
+    /// Without them, each SSTable trains its own dictionary.
+    pub(crate) shared_dictionaries: Option<Arc<SharedDictionaries>>,
+    /// The first four bytes of the current keys.
+    space: u32,
     method: Method,
     /// What the last sample was stored in, in 1/256 of its plain length.
     sample_ratio: usize,
@@ -112,8 +119,15 @@ impl Encoder {
         self.dictionary.bytes()
     }
 
-    /// Makes the next block a sample, because other data begins.
-    pub(crate) fn resample(&mut self) {
+    /// Begins the blocks of another space, or with other options.
+    pub(crate) fn begin_space(&mut self, space: Option<[u8; 4]>) {
+        self.space = space.map_or(0, u32::from_be_bytes);
+        self.dictionary.begin_space();
+        self.resample();
+    }
+
+    /// Makes the next block a sample.
+    fn resample(&mut self) {
         (self.interval, self.blocks_until_sample) = (0, 0);
     }
 
@@ -145,6 +159,10 @@ impl Encoder {
         let repeated = self.repeat(plain, compression);
         let length = repeated.unwrap_or_else(|| self.sample(plain, compression, chooses_size));
         self.dictionary.count_block(plain);
+        let shared = self.shared_dictionaries.as_deref().zip(Some(self.space));
+        if codec == Codec::Zstd && self.dictionary.train_on(plain, shared) {
+            self.resample();
+        }
         let (stored, codec) = match self.method {
             Method::Uncompressed => return (Payload::plain(plain), &[]),
             Method::Compressed => (&self.compressed, codec),

@@ -111,7 +111,10 @@ fn has_bits(line: &[u8; LINE_BYTES], hash: u64, probes: u8) -> bool {
         line.get(bit / 8)
             .is_none_or(|byte| byte >> (bit % 8) & 1 == 1)
     };
-    bits_of(hash, probes).all(is_set)
+    // Three bits rule out most absent keys, so the branch behind them is seldom mispredicted.
+    let mut bits = bits_of(hash, probes);
+    let first = bits.by_ref().take(3);
+    first.fold(true, |has_all, bit| has_all & is_set(bit)) && bits.all(is_set)
 }
 
 #[repr(align(64))]

@@ -9,6 +9,7 @@ use lz4_flex::block::{decompress_into, decompress_into_with_dict};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 use zstd_safe::DCtx;
 
+use crate::block::dictionary::LoadedDictionary;
 use crate::block::input::{Malformed, narrow};
 use crate::block::split;
 
@@ -180,7 +181,7 @@ pub(crate) fn decode(
     frame: Cow<'_, [u8]>,
     part: Part,
     seed: Seed,
-    dictionary: Option<&[u8]>,
+    dictionary: Option<&LoadedDictionary>,
 ) -> Result<Bytes, Fault> {
     if !is_intact(&frame, seed) {
         return Err(Fault::Damaged("has a wrong checksum"));
@@ -238,7 +239,7 @@ pub(crate) fn decode(
 fn decompress_lz4(
     stored: &[u8],
     length: usize,
-    dictionary: Option<&[u8]>,
+    dictionary: Option<&LoadedDictionary>,
 ) -> Result<Vec<u8>, Malformed> {
     // No byte of LZ4 stands for more than 255.
     if length / 255 > stored.len() {
@@ -246,7 +247,7 @@ fn decompress_lz4(
     }
     let mut block = vec![0; length];
     let written = match dictionary {
-        Some(dictionary) => decompress_into_with_dict(stored, &mut block, dictionary),
+        Some(dictionary) => decompress_into_with_dict(stored, &mut block, &dictionary.bytes),
         None => decompress_into(stored, &mut block),
     };
     (written.ok() == Some(length))
@@ -257,7 +258,7 @@ fn decompress_lz4(
 fn decompress_zstd(
     stored: &[u8],
     length: usize,
-    dictionary: Option<&[u8]>,
+    dictionary: Option<&LoadedDictionary>,
 ) -> Result<Vec<u8>, Malformed> {
     thread_local! {
         static CONTEXT: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
@@ -270,9 +271,12 @@ fn decompress_zstd(
     }
     let mut block = Vec::with_capacity(length);
     let written = CONTEXT.with_borrow_mut(|context| {
-        context
-            .decompress_using_dict(&mut block, stored, dictionary.unwrap_or_default())
-            .ok()
+        let written = match dictionary.map(|it| (&it.tables, &it.bytes)) {
+            Some((Some(tables), _)) => context.decompress_using_ddict(&mut block, stored, tables),
+            Some((None, history)) => context.decompress_using_dict(&mut block, stored, history),
+            None => context.decompress_using_dict(&mut block, stored, &[]),
+        };
+        written.ok()
     });
     (written == Some(length)).then_some(block).ok_or(Malformed)
 }

@@ -6,9 +6,10 @@ use std::ops::ControlFlow;
 use backend::Bytes;
 
 use crate::block::data::{DataBlock, DataCursor};
+use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::{Filter, hash_key};
 use crate::block::frame::{self, HEADER_BYTES, Part, Seed};
-use crate::block::index::{Index, TopIndex};
+use crate::block::index::{Index, ShortIndex, TopIndex};
 use crate::block::input::Malformed;
 use crate::block::split::{self, Splitter};
 
@@ -26,6 +27,7 @@ pub(crate) fn blocks(bytes: &[u8]) {
             0,
             index.find(key),
             index.find_last(key, false),
+            ShortIndex::of(&index).find(key).unwrap_or(0),
             index.blocks() - 1,
         ] {
             assert!(block < index.blocks(), "a search left the index");
@@ -38,7 +40,9 @@ pub(crate) fn blocks(bytes: &[u8]) {
         let (mut sealed, seed) = (bytes.to_vec(), Seed::new(0, 0));
         frame::seal(&mut sealed, seed);
         let _ = frame::peek(header, seed);
-        if let Ok(block) = frame::decode(Cow::Owned(sealed), Part::Data, seed, Some(bytes)) {
+        // A frame begins with its checksums, which sealing replaces, so they may spell a trained dictionary.
+        let dictionary = LoadedDictionary::new(bytes.to_vec().into());
+        if let Ok(block) = frame::decode(Cow::Owned(sealed), Part::Data, seed, Some(&dictionary)) {
             let _ = data(&block, key);
         }
     }

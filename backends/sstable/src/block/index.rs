@@ -4,7 +4,8 @@
 
 use crate::block::frame::Handle;
 use crate::block::input::{
-    Malformed, common_prefix, put_length, put_varint, take, take_byte, take_length, take_varint,
+    Malformed, common_prefix, front, put_length, put_varint, take, take_byte, take_length,
+    take_varint,
 };
 
 /// The shortest separator between a key and the one before it.
@@ -152,13 +153,26 @@ impl<'a> Index<'a> {
         }
     }
 
+    /// Where the suffix of a block ends, and that of the next begins.
     #[inline]
-    fn suffix(&self, block: usize) -> &'a [u8] {
+    fn suffix_end(&self, block: usize) -> usize {
         let [width, ..] = self.widths;
-        let end = |block| usize::try_from(self.field(block, 0, width)).unwrap_or(usize::MAX);
+        usize::try_from(self.field(block, 0, width)).unwrap_or(usize::MAX)
+    }
+
+    fn suffix(&self, block: usize) -> &'a [u8] {
         self.suffixes
-            .get(end(block - 1)..end(block))
+            .get(self.suffix_end(block - 1)..self.suffix_end(block))
             .unwrap_or_default()
+    }
+
+    /// The [`front`] of a suffix, without a branch on its length; `None` for the last few suffixes.
+    #[inline]
+    fn suffix_front(&self, block: usize) -> Option<u64> {
+        let (start, end) = (self.suffix_end(block - 1), self.suffix_end(block));
+        let word = u64::from_be_bytes(*self.suffixes.get(start..)?.first_chunk()?);
+        let length = end.wrapping_sub(start).clamp(1, 8);
+        Some(word & u64::MAX << (64 - 8 * length)).filter(|_| start < end)
     }
 
     /// The separator before a block; `None` for the first, and behind the last.
@@ -184,7 +198,11 @@ impl<'a> Index<'a> {
                 self.blocks - 1
             };
         };
+        let wanted = front(rest);
         self.last_where(|block| {
+            if let Some(front) = self.suffix_front(block).filter(|front| *front != wanted) {
+                return front < wanted;
+            }
             // Suffixes are short, for which a call of `memcmp` costs more than it saves.
             let suffix = self.suffix(block);
             let common = common_prefix(suffix, rest);
@@ -199,10 +217,42 @@ impl<'a> Index<'a> {
         let (mut found, mut left) = (0, self.blocks);
         while left > 1 {
             let half = left / 2;
-            found += if is_before(found + half) { half } else { 0 };
+            found = std::hint::select_unpredictable(is_before(found + half), found + half, found);
             left -= half;
         }
         found
+    }
+}
+
+/// An index reduced to eight bytes of each separator, which a search compares as numbers.
+pub(crate) struct ShortIndex {
+    prefix: Box<[u8]>,
+    fronts: Box<[u64]>,
+}
+
+impl ShortIndex {
+    pub(crate) fn of(index: &Index<'_>) -> Self {
+        let suffixes = (1..index.blocks).map(|block| index.suffix(block));
+        Self {
+            prefix: index.prefix.into(),
+            fronts: suffixes.map(front).collect(),
+        }
+    }
+
+    /// As [`Index::find`]; `None` if it takes the whole separators to tell.
+    #[inline]
+    pub(crate) fn find(&self, key: &[u8]) -> Option<usize> {
+        let (start, rest) = key.split_at_checked(self.prefix.len())?;
+        if common_prefix(start, &self.prefix) < start.len() {
+            return Some(if *start < *self.prefix {
+                0
+            } else {
+                self.fronts.len()
+            });
+        }
+        let wanted = front(rest);
+        let block = self.fronts.partition_point(|front| *front < wanted);
+        (self.fronts.get(block) != Some(&wanted)).then_some(block)
     }
 }
 
@@ -244,5 +294,45 @@ impl<'a> TopIndex<'a> {
         let length = take_length(&mut input)?;
         take(&mut input, length)?;
         Index::parse(input)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_set, vec};
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    /// Few values make keys that share their first eight bytes, or differ only in trailing zeros.
+    fn keys() -> impl Strategy<Value = Vec<u8>> {
+        vec(
+            prop_oneof![8 => Just(0), 1 => Just(1), 1 => Just(255)],
+            0..13,
+        )
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn searches_agree_with_a_comparison_of_whole_keys(
+            separators in btree_set(keys(), 0..20),
+            key in keys(),
+        ) {
+            let (mut builder, mut bytes) = (IndexBuilder::default(), Vec::new());
+            builder.add(&[], Handle::default());
+            for separator in &separators {
+                builder.add(separator, Handle::default());
+                assert_eq!(crate::block::input::compare(separator, &key), separator.cmp(&key));
+            }
+            builder.finish(&mut bytes);
+            let index = Index::parse(&bytes).unwrap();
+            let block = separators.iter().filter(|it| **it <= key).count();
+            assert_eq!(index.find(&key), block);
+            assert_eq!(index.find_last(&key, false), block - usize::from(separators.contains(&key)));
+            assert!(ShortIndex::of(&index).find(&key).is_none_or(|found| found == block));
+        }
     }
 }

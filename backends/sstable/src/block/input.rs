@@ -1,5 +1,7 @@
 //! Numbers and byte strings, and their reading from bytes that may be malformed.
 
+use std::cmp::Ordering;
+
 /// Bytes that break the format although their checksum is right.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;
@@ -80,4 +82,24 @@ pub(crate) fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     }
     let rest = a.iter().zip(b);
     rest.take_while(|(a, b)| a == b).count()
+}
+
+/// The first eight bytes as a number, padded with zeros. Where two such numbers differ, they order as the bytes do.
+#[inline]
+pub(crate) fn front(bytes: &[u8]) -> u64 {
+    match bytes.first_chunk() {
+        Some(front) => u64::from_be_bytes(*front),
+        None => (bytes.iter().zip((0..8).rev())).fold(0, |front, (byte, place)| {
+            front | u64::from(*byte) << (8 * place)
+        }),
+    }
+}
+
+/// Compares keys that mostly differ in their first eight bytes, which then needs no call of `memcmp`.
+#[inline]
+pub(crate) fn compare(a: &[u8], b: &[u8]) -> Ordering {
+    match (a.first_chunk::<8>(), b.first_chunk::<8>()) {
+        (Some(a), Some(b)) if a != b => u64::from_be_bytes(*a).cmp(&u64::from_be_bytes(*b)),
+        _ => a.cmp(b),
+    }
 }

@@ -1,13 +1,14 @@
 //! The block cache, and the part of its capacity that pinned indexes and filters take.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use backend::Bytes;
 use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
+use crate::block::dictionary::LoadedDictionary;
 use crate::cache::open_files::FixedState;
 
 /// What a block costs beyond its bytes: its header, its count of references and its entry in the cache.
@@ -26,11 +27,21 @@ const STEPS: u64 = 64;
 type Key = (u64, u64);
 
 #[derive(Clone)]
+enum Cached {
+    Block(Bytes),
+    Dictionary(Arc<LoadedDictionary>),
+}
+
+#[derive(Clone)]
 struct ByLength;
 
-impl Weighter<Key, Bytes> for ByLength {
-    fn weight(&self, _: &Key, block: &Bytes) -> u64 {
-        block.len() as u64 + BLOCK_OVERHEAD_BYTES
+impl Weighter<Key, Cached> for ByLength {
+    fn weight(&self, _: &Key, cached: &Cached) -> u64 {
+        let bytes = match cached {
+            Cached::Block(block) => block.len(),
+            Cached::Dictionary(dictionary) => dictionary.memory_bytes(),
+        };
+        bytes as u64 + BLOCK_OVERHEAD_BYTES
     }
 }
 
@@ -47,7 +58,7 @@ pub(crate) enum Pin {
 
 /// Decoded blocks.
 pub(crate) struct BlockCache {
-    blocks: Cache<Key, Bytes, ByLength, FixedState>,
+    blocks: Cache<Key, Cached, ByLength, FixedState>,
     capacity: u64,
     /// Both change only under the lock of `reserved`.
     pinned_indexes: AtomicU64,
@@ -86,11 +97,25 @@ impl BlockCache {
 
     #[inline]
     pub(crate) fn get(&self, table: u64, offset: u64) -> Option<Bytes> {
-        self.blocks.get(&(table, offset))
+        match self.blocks.get(&(table, offset))? {
+            Cached::Block(block) => Some(block),
+            Cached::Dictionary(_) => None,
+        }
     }
 
     pub(crate) fn insert(&self, table: u64, offset: u64, block: Bytes) {
-        self.blocks.insert((table, offset), block);
+        self.blocks.insert((table, offset), Cached::Block(block));
+    }
+
+    pub(crate) fn dictionary(&self, table: u64, offset: u64) -> Option<Arc<LoadedDictionary>> {
+        match self.blocks.get(&(table, offset))? {
+            Cached::Dictionary(dictionary) => Some(dictionary),
+            Cached::Block(_) => None,
+        }
+    }
+
+    pub(crate) fn insert_dictionary(&self, table: u64, offset: u64, it: Arc<LoadedDictionary>) {
+        self.blocks.insert((table, offset), Cached::Dictionary(it));
     }
 
     pub(crate) fn used_bytes(&self) -> u64 {

@@ -12,6 +12,7 @@ use backend::{Bytes, Error, FilterMemory};
 use parking_lot::Mutex;
 
 use crate::block::filter::{Filter, LoadedFilter};
+use crate::block::index::{Index, ShortIndex};
 use crate::cache::blocks::{BlockCache, Pin};
 
 /// What a partition costs beyond its stored bytes.
@@ -19,10 +20,16 @@ const PARTITION_OVERHEAD_BYTES: u64 = 64;
 
 /// The partitions that an SSTable has loaded. They take their bytes from the block cache.
 pub(crate) struct Partitions {
-    /// A damaged partition is `None`.
-    slots: OnceLock<Box<[OnceLock<Option<LoadedFilter>>]>>,
+    slots: OnceLock<Slots>,
     pinned_bytes: AtomicU64,
     cache: Arc<BlockCache>,
+}
+
+struct Slots {
+    /// It spares most lookups the top index, which may not be in memory.
+    index: ShortIndex,
+    /// A damaged partition is `None`.
+    filters: Box<[OnceLock<Option<LoadedFilter>>]>,
 }
 
 impl Partitions {
@@ -34,18 +41,26 @@ impl Partitions {
         })
     }
 
-    /// The partition `number` of `count`, which has `length` bytes; `None` if it is damaged or there is no room for it.
+    /// The partition that covers `key`, if it is loaded and can be found without the top index.
+    #[inline]
+    pub(crate) fn find(&self, key: &[u8]) -> Option<&LoadedFilter> {
+        let slots = self.slots.get()?;
+        slots.filters.get(slots.index.find(key)?)?.get()?.as_ref()
+    }
+
+    /// The partition `number` of `index`, which has `length` bytes; `None` if it is damaged or there is no room for it.
     #[inline]
     pub(crate) fn get_or_read(
         &self,
-        (number, count): (usize, usize),
+        (number, index): (usize, &Index<'_>),
         length: u64,
         read: impl FnOnce() -> Result<Option<Bytes>, Error>,
     ) -> Result<Option<&LoadedFilter>, Error> {
-        let slots = self
-            .slots
-            .get_or_init(|| (0..count).map(|_| OnceLock::new()).collect());
-        let Some(slot) = slots.get(number) else {
+        let slots = self.slots.get_or_init(|| Slots {
+            index: ShortIndex::of(index),
+            filters: (0..index.blocks()).map(|_| OnceLock::new()).collect(),
+        });
+        let Some(slot) = slots.filters.get(number) else {
             return Ok(None);
         };
         let bytes = length.saturating_add(PARTITION_OVERHEAD_BYTES);

@@ -7,7 +7,8 @@ use backend::{Bytes, Error, ReadOptions};
 use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
 use crate::block::index::TopIndex;
-use crate::cache::filter_memory::{Filters, Rank};
+use crate::block::input::compare;
+use crate::cache::filter_memory::{Filters, Partitions, Rank};
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
@@ -150,8 +151,8 @@ impl Table {
     ) -> Result<bool, Error> {
         let table = self.descriptor();
         if lookup.is_absent_header(table)
-            || lookup.key < &*table.first_key
-            || lookup.key > &*table.last_key
+            || compare(lookup.key, &table.first_key).is_lt()
+            || compare(lookup.key, &table.last_key).is_gt()
         {
             return Ok(false);
         }
@@ -180,11 +181,27 @@ impl Table {
     }
 
     /// Asks the filter partition that covers `key`.
+    #[inline]
     fn passes_filter(&self, key: &[u8], hash: u64, options: ReadOptions) -> Result<bool, Error> {
         let filters = self.filters.load();
         let Some(loaded) = filters.as_ref() else {
             return Ok(true);
         };
+        match loaded.find(key) {
+            Some(filter) => Ok(filter.may_contain(hash)),
+            None => self.passes_filter_by_top_index(loaded, key, hash, options),
+        }
+    }
+
+    /// As [`Self::passes_filter`], and loads the partition if it has to.
+    #[inline(never)]
+    fn passes_filter_by_top_index(
+        &self,
+        loaded: &Partitions,
+        key: &[u8],
+        hash: u64,
+        options: ReadOptions,
+    ) -> Result<bool, Error> {
         let top = self
             .indexes
             .top(&self.source, Access::caching(options.nonblocking))?;
@@ -195,7 +212,7 @@ impl Table {
             return Ok(true);
         }
         let read = || unless_damaged(self.source.read(Part::Filter, handle, options.nonblocking));
-        let filter = loaded.get_or_read((number, partitions.blocks()), handle.length, read)?;
+        let filter = loaded.get_or_read((number, &partitions), handle.length, read)?;
         Ok(filter.is_none_or(|filter| filter.may_contain(hash)))
     }
 

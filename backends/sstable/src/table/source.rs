@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::{Bytes, Error};
 
+use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::Filter;
 use crate::block::frame::{self, BLOCK_BYTES_MAX, Fault, HEADER_BYTES, Handle, Part, Seed};
 use crate::block::index::{Index, TopIndex};
@@ -176,12 +177,12 @@ impl Source {
     }
 
     /// The compression dictionary, from the block cache or either copy; `None` if both are damaged.
-    fn dictionary(&self, nonblocking: bool) -> Result<Option<Bytes>, Error> {
+    fn dictionary(&self, nonblocking: bool) -> Result<Option<Arc<LoadedDictionary>>, Error> {
         let Some([first, second]) = self.descriptor.dictionaries else {
             return Ok(None);
         };
         let cache = &self.cache().blocks;
-        if let Some(dictionary) = cache.get(self.id, first.offset) {
+        if let Some(dictionary) = cache.dictionary(self.id, first.offset) {
             return Ok(Some(dictionary));
         }
         let read = |copy| unless_damaged(self.read(Part::Dictionary, copy, nonblocking));
@@ -191,7 +192,8 @@ impl Source {
             Err(error) => Some(read(second).ok().flatten().ok_or(error)?),
             Ok(found) => found,
         };
-        Ok(dictionary.inspect(|it| cache.insert(self.id, first.offset, it.clone())))
+        let loaded = dictionary.map(|bytes| Arc::new(LoadedDictionary::new(bytes)));
+        Ok(loaded.inspect(|it| cache.insert_dictionary(self.id, first.offset, Arc::clone(it))))
     }
 }
 

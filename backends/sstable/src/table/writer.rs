@@ -1,5 +1,7 @@
 //! Writes SSTables. Index and filter partitions go between the data blocks, so only the top index grows in memory.
 
+use std::sync::Arc;
+
 use backend::{
     Bytes, Compression, Error, MAX_KEY_BYTES, MAX_VALUE_BYTES, PrefixExtractor, RangeOptions,
 };
@@ -11,6 +13,7 @@ use crate::block::filter::{FilterSize, hash_key, hash_prefix};
 use crate::block::frame::{Codec, Handle, Part, Payload};
 use crate::block::index::{IndexBuilder, TopIndex, separator};
 use crate::block::input::common_prefix;
+use crate::block::training::SharedDictionaries;
 use crate::file_system::WriteFile;
 use crate::table::descriptor::Descriptor;
 use crate::table::lookup::{header_number, prefix_of};
@@ -202,6 +205,11 @@ impl TableWriter {
         Some(self.last_key.as_slice()).filter(|key| !key.is_empty())
     }
 
+    /// Lets its SSTables reuse the dictionaries that other writers have trained.
+    pub(crate) fn share_dictionaries(&mut self, shared: Arc<SharedDictionaries>) {
+        self.encoder.shared_dictionaries = Some(shared);
+    }
+
     /// About how long the file is, with what is buffered; exact between SSTables.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.output.end()
@@ -274,7 +282,7 @@ impl TableWriter {
     fn begin_block(&mut self, key: &[u8]) {
         let (block, space) = (&mut self.block, key.first_chunk().copied());
         if (block.options, block.space) != (self.options.0, space) {
-            self.encoder.resample();
+            self.encoder.begin_space(space);
         }
         (block.options, block.space) = (self.options.0, space);
         separator(&self.last_key, key).clone_into(&mut block.separator);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::block::input::compare;
 use crate::key_range::{KeyRange, successor};
 use crate::table::{Table, TableFile};
 
@@ -113,8 +114,12 @@ impl Run {
     /// The SSTable whose bounds include `key`.
     #[inline]
     pub(crate) fn find(&self, key: &[u8]) -> Option<&VirtualSstable> {
-        let index = self.sstables.partition_point(|it| *it.end <= *key);
-        self.sstables.get(index).filter(|it| *it.start <= *key)
+        let index = self
+            .sstables
+            .partition_point(|it| compare(&it.end, key).is_le());
+        self.sstables
+            .get(index)
+            .filter(|it| compare(&it.start, key).is_le())
     }
 
     /// The positions of the SSTables that overlap `start..end`.

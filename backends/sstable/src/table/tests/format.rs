@@ -7,7 +7,8 @@ use std::io::Write as _;
 use backend::Compression;
 
 use super::support::{
-    BLOCKING, Disk, EXTRACTOR, Rng, Row, finish, frames, index, options, scan, series, verify,
+    BLOCKING, Disk, EXTRACTOR, Rng, Row, documents, finish, frames, index, options, scan, series,
+    verify,
 };
 use crate::block::frame::{self, HEADER_BYTES, Part, Seed};
 use crate::table::{Descriptor, Kind, Purpose, fuzz_table};
@@ -124,6 +125,18 @@ fn an_sstable_with_a_dictionary_for_zstandard_is_read() {
         let differ = Box::new(goldenfile::differs::binary_diff);
         let file = mint.new_goldenfile_with_differ("zstd-dictionary.sst", differ);
         file.unwrap().write_all(&disk.0.lock().bytes).unwrap();
+    }
+    check_by_footer(&std::fs::read(path).unwrap(), &rows);
+}
+
+#[test]
+fn an_sstable_with_a_trained_dictionary_is_read() {
+    let (path, rows) = ("tests/golden/zstd-trained.sst", documents(700));
+    if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !std::fs::exists(path).unwrap() {
+        let disk = Disk::default();
+        let chosen = options(|it| it.compression = Compression::Zstd { level: 3 });
+        assert!(disk.write(&rows, &chosen, true).dictionaries.is_some());
+        std::fs::write(path, &disk.0.lock().bytes).unwrap();
     }
     check_by_footer(&std::fs::read(path).unwrap(), &rows);
 }

@@ -1,10 +1,14 @@
 //! The writer's choices of encoding, compression and block size, and the space that results.
 
+use std::sync::Arc;
+
 use backend::{Compression, RangeOptions};
 
 use super::support::{
     Disk, EXTRACTOR, Row, documents, finish, frames, options, random_rows, scan, series,
 };
+use crate::block::frame::HEADER_BYTES;
+use crate::block::training::SharedDictionaries;
 use crate::table::{Kind, Purpose};
 
 /// The bytes for each row of a last run, and the encoding and compression of each data block.
@@ -55,10 +59,10 @@ fn documents_get_large_blocks_with_zstandard_until_there_is_a_dictionary() {
     let chosen = options(|options| options.compression = Compression::Zstd { level: 3 });
     let (bytes, blocks) = write(&documents(20_000), &chosen);
     let large = blocks.iter().take_while(|block| **block == [0, 2]).count();
-    assert!((16..40).contains(&large), "{large}");
+    assert!((16..20).contains(&large), "{large}");
     assert!(blocks[large..].iter().all(|block| *block == [0, 4]));
     assert!(
-        bytes < 115.0 && blocks.len() > 4_000,
+        bytes < 105.0 && blocks.len() > 4_000,
         "{bytes} {}",
         blocks.len()
     );
@@ -74,6 +78,31 @@ fn a_flush_gets_a_dictionary_with_zstandard() {
     let flushed = finish(writer, &rows);
     assert!(flushed.dictionaries.is_some());
     assert!(scan(disk.table(&flushed).sequential_cursor()).unwrap() == rows);
+}
+
+#[test]
+fn flushes_share_a_trained_dictionary() {
+    let (rows, shared) = (documents(3000), Arc::new(SharedDictionaries::default()));
+    let dictionary_of = |rows: &[Row], shared: Option<&Arc<SharedDictionaries>>| {
+        let disk = Disk::default();
+        let mut writer = disk.writer(EXTRACTOR, Purpose::Ingest);
+        writer.set_options(&options(|it| {
+            it.compression = Compression::Zstd { level: 3 }
+        }));
+        if let Some(shared) = shared {
+            writer.share_dictionaries(Arc::clone(shared));
+        }
+        let flushed = finish(writer, rows);
+        assert!(scan(disk.table(&flushed).sequential_cursor()).unwrap() == rows);
+        let [copy, _] = flushed.dictionaries.unwrap();
+        let stored = usize::try_from(copy.offset).unwrap()..usize::try_from(copy.end()).unwrap();
+        disk.0.lock().bytes[stored][HEADER_BYTES..].to_vec()
+    };
+    let (first, second) = rows.split_at(1500);
+    let trained = dictionary_of(first, Some(&shared));
+    assert!(zstd_safe::get_dict_id(&trained).is_some());
+    assert!(dictionary_of(second, Some(&shared)) == trained);
+    assert!(dictionary_of(second, None) != trained);
 }
 
 #[test]
