@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 8 << 10;
 /// An SSTable gets a dictionary only after this many bytes of blocks, since a smaller one would not repay the two copies.
 const TABLE_BYTES_MIN: usize = 256 << 10;
 
-/// How far the training for the current space is.
+/// How far the training is.
 enum Training {
     /// These blocks are collected so far.
     Collecting(Vec<u8>),
@@ -73,10 +73,25 @@ impl Dictionary {
     }
 
     /// Forgets a training that no block has used, because the rows of another space begin.
+    ///
+    /// An SSTable has one attempt. Otherwise each of many small spaces would pay for a training,
+    /// or be too small for one.
     pub(super) fn begin_space(&mut self) {
-        if !self.is_used && matches!(std::mem::take(&mut self.training), Training::Succeeded) {
-            (self.bytes, self.prepared) = (Vec::new(), None);
+        if self.is_used {
+            return;
         }
+        self.training = match &self.training {
+            Training::Collecting(blocks)
+                if blocks.is_empty() || self.table_bytes < TABLE_BYTES_MIN =>
+            {
+                Training::default()
+            }
+            Training::Collecting(_) | Training::Failed => Training::Failed,
+            Training::Succeeded => {
+                (self.bytes, self.prepared) = (Vec::new(), None);
+                Training::Failed
+            }
+        };
     }
 
     /// Takes a counted block of a space with Zstandard, and returns whether that has ended the training.

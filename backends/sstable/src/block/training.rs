@@ -17,6 +17,9 @@ pub(super) const TRAINING_BYTES: usize = 64 << 10;
 /// The trainer gets the bytes in samples as long as the blocks that will use the dictionary.
 const SAMPLE_BYTES: usize = 2 << 10;
 
+/// A shorter result comes from blocks that repeat one value, and would not fit the later ones.
+const BYTES_MIN: usize = 1 << 10;
+
 /// The number of spaces whose dictionaries are kept for later flushes.
 const SHARED_MAX: usize = 1024;
 
@@ -28,8 +31,8 @@ pub(super) fn train(blocks: &[u8], bytes_max: usize) -> Vec<u8> {
     let lengths = Vec::from_iter(blocks.chunks(SAMPLE_BYTES).map(<[u8]>::len));
     let mut dictionary = Vec::with_capacity(bytes_max);
     match zstd_safe::train_from_buffer(&mut dictionary, blocks, &lengths) {
-        Ok(_) => dictionary,
-        Err(_) => Vec::new(),
+        Ok(length) if length >= BYTES_MIN => dictionary,
+        Ok(_) | Err(_) => Vec::new(),
     }
 }
 
@@ -40,7 +43,7 @@ struct Shared {
 
 /// The dictionaries that flushes have trained, by the first four bytes of their keys.
 ///
-/// Compactions train their own, so that no piece of a deleted row outlasts them in a dictionary.
+/// Compactions write larger SSTables, which repay a training of their own.
 pub(crate) struct SharedDictionaries(Cache<u32, Arc<Shared>, UnitWeighter, FixedState>);
 
 impl Default for SharedDictionaries {

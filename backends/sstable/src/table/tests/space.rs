@@ -106,6 +106,18 @@ fn flushes_share_a_trained_dictionary() {
 }
 
 #[test]
+fn spaces_that_are_too_small_for_a_training_get_a_dictionary_of_sample_blocks() {
+    let mut rows = documents(3000);
+    for (number, row) in (0_u32..).zip(&mut rows) {
+        row.0[..4].copy_from_slice(&(number / 80).to_be_bytes());
+    }
+    let chosen = options(|it| it.compression = Compression::Zstd { level: 3 });
+    let (_, blocks) = write(&rows, &chosen);
+    let with_dictionary = blocks.iter().filter(|block| **block == [0, 4]).count();
+    assert!(with_dictionary > blocks.len() / 2, "{blocks:?}");
+}
+
+#[test]
 fn only_large_sstables_of_compactions_get_a_dictionary_and_each_its_own() {
     let (disk, rows) = (Disk::default(), documents(3000));
     let flushed = finish(disk.writer(EXTRACTOR, Purpose::Ingest), &rows);
