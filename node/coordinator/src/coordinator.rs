@@ -338,15 +338,19 @@ impl Coordinator {
         self.local.replica().view_backlog()
     }
 
-    /// When the oldest large deletion of a table was made that this node has stored and may not have applied yet.
+    /// Visits the token and the time of each large deletion of a table that this node has stored and may not have applied yet.
     ///
     /// # Errors
     /// Why the pending view updates cannot be read.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn oldest_pending_deletion(&self, table: TableId) -> Result<Option<Seconds>, String> {
-        let found = Box::pin(self.view_sender.oldest_deletion(table)).await;
+    pub async fn visit_pending_deletions(
+        &self,
+        table: TableId,
+        visit: impl FnMut(Token, Seconds),
+    ) -> Result<(), String> {
+        let found = Box::pin(self.view_sender.visit_deletions(table, visit)).await;
         found.map_err(|error| error.to_string())
     }
 

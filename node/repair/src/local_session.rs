@@ -1,7 +1,7 @@
 //! One replica's side of a session.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,8 +78,8 @@ pub(crate) struct LocalSession {
     current: RefCell<Option<CurrentChunk>>,
     snapshot: RefCell<Option<(RepairSnapshot, Deadline)>>,
     has_written: Cell<bool>,
-    /// When the oldest deletion was made that this node has stored, and that the snapshot may lack.
-    pending_deletion: Cell<Option<Seconds>>,
+    /// For each range, when the oldest deletion was made that this node has stored, and that the snapshot may lack.
+    pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
     holds: Vec<TombstoneHold>,
 }
 
@@ -106,7 +106,7 @@ impl LocalSession {
             current: RefCell::default(),
             snapshot: RefCell::default(),
             has_written: Cell::new(false),
-            pending_deletion: Cell::new(None),
+            pending_deletions: RefCell::default(),
             holds: Vec::new(),
         };
         let storage = node.storage.for_repair();
@@ -207,13 +207,20 @@ impl LocalSession {
             && !injected_bug!(self.node.env.bugs, AcknowledgeDeferredDeletion)
         {
             // First, so that one which is no longer pending is in the snapshot.
-            let oldest = self
+            let mut oldest = BTreeMap::new();
+            let note = |token: Token, second: Seconds| {
+                let ranges = self.open.ranges.iter();
+                for tokens in ranges.filter(|(first, last)| (*first..=*last).contains(&token.0)) {
+                    let known = oldest.entry(*tokens).or_insert(second);
+                    *known = second.min(*known);
+                }
+            };
+            let visited = self
                 .node
                 .coordinator
-                .oldest_pending_deletion(self.table)
-                .await;
-            self.pending_deletion
-                .set(oldest.map_err(NodeError::Failed)?);
+                .visit_pending_deletions(self.table, note);
+            visited.await.map_err(NodeError::Failed)?;
+            self.pending_deletions.replace(oldest);
         }
         self.flush().await?;
         self.snapshot.take();
@@ -253,7 +260,7 @@ impl LocalSession {
         let (from, state) = (ExportCursor::from(from), self.check(tokens)?);
         let (mut range, mut behind) = self.range_at(tokens, &from)?;
         // Like an undecided value, it is an old write that the replicas may still get.
-        let pending = self.pending_deletion.get();
+        let pending = self.pending_deletions.borrow().get(&tokens).copied();
         let pending = pending.map(|second| second.0.saturating_mul(1_000_000));
         // Lost state is passed by: another replica has each value that a majority has accepted.
         range.first = from.token;

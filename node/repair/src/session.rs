@@ -446,7 +446,13 @@ impl<'s> Session<'s> {
             if injected_bug!(self.node.env.bugs, RepairTimeOfOtherTablet) {
                 undecided = self.undecided.values().min();
             }
-            let undecided = undecided.copied().unwrap_or(WriteTime::MAX);
+            // Under load each tablet has a recent ballot, which would get a command of its own.
+            let holds_back = |ballot: &WriteTime| {
+                ballot.seconds() < self.began()
+                    || self.opened.iter().all(|one| ballot.0 < one.ballot_floor)
+            };
+            let undecided = undecided.copied().filter(holds_back);
+            let undecided = undecided.unwrap_or(WriteTime::MAX);
             groups.entry(undecided).or_default().push(*tokens);
         }
         for (undecided, ranges) in groups {

@@ -6,7 +6,7 @@
 use std::ops::Bound;
 
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::{Seconds, TableId};
+use cql_types::{Seconds, TableId, Token};
 use node_replica::batchlog_entry;
 use system_tables::system::messina_view_updates::{self, TABLE};
 
@@ -15,18 +15,18 @@ use crate::system_tables::{ReplayError, SystemTableStore};
 const PAGE_ROWS: u64 = 128;
 const PAGE_BYTES: u64 = 256 << 10;
 
-/// When the oldest one of a base table was made, on any shard.
-pub(super) async fn oldest_deletion(
+/// Visits the token and the time of each pending deletion of a base table, on any shard.
+pub(super) async fn visit_deletions(
     tables: &SystemTableStore,
     table: TableId,
-) -> Result<Option<Seconds>, ReplayError> {
+    mut visit: impl FnMut(Token, Seconds),
+) -> Result<(), ReplayError> {
     let all = Partitions::Range {
         start: Bound::Unbounded,
         end: Bound::Unbounded,
     };
     let mut command = ReadCommand::all_of(TABLE.schema(), all, Seconds(0));
     (command.page.rows, command.page.bytes) = (PAGE_ROWS, PAGE_BYTES);
-    let mut oldest = None;
     loop {
         let (page, _) = tables.read_page(TABLE.schema(), &mut command).await?;
         for queue in messina_view_updates::scan(&page)? {
@@ -41,11 +41,11 @@ pub(super) async fn oldest_deletion(
                 let deletions = ranges
                     .chain(update.deletion)
                     .filter(|_| mutation.table == table);
-                oldest = deletions.map(|one| one.deleted_at).chain(oldest).min();
+                deletions.for_each(|one| visit(mutation.token, one.deleted_at));
             }
         }
         if command.resume.is_none() {
-            return Ok(oldest);
+            return Ok(());
         }
         tokio::task::yield_now().await;
     }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cql_types::{Seconds, TableId, WriteTime};
+use cql_types::{Seconds, TableId, Token, WriteTime};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::{Injections, injected_bug};
 use node_replica::{ApplyError, PendingUpdate, ViewBacklog, ViewWork, ViewWriter};
@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::delivery::{Terms, ViewDelivery};
-use super::pending_deletions::oldest_deletion;
+use super::pending_deletions::visit_deletions;
 use super::replay::{Replay, delete_updates};
 use crate::injection_points::SEND_VIEW_UPDATE;
 use crate::system_tables::{ReplayError, SystemTableStore};
@@ -62,12 +62,13 @@ impl ViewSender {
         tokio::join!(biased; self.send_queued(), self.delete_delivered(), self.replay_postponed());
     }
 
-    /// See [`oldest_deletion`].
-    pub(crate) async fn oldest_deletion(
+    /// See [`visit_deletions`].
+    pub(crate) async fn visit_deletions(
         &self,
         table: TableId,
-    ) -> Result<Option<Seconds>, ReplayError> {
-        oldest_deletion(&self.tables, table).await
+        visit: impl FnMut(Token, Seconds),
+    ) -> Result<(), ReplayError> {
+        visit_deletions(&self.tables, table, visit).await
     }
 
     fn backlog(&self) -> &ViewBacklog {

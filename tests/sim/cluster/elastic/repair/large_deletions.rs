@@ -68,7 +68,7 @@ fn a_repair_waits_for_a_large_deletion() {
 }
 
 #[test]
-fn a_pending_deletion_holds_the_repair_time_back_and_outlasts_the_grace() {
+fn a_pending_deletion_holds_the_repair_time_of_its_tablet_back_and_outlasts_the_grace() {
     run(1, async {
         let cluster = with_rows(InjectedBugs::NONE, "timeout").await;
         let (first, third) = (cluster.node(1), cluster.node(3));
@@ -78,12 +78,13 @@ fn a_pending_deletion_holds_the_repair_time_back_and_outlasts_the_grace() {
         let deleted = third.node.shared.env.clock.expiry_seconds();
         sleep(3 * SECOND).await;
         first.repair_all().await;
-        assert!(
-            first
-                .repair_times()
-                .iter()
-                .all(|time| *time <= Some(deleted))
-        );
+        let state = first.state();
+        let map = state.tablets.get(state.schema.table("k", "t").unwrap().id);
+        let own = messina_sim::tablets::tablet(&state, 0).last_token;
+        assert!(map.unwrap().repair_times(own).repaired <= Some(deleted));
+        let times = first.repair_times();
+        let held_back = times.iter().filter(|time| **time <= Some(deleted));
+        assert!(times.len() > 1 && held_back.count() == 1, "{times:?}");
         assert_eq!(rows_after_outage(cluster).await, [0]);
     });
 }
