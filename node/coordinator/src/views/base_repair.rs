@@ -3,7 +3,7 @@
 //! A write that is older than the view has derived no retraction. If a replica still lacked it after the build, a late hint of
 //! the write before it would assert a view row that nobody retracts.
 
-use cql_mutation::{PageLimit, ReadCommand, ReplicaRows, reconcile_narrowed};
+use cql_mutation::{Mutation, PageLimit, ReadCommand, ReplicaRows, reconcile_narrowed};
 use cql_schema::Table;
 use cql_types::HostId;
 use futures_util::future::join_all;
@@ -13,6 +13,7 @@ use node_replica::{Fence, LossCause, ShardView, WriteError};
 
 use super::delivery::ViewDelivery;
 use crate::read::REPAIR_BYTES;
+use crate::remote_replicas::FencedWriter;
 
 /// Writes to each replica what its page lacks, up to the end of the shortest page. The pages answer `command` in `state`.
 pub(super) async fn repair_base<'p>(
@@ -39,18 +40,37 @@ pub(super) async fn repair_base<'p>(
     };
     let deadline = Deadline::after(delivery.options.get().range_timeout);
     let bytes = REPAIR_BYTES.min(delivery.local.batch_max() / 2);
-    let writes = hosts.iter().zip(&pages).map(|(host, page)| {
+    let repairs = hosts.iter().zip(&pages).map(async |(host, page)| {
         let writer = delivery.remote.writer(*host, fence, deadline);
-        writer.write_each(merged.missing_in(page, base, bytes))
-    });
-    let errors = join_all(writes).await.into_iter().filter_map(Result::err);
-    for error in errors {
-        if !error.is_rejection() {
-            return Err(error);
+        let missing = || merged.missing_in(page, base, bytes);
+        let written = match writer.write_each(missing()).await {
+            Err(error) if error.is_rejection() => {
+                write_acceptable(delivery, writer, missing()).await
+            }
+            written => written,
+        };
+        match written {
+            // The view is not built until that node has space and has repaired itself.
+            Err(error) if error.is_full_disk() && *host != state.local.host_id => Ok(()),
+            written => written,
         }
-        // No retry would be taken either, so the build continues, and a check of the view follows.
-        let losses = &delivery.local.replica().view_backlog().losses;
-        losses.note(Some(base.id), LossCause::TooLarge);
+    });
+    join_all(repairs).await.into_iter().collect()
+}
+
+/// Writes the mutations that a replica takes. No retry of the others would succeed, so a check of the views follows.
+async fn write_acceptable(
+    delivery: &ViewDelivery,
+    writer: FencedWriter<'_>,
+    mutations: Vec<Mutation>,
+) -> Result<(), WriteError> {
+    for mutation in mutations {
+        match writer.write(vec![mutation.clone()]).await {
+            Err(error) if error.is_rejection() => {
+                delivery.note_loss(&[mutation], LossCause::TooLarge)
+            }
+            written => written?,
+        }
     }
     Ok(())
 }

@@ -300,7 +300,7 @@ impl ViewDelivery {
     }
 
     /// Notes it for the tables that still exist.
-    fn note_loss(&self, mutations: &[Mutation], cause: LossCause) {
+    pub(super) fn note_loss(&self, mutations: &[Mutation], cause: LossCause) {
         let (state, backlog) = (self.local.state(), self.local.replica().view_backlog());
         for table in tables_of(mutations).filter(|table| state.route(*table).is_some()) {
             backlog.losses.note(Some(table), cause);
