@@ -6,14 +6,13 @@
 //! | [`metrics`] | gathers the status and the metrics of this node |
 //! | [`reports`] | takes samples, and builds the reports of the console and of `nodetool` |
 //! | [`tasks`], [`compactions`] | list the long jobs |
-//! | [`damage`], [`index_recall`] | follow damaged blocks; measure vector indexes |
+//! | [`index_recall`] | measures the recall of vector indexes |
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
 //! | `warnings`, `redaction` | keep the latest warnings of the log: [`RecentWarnings`] |
 //!
 //! `node_api` serves all of this over HTTP.
 
 pub mod compactions;
-pub mod damage;
 mod estimates;
 pub mod health;
 pub mod index_recall;

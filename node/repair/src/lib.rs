@@ -22,6 +22,7 @@ mod exchange;
 pub mod fuzz;
 mod invariants;
 mod job;
+pub mod local_damage;
 mod local_session;
 mod lost_paxos;
 mod message;

@@ -34,8 +34,9 @@ use node_membership::balancer::load;
 use node_membership::directory_guard::DirectoryGuard;
 use node_membership::strong_replicas::{RaftLossFile, suspended};
 use node_membership::{balancer, clocks, data_at_risk};
-use node_monitor::{NodeVirtualTables, damage};
+use node_monitor::NodeVirtualTables;
 use node_query::Clients;
+use node_repair::local_damage;
 use node_replica::AllPinned;
 use node_roles::superuser;
 use node_storage::Replayed;
@@ -257,7 +258,8 @@ fn spawn_maintenance(
     let suspended = suspended::run(shared.strong_replica_context(), raft_loss);
     spawn_until_stopped(tasks, "suspended replicas", suspended)?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.load_context()))?;
-    spawn_until_stopped(tasks, "damage", damage::run(shared.damage_context()))?;
+    let damage = local_damage::run(shared.damage_context());
+    spawn_until_stopped(tasks, "damage", damage)?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.balancer_context()))?;
     spawn_until_stopped(
         tasks,

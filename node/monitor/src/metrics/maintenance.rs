@@ -1,7 +1,11 @@
 //! What the status says of switches that an operator has set, and of data that needs attention.
 
+use node_cluster::ClusterState;
+use node_env::Published;
+use node_repair::local_damage::{has_lost_paxos_state, lost_tables};
+use node_storage::Storage;
+
 use super::context::StatusContext;
-use crate::damage;
 
 /// What an operator has switched off, or has to look after.
 pub(super) fn notices(node: &StatusContext) -> impl Iterator<Item = String> {
@@ -19,7 +23,7 @@ pub(super) fn notices(node: &StatusContext) -> impl Iterator<Item = String> {
         .into_iter()
         .filter(|(applies, _)| *applies)
         .map(|(_, text)| text.to_owned())
-        .chain(damage::notice(&node.published, &node.storage))
+        .chain(damage_notice(&node.published, &node.storage))
         .chain(medusa_notice(node))
 }
 
@@ -34,5 +38,30 @@ fn medusa_notice(node: &StatusContext) -> Option<String> {
     Some(format!(
         "Medusa cannot read Messina's files, so its backups hold no data although it reports success: use `messina backup` instead, \
          and remove its snapshot {first}{more} with `messina nodetool clearsnapshot -t TAG`"
+    ))
+}
+
+/// What the health check says of damage.
+fn damage_notice(states: &Published<ClusterState>, storage: &Storage) -> Option<String> {
+    let damage = storage.engine().damage();
+    let what = if !damage.lost.is_empty() {
+        let tables = lost_tables(states, storage).map(|names| format!(" (in {names})"));
+        let paxos = if has_lost_paxos_state(states, storage) {
+            ". It includes Paxos state of lightweight transactions: its tablets cannot move from this node until repair has \
+             settled it, which takes a little over the table's propagation_delay_in_seconds"
+        } else {
+            ""
+        };
+        format!(
+            "Data was lost with a damaged block, and is not restored yet{}{paxos}",
+            tables.unwrap_or_default()
+        )
+    } else if damage.awaits_compaction {
+        "A data file may have a damaged block, which the next compaction looks for".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{what}; see docs/operations/repair.md#damaged-blocks"
     ))
 }

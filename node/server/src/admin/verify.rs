@@ -7,7 +7,7 @@ use std::time::Duration;
 use node_api::AdminError;
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Loop, LoopPoll, Phase, Priority, Published};
-use node_monitor::damage;
+use node_repair::local_damage;
 use node_storage::Storage;
 use tokio::sync::{Mutex, oneshot};
 
@@ -82,5 +82,5 @@ async fn affected_tables(states: &Published<ClusterState>, storage: &Storage) ->
     while repair.is_locating_damage() && !deadline.has_passed() {
         tokio::time::sleep(POLL_PERIOD).await;
     }
-    damage::lost_tables(states, storage)
+    local_damage::lost_tables(states, storage)
 }

@@ -1,5 +1,5 @@
-//! Damaged blocks, as far as a node deals with them alone: it has them isolated, names their tables, and forgets the losses of
-//! data that is gone anyway. Repair restores the others.
+//! What a node does about damaged blocks without other replicas: it has them isolated, names their
+//! tables, and forgets the losses of data that is gone anyway. `damage` restores the other losses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,8 @@ use node_cluster::ClusterState;
 use node_env::{Env, Published, offload};
 use node_storage::{SpaceRange, Storage, StorageError};
 
-use crate::LOGGER;
+/// Operators set the level of these lines with the logger `messina`.
+const LOGGER: &str = "messina::damage";
 
 const PERIOD: Duration = Duration::from_secs(1);
 
@@ -82,7 +83,8 @@ pub fn lost_tables(states: &Published<ClusterState>, storage: &Storage) -> Optio
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-fn has_lost_paxos_state(states: &Published<ClusterState>, storage: &Storage) -> bool {
+/// Whether the lost keys include Paxos state of a user table.
+pub fn has_lost_paxos_state(states: &Published<ClusterState>, storage: &Storage) -> bool {
     let (state, lost) = (states.load(), storage.for_repair().lost_ranges());
     let has_lost = |space: Space| {
         let companion = SpaceRange::whole(space).companion();
@@ -92,29 +94,4 @@ fn has_lost_paxos_state(states: &Published<ClusterState>, storage: &Storage) -> 
         let spaces = state.space_assignments(id);
         spaces.is_some_and(|spaces| spaces.iter().any(|one| has_lost(one.space)))
     })
-}
-
-/// What the health check says of damage.
-pub(crate) fn notice(states: &Published<ClusterState>, storage: &Storage) -> Option<String> {
-    let damage = storage.engine().damage();
-    let what = if !damage.lost.is_empty() {
-        let tables = lost_tables(states, storage).map(|names| format!(" (in {names})"));
-        let paxos = if has_lost_paxos_state(states, storage) {
-            ". It includes Paxos state of lightweight transactions: its tablets cannot move from this node until repair has \
-             settled it, which takes a little over the table's propagation_delay_in_seconds"
-        } else {
-            ""
-        };
-        format!(
-            "Data was lost with a damaged block, and is not restored yet{}{paxos}",
-            tables.unwrap_or_default()
-        )
-    } else if damage.awaits_compaction {
-        "A data file may have a damaged block, which the next compaction looks for".to_owned()
-    } else {
-        return None;
-    };
-    Some(format!(
-        "{what}; see docs/operations/repair.md#damaged-blocks"
-    ))
 }
