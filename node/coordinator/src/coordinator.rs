@@ -360,7 +360,8 @@ impl Coordinator {
         &self.view_builder
     }
 
-    /// Writes view updates that no base write has derived.
+    /// Writes view updates that no base write has derived, so that a test can choose their order.
+    #[cfg(feature = "simulation")]
     #[must_use]
     pub fn view_delivery(&self) -> &ViewDelivery {
         &self.view_builder.delivery
