@@ -5,28 +5,28 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-/// Hexadecimal digits of the token in the data directory.
+/// The number of hexadecimal digits of the token in the data directory.
 pub const TOKEN_DIGITS: usize = 64;
 
 /// The longest `Authorization` header; it holds the longest name and password that a role can have.
 const HEADER_BYTES_MAX: usize = 2_048;
 
-/// What an `Authorization` header holds. Its `Debug` hides the secret.
+/// The credentials in an `Authorization` header. The `Debug` output hides the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
-    /// HTTP Basic (RFC 7617).
+    /// A role and its password, sent with the scheme Basic (RFC 7617).
     Password {
         /// The name of a role; it has no colon.
         role: String,
-        /// Its password.
+        /// The password of the role.
         password: Vec<u8>,
     },
-    /// HTTP Bearer (RFC 6750).
+    /// A token, sent with the scheme Bearer (RFC 6750).
     Token(String),
 }
 
 impl Credentials {
-    /// `None` for another scheme, or a malformed header.
+    /// Parses the value of a header. Returns `None` for another scheme, or a malformed header.
     #[must_use]
     pub fn parse(header: &[u8]) -> Option<Self> {
         if header.len() > HEADER_BYTES_MAX {
@@ -48,7 +48,7 @@ impl Credentials {
         })
     }
 
-    /// The value of the header.
+    /// The value of the `Authorization` header that carries these credentials.
     #[must_use]
     pub fn header(&self) -> String {
         match self {

@@ -3,16 +3,16 @@
 /// The version and the build of the program.
 #[derive(Debug, Clone, Copy)]
 pub struct Program {
-    /// Its version.
+    /// The version of the program.
     pub version: &'static str,
-    /// The commit that it was built from, or `unknown`.
+    /// The commit that the program was built from, or `unknown`.
     pub commit: &'static str,
     /// The version, and the commit in parentheses.
     pub long_version: &'static str,
     /// Cargo's `opt-level` for the server crate.
     pub opt_level: &'static str,
-    /// `debug` or `release`.
+    /// The build profile: `debug` or `release`.
     pub build_mode: &'static str,
-    /// The column of `system.versions`, where scripts expect the bare version.
+    /// The value of `build_id` in `system.versions`, where scripts expect the bare version.
     pub build_id: &'static str,
 }
