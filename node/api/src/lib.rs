@@ -5,7 +5,7 @@
 //!  Prometheus ─ HTTP ──► serve ──► metrics_router ► metrics of NodeStatus ► AdminApi
 //! ```
 //!
-//! The node is behind [`AdminApi`], which the server implements; this crate knows no other part of it. One
+//! The node is behind [`AdminApi`], which the server provides; this crate knows no other part of it. One
 //! [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree. Both routers are plain
 //! values that can be called in memory. They hold nothing but permits: every answer is built from scratch.
 //!
@@ -28,9 +28,11 @@ mod serve;
 mod status;
 
 pub use admin::{
-    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, IndexRecall, Keyspace, KeyspaceOwner,
-    Liveness, LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement,
-    RaftAdminOp, RecallRequest, Tablet, TabletMove, Target, UnknownLogger,
+    AdminApi, AdminError, ConfigApi, Endpoint, Group0Api, HintApi, Identity, IndexRebuild,
+    IndexRecall, Keyspace, KeyspaceOwner, Liveness, LogLevel, LogLevels, Loggers, Membership,
+    MembershipApi, MonitoringApi, OptionKind, OptionRow, Placement, ProgressApi, RaftAdminOp,
+    RecallRequest, RingApi, RoleApi, SnapshotApi, StorageApi, Tablet, TabletMove, Target,
+    UnknownLogger, ViewApi,
 };
 pub use guard::{AuditEntry, AuthError, Guard};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};

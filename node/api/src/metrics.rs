@@ -82,7 +82,10 @@ async fn scrape(
     let (status, series) = match state.admin.get() {
         None => (NodeStatus::starting(), Vec::new()),
         Some(admin) => Deadline::after(state.limits.request_timeout)
-            .run(join(admin.status(), admin.series()))
+            .run(join(
+                admin.monitoring().status(),
+                admin.monitoring().series(),
+            ))
             .await
             .map_err(|_| ApiError::timeout(state.limits.request_timeout))?,
     };

@@ -42,10 +42,10 @@ impl Probe {
         let status = match admin {
             None => NodeStatus::starting(),
             Some(admin) => Deadline::after(TIMEOUT)
-                .run(admin.status())
+                .run(admin.monitoring().status())
                 .await
                 .unwrap_or_else(|_| NodeStatus {
-                    mode: admin.mode(),
+                    mode: admin.monitoring().mode(),
                     is_impaired: true,
                     problems: vec![format!(
                         "A shard has not responded for {} s",

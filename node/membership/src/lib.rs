@@ -12,8 +12,10 @@
 //! | [`decommission`], [`drain`] | take this node out of the cluster, or out of service |
 //! | [`operations`], [`data_at_risk`], [`node_states`] | `removenode`, `rebuild` and `cleanup`, and what operators are shown |
 //! | [`group0_recovery`], [`strong_replicas`] | restore a majority of group 0, or of a tablet's Raft group |
+//! | [`admin`] | passes the requests of the REST API to the modules above |
 
 pub mod address_book;
+pub mod admin;
 pub mod balancer;
 pub mod clocks;
 pub mod data_at_risk;

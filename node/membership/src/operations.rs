@@ -33,6 +33,7 @@ const POLL_PERIOD: Duration = Duration::from_millis(200);
 const CLEANUP_STALL: Duration = Duration::from_secs(60);
 
 /// The handles that an operator's requests to the cluster use.
+#[derive(Clone)]
 pub struct OperationContext {
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,

@@ -2,6 +2,7 @@
 //!
 //! | module | job |
 //! |---|---|
+//! | [`admin`] | responds to the REST API's requests for status, placement and progress |
 //! | [`health`] | decides whether the cluster and its data are healthy, and whether a node may stop |
 //! | [`metrics`] | gathers the status and the metrics of this node |
 //! | [`reports`] | takes samples, and builds the reports of the console and of `nodetool` |
@@ -12,6 +13,7 @@
 //!
 //! `node_api` serves all of this over HTTP.
 
+pub mod admin;
 pub mod compactions;
 mod estimates;
 pub mod health;

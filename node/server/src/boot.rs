@@ -10,6 +10,7 @@
 //!
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
 
+mod admin;
 mod backups;
 mod contexts;
 mod group0;
@@ -19,6 +20,7 @@ mod open;
 mod peers;
 mod recovery;
 mod repair;
+pub(crate) mod requests;
 mod shards;
 mod shared;
 mod stored_names;
@@ -56,6 +58,7 @@ pub use node_monitor::Program;
 
 pub use crate::error::BootError;
 pub use crate::options::{Identity, NodeOptions};
+pub(crate) use admin::{AdminParts, start_admin};
 pub use identity::{PROGRAM, VERSIONS};
 pub(crate) use offline::OfflineTables;
 pub use peers::Transport;

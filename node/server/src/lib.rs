@@ -25,7 +25,6 @@ mod options;
 mod policy;
 mod process;
 mod readiness;
-mod requests;
 mod rest_guard;
 mod rest_host_names;
 mod rest_token;
@@ -38,14 +37,14 @@ mod system_writes;
 mod systemd;
 
 pub use backend_engines::engines;
+pub use boot::requests::{
+    begin_role_upgrade, check_view, decommission, decommission_with_loss, import_roles,
+    move_tablet, recover_tablets, request_repair,
+};
 pub use node_monitor::health;
 pub use node_views::{ViewCheckCounters, ViewChecks};
 pub use policy::policy;
 pub use process::main;
-pub use requests::{
-    begin_role_upgrade, check_view, decommission, decommission_with_loss, import_roles,
-    move_tablet, recover_tablets, request_repair,
-};
 
 #[cfg(test)]
 mod metrics_tests;

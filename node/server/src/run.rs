@@ -11,28 +11,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Factory;
-use node_api::{AdminApi, Guard, Services};
+use node_api::{Guard, Services};
 use node_config::{ClientEncryption, Config, Source};
 use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
 use node_liveness::Phase;
-use node_membership::drain::{Drainer, announce_stop, left};
-use node_monitor::health::HealthMonitor;
-use node_monitor::metrics::LocalStatus;
-use node_monitor::reports::{MonitorInit, MoveProgress};
-use node_monitor::tasks::TaskLog;
+use node_membership::drain::{DrainContext, announce_stop, left};
 use node_rpc::{Listener, TcpNetwork};
-use node_snapshot::StepRouter;
 use node_storage::{ShardStore, StorageError};
 use node_tls::ClientTls;
+use node_views::UnsyncedFile;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::NodeAdmin;
-use crate::admin::maintenance::Maintainer;
+use crate::admin::config::ConfigAdmin;
 use crate::admin_thread::start_admin_thread;
-use crate::boot::{Control, NodeShared, PROGRAM, Transport, boot_with};
+use crate::boot::{AdminParts, Control, PROGRAM, Transport, boot_with, start_admin};
 use crate::certificates::watch;
-use crate::config_reload::{ReadConfig, follow_log_level};
+use crate::config_reload::{LiveOptions, ReadConfig, follow_log_level};
 use crate::error::{BootContext as _, BootError, spawn_until_stopped};
 use crate::hosts::resolve_hosts;
 use crate::listener::ClientListener;
@@ -49,9 +44,6 @@ use crate::{signals, systemd};
 
 /// How often the node's clock looks at the time of day.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
-
-/// How old the status of the store of the system tables may be.
-const STATUS_PERIOD: Duration = Duration::from_secs(1);
 
 /// How long the store of the system tables may take to flush when the node stops.
 const SYSTEM_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -80,7 +72,10 @@ struct Serving {
     shards: Vec<ShardThread>,
     /// The store of the system tables.
     local: ShardStore,
-    node: NodeShared,
+    options: LiveOptions,
+    /// The handles that announce the stop, and close the storage.
+    node: DrainContext,
+    unsynced_file: UnsyncedFile,
     tasks: Rc<TaskGroup>,
     /// The thread of REST and metrics.
     admin_thread: LoopHandle,
@@ -110,14 +105,15 @@ pub(crate) async fn run(
         () = signals.stop.cancelled() => return Ok(()),
         serving = starting => serving?,
     };
-    let node = serving.node.clone();
-    let mut completing = pin!(log_complete(
-        Arc::clone(&node.published),
-        node.config.clone()
-    ));
+    let (published, config) = (
+        Arc::clone(&serving.node.published),
+        serving.options.config.clone(),
+    );
+    let group0 = serving.node.group0.clone();
+    let mut completing = pin!(log_complete(Arc::clone(&published), config.clone()));
     let mut membership = pin!(async move {
-        announce_ready(node.published, node.config).await;
-        left(node.group0).await;
+        announce_ready(published, config).await;
+        left(group0).await;
     });
     loop {
         tokio::select! {
@@ -125,7 +121,7 @@ pub(crate) async fn run(
             () = signals.stop.cancelled() => break,
             never = &mut completing => match never {},
             () = &mut membership => break,
-            () = signals.reload.notified() => drop(serving.node.live_options().reload_options(&serving.read_config)),
+            () = signals.reload.notified() => drop(serving.options.reload_options(&serving.read_config)),
         }
     }
     systemd::notify_stopping();
@@ -142,14 +138,7 @@ async fn start(
     log_levels: Arc<NodeLogLevels>,
     file_limit: RaisedLimit,
 ) -> Result<Serving, BootError> {
-    enable_injections(&config, &env.injections)?;
-    let config = resolve_hosts(config, &env).await?;
-    log_startup(&config);
-    file_limit.log(config.shards());
-    env.injections
-        .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
-    let grace_period = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
-    env.clock.set_jump_timeout(grace_period);
+    let config = prepare(config, &env, file_limit).await?;
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
     let (tls, renewal) = client_tls(&env, &config)?.unzip();
@@ -164,12 +153,7 @@ async fn start(
     let api = listen("api_port", "listen for REST", config.api())?;
     let prometheus = config.prometheus();
     let metrics = listen("prometheus_port", "listen for Prometheus", prometheus)?;
-    let transport = Transport {
-        network: Arc::new(TcpNetwork {
-            from: config.storage().0,
-        }),
-        listener: internode,
-    };
+    let transport = tcp_transport(&config, internode);
     let (closing, started) = (CancellationToken::new(), Arc::default());
     let (guard, mut audit) = RestGuard::new(&config).unzip();
     let services = Services {
@@ -209,10 +193,19 @@ async fn start(
     let queues = Vec::from_iter(shards.iter().map(|shard| shard.connections.clone()));
     let ports = (listener, shard_aware);
     let native = NativeTransport::start(&node.clients, ports, clients, queues, &tasks, &stops_cql)?;
-    let maintainer = Maintainer::new(native, &read_config, factory);
-    let admin_api = admin_api(
-        &node, maintainer, &local, &shards, &stops_cql, monitor, &tasks,
-    )?;
+    let parts = AdminParts {
+        config: ConfigAdmin {
+            options: Arc::new(node.live_options()),
+            read_config: Arc::clone(&read_config),
+            transport: native,
+        },
+        engine: factory,
+        local: &local,
+        stops_cql: stops_cql.clone(),
+        clients_closed: Vec::from_iter(shards.iter().map(|shard| shard.clients_closed.clone())),
+        monitor,
+    };
+    let admin_api = start_admin(&node, parts, &tasks)?;
     let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
@@ -226,7 +219,9 @@ async fn start(
         read_config,
         shards,
         local,
-        node,
+        options: node.live_options(),
+        node: node.drain_context(),
+        unsynced_file: node.unsynced_file,
         tasks,
         admin_thread,
         closing,
@@ -234,50 +229,18 @@ async fn start(
     })
 }
 
-/// The node for REST and metrics, with the tasks that watch it for them.
-fn admin_api(
-    node: &NodeShared,
-    maintainer: Maintainer,
-    local: &ShardStore,
-    shards: &[ShardThread],
-    stops_cql: &CancellationToken,
-    monitor: oneshot::Sender<(MonitorInit, StepRouter)>,
-    tasks: &TaskGroup,
-) -> Result<Arc<dyn AdminApi>, BootError> {
-    let local_status = Published::new(LocalStatus::from(local));
-    let reporting = report(local.clone(), local_status.clone());
-    spawn_until_stopped(tasks, "system table status", reporting)?;
-    let health = HealthMonitor::new(node.health_context());
-    spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
-    let task_log = TaskLog::new(node.task_context(), health.clone());
-    spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
-    let closed = shards.iter().map(|shard| shard.clients_closed.clone());
-    let (drainer, draining) =
-        Drainer::new(node.drain_context(), stops_cql.clone(), closed.collect());
-    spawn_until_stopped(tasks, "drain", draining)?;
-    let (backup_steps, router) =
-        StepRouter::new(Arc::clone(node.backup_service()), node.endpoint.clone());
-    let moves = MoveProgress::default();
-    let admin: Arc<dyn AdminApi> = Arc::new(NodeAdmin {
-        moves: moves.clone(),
-        node: node.clone(),
-        local_status,
-        health: health.clone(),
-        task_log,
-        maintainer,
-        backup_steps,
-        drainer,
-        plan_waits: Arc::default(),
-    });
-    let init = MonitorInit {
-        node: node.report_context(),
-        admin: Arc::clone(&admin),
-        health,
-        moves,
-        queues: node.monitor.open(),
-    };
-    let _stopping = monitor.send((init, router));
-    Ok(admin)
+/// Applies the options that count before any port or file is opened. Returns the configuration with
+/// its host names resolved.
+async fn prepare(config: Config, env: &Env, file_limit: RaisedLimit) -> Result<Config, BootError> {
+    enable_injections(&config, &env.injections)?;
+    let config = resolve_hosts(config, env).await?;
+    log_startup(&config);
+    file_limit.log(config.shards());
+    env.injections
+        .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
+    let grace_period = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
+    env.clock.set_jump_timeout(grace_period);
+    Ok(config)
 }
 
 /// TLS for clients, and the task that renews it.
@@ -335,11 +298,11 @@ fn listen_for_peers(config: &Config) -> Result<Option<Box<dyn Listener>>, BootEr
     }
 }
 
-/// Publishes how the store of the system tables is doing, once a second.
-async fn report(local: ShardStore, status: Published<LocalStatus>) {
-    loop {
-        status.publish(LocalStatus::from(&local));
-        tokio::time::sleep(STATUS_PERIOD).await;
+fn tcp_transport(config: &Config, listener: Option<Box<dyn Listener>>) -> Transport {
+    let from = config.storage().0;
+    Transport {
+        network: Arc::new(TcpNetwork { from }),
+        listener,
     }
 }
 
@@ -392,9 +355,9 @@ impl Serving {
     /// The start, backwards: clients, shards, local store, storage. Each step has an end; a disk that hangs has none, and
     /// then the deadline of [`signals`] counts.
     async fn stop(self) {
-        announce_stop(&self.node.drain_context()).await;
+        announce_stop(&self.node).await;
         // It may delay the stop; there is nothing to fail.
-        let _ = self.node.env.injections.pass(STOP_BEGINS).await;
+        let _ = self.options.env.injections.pass(STOP_BEGINS).await;
         self.closing.cancel();
         for shard in &self.shards {
             shard.stop();
@@ -403,7 +366,7 @@ impl Serving {
         for shard in &self.shards {
             shard.stopped().await;
         }
-        self.node.unsynced_file.remove();
+        self.unsynced_file.remove();
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)

@@ -6,9 +6,30 @@ use std::sync::Arc;
 use cql_schema::{Keyspace, Table};
 use node_api::{AdminError, TaskState, ViewBuildStatus, ViewCheckResult};
 use node_cluster::ClusterState;
+use node_env::Published;
 
 use crate::checks::context::ViewCheckContext;
 use crate::checks::tasks::operator_name;
+
+/// The handles that requests about views and their builds use.
+pub struct ViewAdmin {
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+}
+
+impl node_api::ViewApi for ViewAdmin {
+    fn list(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
+        view_names(&self.published.load(), keyspace)
+    }
+
+    fn view_build_statuses(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError> {
+        build_statuses(&self.published.load(), keyspace, view)
+    }
+}
 
 fn find_keyspace<'s>(state: &'s ClusterState, name: &str) -> Result<&'s Keyspace, AdminError> {
     let found = state.schema.keyspace(name).map(|keyspace| &**keyspace);
@@ -44,7 +65,7 @@ fn find_view<'s>(
 }
 
 /// The views and global indexes of a keyspace.
-pub fn view_names(state: &ClusterState, keyspace: &str) -> Result<Vec<String>, AdminError> {
+fn view_names(state: &ClusterState, keyspace: &str) -> Result<Vec<String>, AdminError> {
     let keyspace = find_keyspace(state, keyspace)?;
     let name_of = |view: &Arc<Table>| {
         let short = operator_name(view);
@@ -99,7 +120,7 @@ pub async fn check_view(
 }
 
 /// How far each node has built a view.
-pub fn build_statuses(
+fn build_statuses(
     state: &ClusterState,
     keyspace: &str,
     name: &str,

@@ -42,6 +42,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 fn count_connections(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
     services
         .admin()
+        .monitoring()
         .status()
         .map(|status| {
             json(BTreeMap::from_iter(status.levels.into_iter().map(

@@ -73,8 +73,12 @@ fn respond(
     arguments: &Arguments,
     reserves: bool,
 ) -> BoxFuture<'static, HandlerResult> {
-    let json = request(arguments, reserves)
-        .map(|request| services.admin().monitor(request, Selection::default()));
+    let json = request(arguments, reserves).map(|request| {
+        services
+            .admin()
+            .monitoring()
+            .monitor(request, Selection::default())
+    });
     async move {
         let verdict: StopVerdict =
             serde_json::from_str(&json?.await?).map_err(|error| AdminError::Failed {

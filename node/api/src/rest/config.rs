@@ -58,7 +58,7 @@ fn names_roles(row: &OptionRow) -> bool {
 
 /// The options, as the sender of a request may see them.
 fn rows(services: &Services, arguments: &Arguments) -> Vec<OptionRow> {
-    let mut rows = services.admin().options();
+    let mut rows = services.admin().config().options();
     if services.guard.is_some() && !arguments.is_authorized {
         for row in &mut rows {
             if names_roles(row) {
@@ -119,6 +119,7 @@ fn set(services: &Services, arguments: &Arguments) -> HandlerResult {
     let name = find(services, arguments)?.name;
     services
         .admin()
+        .config()
         .set_option(&name, arguments.required("value")?)?;
     done()
 }

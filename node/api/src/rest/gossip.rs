@@ -32,6 +32,7 @@ pub(super) const ENDPOINTS: &[Route] = &[
             json(Vec::from_iter(
                 services
                     .admin()
+                    .ring()
                     .endpoints()?
                     .into_iter()
                     .map(endpoint_state),
@@ -80,7 +81,7 @@ pub(super) const ENDPOINTS: &[Route] = &[
     Route::get(
         "/snitch/name",
         "the name of the snitch",
-        Handler::Sync(|services, _| json(services.admin().identity()?.snitch)),
+        Handler::Sync(|services, _| json(services.admin().monitoring().identity()?.snitch)),
     )
     .unprotected(),
 ];
@@ -119,7 +120,7 @@ fn endpoint_state(node: Endpoint) -> EndpointState {
 
 fn schema_versions(services: &Services, _: &Arguments) -> HandlerResult {
     let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in services.admin().endpoints()? {
+    for node in services.admin().ring().endpoints()? {
         let version = node
             .schema_version
             .unwrap_or_else(|| "UNREACHABLE".to_owned());
@@ -134,7 +135,7 @@ fn schema_versions(services: &Services, _: &Arguments) -> HandlerResult {
 }
 
 fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, ApiError> {
-    let endpoints = services.admin().endpoints()?.into_iter();
+    let endpoints = services.admin().ring().endpoints()?.into_iter();
     let wanted = endpoints.filter(|endpoint| endpoint.liveness == liveness);
     Ok(wanted
         .map(|endpoint| endpoint.address.to_string())
@@ -142,7 +143,7 @@ fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, Api
 }
 
 fn simple_states(services: &Services, _: &Arguments) -> HandlerResult {
-    let endpoints = services.admin().endpoints()?.into_iter();
+    let endpoints = services.admin().ring().endpoints()?.into_iter();
     let states = endpoints.map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: match endpoint.liveness {
@@ -157,9 +158,14 @@ fn simple_states(services: &Services, _: &Arguments) -> HandlerResult {
 fn endpoint(services: &Services, arguments: &Arguments) -> Result<Endpoint, ApiError> {
     let host = match arguments.optional("host") {
         Some(host) => host.to_owned(),
-        None => services.admin().identity()?.address.to_string(),
+        None => services
+            .admin()
+            .monitoring()
+            .identity()?
+            .address
+            .to_string(),
     };
-    let mut endpoints = services.admin().endpoints()?.into_iter();
+    let mut endpoints = services.admin().ring().endpoints()?.into_iter();
     endpoints
         .find(|endpoint| endpoint.address.to_string() == host)
         .ok_or_else(|| ApiError::bad(format!("no node has the address `{host}`")))

@@ -41,7 +41,10 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, HandlerResult> {
-    let (targets, time) = (targets(services, arguments), services.admin().hint_time());
+    let (targets, time) = (
+        targets(services, arguments),
+        services.admin().hints().hint_time(),
+    );
     async move {
         let targets = targets?;
         json(format!("{}{targets}", time.await))
@@ -51,7 +54,7 @@ fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Hand
 
 /// The end of an id.
 fn targets(services: &Services, arguments: &Arguments) -> Result<String, ApiError> {
-    let nodes = services.admin().endpoints()?;
+    let nodes = services.admin().ring().endpoints()?;
     let mut id = String::new();
     for target in arguments
         .optional("target_hosts")
@@ -85,7 +88,7 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Handle
     let deadline = u64::try_from(seconds).map_or(Deadline::never(), |seconds| {
         Deadline::after(Duration::from_secs(seconds))
     });
-    let delivered = deadline.run(services.admin().hints_delivered(until, targets));
+    let delivered = deadline.run(services.admin().hints().hints_delivered(until, targets));
     delivered
         .map(|in_time| {
             json(if in_time.is_ok() {

@@ -72,7 +72,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/v2/error_injection/disconnect/{ip}",
         "closes all connections to and from the node at that address; in-flight requests fail, and later ones reconnect",
         Handler::Sync(|services, arguments| {
-            services.admin().disconnect(arguments.required_as("ip")?);
+            services.admin().membership().disconnect(arguments.required_as("ip")?);
             done()
         }),
     ),

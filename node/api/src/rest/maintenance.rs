@@ -49,19 +49,21 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/compaction_manager/status",
         "whether automatic compactions are enabled, totals, and the running ones",
-        Handler::Sync(|services, _| json(services.admin().compaction_status())),
+        Handler::Sync(|services, _| json(services.admin().storage().compaction_status())),
     )
     .unprotected(),
     Endpoint::get(
         "/compaction_manager/compactions",
         "the running compactions, with their progress",
-        Handler::Sync(|services, _| json(services.admin().compaction_status().compactions)),
+        Handler::Sync(|services, _| {
+            json(services.admin().storage().compaction_status().compactions)
+        }),
     )
     .unprotected(),
     Endpoint::get(
         "/compaction_manager/compaction_history",
         "the last 1,000 compactions since the node started, newest first",
-        Handler::Sync(|services, _| json(services.admin().compaction_history())),
+        Handler::Sync(|services, _| json(services.admin().storage().compaction_history())),
     )
     .unprotected(),
     Endpoint::get(
@@ -76,6 +78,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::Sync(|services, arguments| {
             services
                 .admin()
+                .config()
                 .set_option(STREAM_THROUGHPUT, arguments.required("value")?)?;
             done()
         }),
@@ -97,5 +100,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn maintain(services: &Services, request: Maintenance) -> BoxFuture<'static, HandlerResult> {
-    services.admin().maintain(request).map(finished).boxed()
+    let admin = services.admin();
+    let work = match request {
+        SetNativeTransport(is_enabled) => admin.config().set_native_transport(is_enabled),
+        ReloadConfig => admin.config().reload_config(),
+        SetAutoCompaction(is_enabled) => admin.storage().set_auto_compaction(is_enabled),
+        Verify => admin.storage().verify(),
+    };
+    work.map(finished).boxed()
 }

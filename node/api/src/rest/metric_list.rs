@@ -12,7 +12,7 @@ use crate::aliases::current_name;
 use crate::status::has_scylla_name;
 
 pub(super) fn respond(services: &Services) -> BoxFuture<'static, HandlerResult> {
-    let status = services.admin().status();
+    let status = services.admin().monitoring().status();
     let list = async move {
         let status = status.await;
         let of_node = status

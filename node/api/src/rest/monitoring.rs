@@ -227,8 +227,12 @@ fn respond(
     arguments: &Arguments,
     request: Result<MonitorRequest, ApiError>,
 ) -> BoxFuture<'static, HandlerResult> {
-    let json =
-        request.and_then(|request| Ok(services.admin().monitor(request, selection(arguments)?)));
+    let json = request.and_then(|request| {
+        Ok(services
+            .admin()
+            .monitoring()
+            .monitor(request, selection(arguments)?))
+    });
     let headers = [
         (CONTENT_TYPE, "application/json"),
         (CACHE_CONTROL, "no-store"),

@@ -24,7 +24,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/raft/leader_host",
         "host ID of the Raft leader; the nil UUID if there is none",
-        Handler::Sync(|services, _| json(services.admin().leader().0.to_string())),
+        Handler::Sync(|services, _| json(services.admin().group0().leader().0.to_string())),
     ).unprotected()
     .with(&[GROUP]),
     Endpoint::post(
@@ -48,18 +48,18 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/raft/recovery",
         "the upgrade state and applied index of every member, whether there is a quorum, and the best founder of a new group",
-        Handler::LongRunning(|services, _| services.admin().recovery_status().map(|status| json(status?)).boxed()),
+        Handler::LongRunning(|services, _| services.admin().group0().recovery_status().map(|status| json(status?)).boxed()),
     ).unprotected(),
     Endpoint::post(
         "/raft/recovery",
         "forms a new group 0 from the members that respond; returns when all of them have its tables",
-        Handler::Waiting(|services, arguments| services.admin().recover(dead_nodes(arguments)).map(finished).boxed()),
+        Handler::Waiting(|services, arguments| services.admin().group0().recover(dead_nodes(arguments)).map(finished).boxed()),
     )
     .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses of all other members, which can never come back")]),
     Endpoint::get(
         "/raft/data_at_risk",
         "the tables and consistency levels whose acknowledged writes may be lost with dead nodes, and since when each is out of touch",
-        Handler::Sync(|services, arguments| json(services.admin().data_at_risk(&dead_nodes(arguments))?)),
+        Handler::Sync(|services, arguments| json(services.admin().membership().data_at_risk(&dead_nodes(arguments))?)),
     ).unprotected()
     .with(&[Parameter::optional("dead_nodes", "comma-separated host IDs or addresses; default: the nodes that are down. Excluded nodes always count")]),
     Endpoint::post(
@@ -73,13 +73,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/raft/tablet_recovery",
         "the strongly consistent tablets that have lost their Raft majority to removed nodes, each with its best replica",
-        Handler::LongRunning(|services, _| services.admin().recover_tablets(false).map(|lost| json(lost?)).boxed()),
+        Handler::LongRunning(|services, _| services.admin().membership().recover_tablets(false).map(|lost| json(lost?)).boxed()),
     )
     .for_any_host(),
     Endpoint::post(
         "/raft/tablet_recovery",
         "lets each of them go on from that replica, without the writes that only the removed nodes had; returns the tablets",
-        Handler::Waiting(|services, _| services.admin().recover_tablets(true).map(|lost| json(lost?)).boxed()),
+        Handler::Waiting(|services, _| services.admin().membership().recover_tablets(true).map(|lost| json(lost?)).boxed()),
     ),
 ];
 
@@ -98,7 +98,7 @@ pub(super) fn run(
     match arguments.parsed("timeout", TIMEOUT_SECONDS) {
         Ok(seconds) => {
             let timeout = Duration::from_secs(seconds);
-            let done = services.admin().raft_admin(task, timeout);
+            let done = services.admin().group0().raft_admin(task, timeout);
             done.map(finished).boxed()
         }
         Err(error) => ready(Err(error)).boxed(),

@@ -49,13 +49,13 @@ fn ranges(
 ) -> Result<Vec<TokenRange>, ApiError> {
     let keyspace = arguments.required("keyspace")?;
     let (tablets, mut before) = if let Some(table) = arguments.optional(parameter) {
-        (services.admin().tablets(keyspace, table)?, i64::MIN)
+        (services.admin().ring().tablets(keyspace, table)?, i64::MIN)
     } else {
-        let vnodes = services.admin().vnodes(keyspace)?;
+        let vnodes = services.admin().ring().vnodes(keyspace)?;
         let wrapped = vnodes.last().map_or(i64::MIN, |last| last.last_token.0);
         (vnodes, wrapped)
     };
-    let nodes = services.admin().endpoints()?;
+    let nodes = services.admin().ring().endpoints()?;
     let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
     let ranges = tablets.iter().map(|tablet| {
         let end = tablet.last_token.0;
@@ -85,7 +85,7 @@ fn ranges(
 }
 
 fn ownership(services: &Services, arguments: &Arguments) -> HandlerResult {
-    let nodes = services.admin().endpoints()?.into_iter();
+    let nodes = services.admin().ring().endpoints()?.into_iter();
     let mut tokens: BTreeMap<String, u64> =
         nodes.map(|node| (node.address.to_string(), 0)).collect();
     for range in ranges(services, arguments, "cf")? {
@@ -111,7 +111,7 @@ fn ownership(services: &Services, arguments: &Arguments) -> HandlerResult {
 
 fn natural_endpoints(services: &Services, arguments: &Arguments) -> HandlerResult {
     let [keyspace, table, key] = ["keyspace", "cf", "key"].map(|name| arguments.required(name));
-    let token = services.admin().token(keyspace?, table?, key?)?;
+    let token = services.admin().ring().token(keyspace?, table?, key?)?;
     let range = ranges(services, arguments, "cf")?
         .into_iter()
         .find(|range| token.0 <= range.tokens.1);

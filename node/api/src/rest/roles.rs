@@ -13,13 +13,13 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/raft_topology/upgrade",
         "how far roles and service levels are upgraded from version 1: `not_upgraded`, `build_coordinator_state` or `done`",
-        Handler::Sync(|services, _| json(services.admin().role_upgrade_state())),
+        Handler::Sync(|services, _| json(services.admin().roles().role_upgrade_state())),
     )
     .unprotected(),
     Endpoint::post(
         "/storage_service/raft_topology/upgrade",
         "begins the upgrade of roles and service levels, unless it has begun; it ends once all nodes are up",
-        Handler::Waiting(|services, _| services.admin().begin_role_upgrade().map(finished).boxed()),
+        Handler::Waiting(|services, _| services.admin().roles().begin_role_upgrade().map(finished).boxed()),
     ),
     Endpoint::post(
         "/messina/import_roles",
@@ -35,7 +35,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 fn import(services: &Services, arguments: &Arguments) -> BoxFuture<'static, HandlerResult> {
     match ["dry_run", "skip_invalid"].map(|name| arguments.parsed(name, false)) {
         [Ok(dry_run), Ok(skip_invalid)] => {
-            let importing = services.admin().import_roles(RoleImport {
+            let importing = services.admin().roles().import_roles(RoleImport {
                 dry_run,
                 skip_invalid,
             });

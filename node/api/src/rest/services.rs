@@ -30,7 +30,9 @@ pub struct Services {
 
 impl Services {
     pub(crate) fn mode(&self) -> Mode {
-        self.admin.get().map_or(Mode::Starting, |node| node.mode())
+        self.admin
+            .get()
+            .map_or(Mode::Starting, |node| node.monitoring().mode())
     }
 
     pub(crate) fn admin(&self) -> &Arc<dyn AdminApi> {

@@ -55,7 +55,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/snapshots/size/true",
         "estimated bytes on disk that only snapshots use",
         Handler::Async(|services, _| {
-            let listing = services.admin().snapshots();
+            let listing = services.admin().snapshots().list();
             listing
                 .map(|all| json(all?.iter().map(|(_, table)| table.live).sum::<u64>()))
                 .boxed()
@@ -66,7 +66,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/messina/snapshots",
         "the snapshots of all nodes, with their summed sizes; `failures` names the nodes that have not answered",
         Handler::LongRunning(|services, _| {
-            let listing = services.admin().cluster_snapshots();
+            let listing = services.admin().snapshots().cluster_snapshots();
             listing.map(|all| json(all?)).boxed()
         }),
     )
@@ -89,7 +89,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::Transfer(|services, body| {
             services
                 .admin()
-                .backup_step(body)
+                .snapshots().backup_step(body)
                 .map(|response| Ok(response?.into_response()))
                 .boxed()
         }),
@@ -98,7 +98,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn list(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
-    let listing = services.admin().snapshots();
+    let listing = services.admin().snapshots().list();
     Box::pin(async {
         let mut by_tag = BTreeMap::<_, Vec<_>>::new();
         for (tag, table) in listing.await? {
@@ -151,6 +151,7 @@ fn change(
     match request {
         Ok(request) => services
             .admin()
+            .snapshots()
             .change_snapshots(request)
             .map(|tags| json(tags?))
             .boxed(),
@@ -162,6 +163,11 @@ fn change_all(
     services: &Services,
     request: Result<SnapshotRequest, ApiError>,
 ) -> BoxFuture<'static, HandlerResult> {
-    let change = request.map(|request| services.admin().change_cluster_snapshots(request));
+    let change = request.map(|request| {
+        services
+            .admin()
+            .snapshots()
+            .change_cluster_snapshots(request)
+    });
     Box::pin(async { json(change?.await?) })
 }

@@ -63,15 +63,15 @@ fn status_json(services: &Services, arguments: &Arguments) -> BoxFuture<'static,
         }
         json(status)
     };
-    services.admin().status().map(respond).boxed()
+    services.admin().monitoring().status().map(respond).boxed()
 }
 
 fn status_page(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
-    let identity = services.admin().identity();
-    let keyspaces = services.admin().keyspaces();
-    let nodes = services.admin().endpoints();
-    let uptime = services.admin().uptime();
-    let status = services.admin().status();
+    let identity = services.admin().monitoring().identity();
+    let keyspaces = services.admin().ring().keyspaces();
+    let nodes = services.admin().ring().endpoints();
+    let uptime = services.admin().monitoring().uptime();
+    let status = services.admin().monitoring().status();
     async move {
         let status = status.await;
         let mut page = Page::new();

@@ -92,17 +92,17 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/native_transport",
         "whether the node accepts CQL connections",
-        Handler::Sync(|services, _| json(services.admin().native_transport())),
+        Handler::Sync(|services, _| json(services.admin().monitoring().native_transport())),
     ).unprotected(),
     Endpoint::get(
         "/storage_service/load",
         "size of the data on disk, in bytes",
-        Handler::Sync(|services, _| json(services.admin().disk_bytes())),
+        Handler::Sync(|services, _| json(services.admin().monitoring().disk_bytes())),
     ).unprotected(),
     Endpoint::get(
         "/storage_service/metrics/load",
         "size of the data on disk, in bytes",
-        Handler::Sync(|services, _| json(services.admin().disk_bytes())),
+        Handler::Sync(|services, _| json(services.admin().monitoring().disk_bytes())),
     ).unprotected(),
     Endpoint::get(
         "/storage_service/load_map",
@@ -144,7 +144,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/rebuild_index/{keyspace}/{table}",
         "builds attached indexes again from this node's rows; returns when they are built. Reads scan meanwhile",
         Handler::Waiting(|services, arguments| match index_rebuild(services, arguments) {
-            Ok(wanted) => services.admin().rebuild_indexes(wanted).map(finished).boxed(),
+            Ok(wanted) => services.admin().storage().rebuild_indexes(wanted).map(finished).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
@@ -153,7 +153,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/index_recall/{keyspace}/{index}",
         "measures recall@10 of a vector index, by searches for stored vectors and one scan of the whole table",
         Handler::Waiting(|services, arguments| match recall_request(services, arguments) {
-            Ok(request) => services.admin().index_recall(request).map(|recall| json(recall?)).boxed(),
+            Ok(request) => services.admin().storage().index_recall(request).map(|recall| json(recall?)).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
@@ -163,7 +163,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/tablets/move",
         "moves a tablet to another shard or node; returns when the move has ended, and fails if it was rolled back",
         Handler::Waiting(|services, arguments| match tablet_move(services, arguments) {
-            Ok((wanted, force)) => services.admin().move_tablet(wanted, force).map(finished).boxed(),
+            Ok((wanted, force)) => services.admin().membership().move_tablet(wanted, force).map(finished).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
@@ -183,11 +183,11 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn identity<T: Serialize>(services: &Services, part: fn(Identity) -> T) -> HandlerResult {
-    json(part(services.admin().identity()?))
+    json(part(services.admin().monitoring().identity()?))
 }
 
 fn host_ids(services: &Services, _: &Arguments) -> HandlerResult {
-    let endpoints = services.admin().endpoints()?;
+    let endpoints = services.admin().ring().endpoints()?;
     let pairs = endpoints.into_iter().map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: endpoint.host_id,
@@ -198,7 +198,7 @@ fn host_ids(services: &Services, _: &Arguments) -> HandlerResult {
 /// The tokens of the node at that address, or else of this one.
 fn tokens(services: &Services, arguments: &Arguments) -> HandlerResult {
     let address = arguments.optional("endpoint");
-    let mut nodes = services.admin().endpoints()?.into_iter();
+    let mut nodes = services.admin().ring().endpoints()?.into_iter();
     let node = nodes.find(|node| address.is_none_or(|address| node.address.to_string() == address));
     let node = node.ok_or_else(|| {
         ApiError::bad(format!(
@@ -212,7 +212,7 @@ fn tokens(services: &Services, arguments: &Arguments) -> HandlerResult {
 }
 
 fn tokens_endpoint(services: &Services, _: &Arguments) -> HandlerResult {
-    let nodes = services.admin().endpoints()?;
+    let nodes = services.admin().ring().endpoints()?;
     let owners = nodes
         .iter()
         .flat_map(|node| node.tokens.iter().map(|token| (*token, node.address)));
@@ -224,7 +224,7 @@ fn tokens_endpoint(services: &Services, _: &Arguments) -> HandlerResult {
 }
 
 fn load_map(services: &Services, _: &Arguments) -> HandlerResult {
-    let nodes = services.admin().endpoints()?.into_iter();
+    let nodes = services.admin().ring().endpoints()?.into_iter();
     let loads = nodes.filter_map(|node| {
         Some(Pair {
             key: node.address.to_string(),
@@ -255,7 +255,7 @@ fn keyspaces(services: &Services, arguments: &Arguments) -> HandlerResult {
             )));
         }
     };
-    let keyspaces = services.admin().keyspaces()?.into_iter();
+    let keyspaces = services.admin().ring().keyspaces()?.into_iter();
     let names = keyspaces.filter(|keyspace| kept(keyspace) && placed(keyspace));
     json(names.map(|keyspace| keyspace.name).collect::<Vec<_>>())
 }
@@ -278,8 +278,8 @@ fn work(
     };
     tracing::info!(operation = ?work, %target, "maintenance operation requested");
     let working = match work {
-        Operation::Flush => services.admin().flush(target),
-        Operation::Compact => services.admin().compact(target),
+        Operation::Flush => services.admin().storage().flush(target),
+        Operation::Compact => services.admin().storage().compact(target),
     };
     working.map(finished).boxed()
 }
@@ -358,7 +358,7 @@ pub(super) fn target(services: &Services, arguments: &Arguments) -> Result<Targe
 
 /// A keyspace that exists.
 fn keyspace(services: &Services, name: &str) -> Result<Keyspace, ApiError> {
-    let mut keyspaces = services.admin().keyspaces()?;
+    let mut keyspaces = services.admin().ring().keyspaces()?;
     if let Some(found) = keyspaces.iter().position(|keyspace| keyspace.name == name) {
         return Ok(keyspaces.swap_remove(found));
     }

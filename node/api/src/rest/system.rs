@@ -16,7 +16,14 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/messina/clock",
         "confirms the wall clock after a jump: TTL expiry, tombstone purging and write timestamps follow it immediately",
-        Handler::Async(|services, _| services.admin().confirm_clock().map(finished).boxed()),
+        Handler::Async(|services, _| {
+            services
+                .admin()
+                .membership()
+                .confirm_clock()
+                .map(finished)
+                .boxed()
+        }),
     ),
     Endpoint::get(
         "/system/uptime_ms",
@@ -62,7 +69,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 
 /// Since the node has started; it does not run for 584 million years.
 fn milliseconds(services: &Services) -> u64 {
-    u64::try_from(services.admin().uptime().as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(services.admin().monitoring().uptime().as_millis()).unwrap_or(u64::MAX)
 }
 
 fn names(services: &Services) -> Vec<String> {

@@ -146,6 +146,7 @@ fn task_status(module: TaskModule, task: Task) -> TaskStatus {
 
 fn status_with_children(admin: &dyn AdminApi, (module, task): (TaskModule, Task)) -> TaskStatus {
     let node = admin
+        .monitoring()
         .identity()
         .map(|local| local.address.to_string())
         .unwrap_or_default();
@@ -202,6 +203,7 @@ fn module(arguments: &Arguments) -> Result<TaskModule, ApiError> {
 pub(super) fn number_option(services: &Services, option: &str) -> Result<u32, ApiError> {
     let row = services
         .admin()
+        .config()
         .options()
         .into_iter()
         .find(|row| row.name == option);
@@ -211,7 +213,7 @@ pub(super) fn number_option(services: &Services, option: &str) -> Result<u32, Ap
 
 fn set_ttl(services: &Services, option: &str, seconds: &str) -> HandlerResult {
     let former = number_option(services, option)?;
-    services.admin().set_option(option, seconds)?;
+    services.admin().config().set_option(option, seconds)?;
     json(former)
 }
 

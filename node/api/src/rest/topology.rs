@@ -48,7 +48,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/messina/dry_run/remove_node",
         "the `effects` that this removal would have, and its `refusal` if it needs further parameters; changes nothing",
-        Handler::Sync(|services, arguments| json(services.admin().dry_run(&DryRun::RemoveNode(removal(arguments)?))?)),
+        Handler::Sync(|services, arguments| json(services.admin().membership().dry_run(&DryRun::RemoveNode(removal(arguments)?))?)),
     )
     .for_any_host()
     .with(REMOVAL),
@@ -57,7 +57,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "the `effects` that an `ALTER KEYSPACE` would have on the replicas; changes nothing",
         Handler::Sync(|services, arguments| {
             let statement = arguments.required("statement")?.to_owned();
-            json(services.admin().dry_run(&DryRun::AlterKeyspace(statement))?)
+            json(services.admin().membership().dry_run(&DryRun::AlterKeyspace(statement))?)
         }),
     )
     .for_any_host()
@@ -125,25 +125,25 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/messina/topology",
         "whether the balancer is enabled, how many tablets are in transition or lack replicas, and what they wait for",
-        Handler::Async(|services, _| services.admin().topology().map(json).boxed()),
+        Handler::Async(|services, _| services.admin().progress().topology().map(json).boxed()),
     )
     .unprotected(),
     Endpoint::get(
         "/stream_manager",
         "the token ranges that this node is receiving, with their progress",
-        Handler::Sync(|services, _| json(services.admin().streams())),
+        Handler::Sync(|services, _| json(services.admin().progress().streams())),
     )
     .unprotected(),
     Endpoint::get(
         "/stream_manager/metrics/incoming",
         "bytes that this node has received in streams since it started",
-        Handler::Sync(|services, _| json(services.admin().stream_totals().received_bytes)),
+        Handler::Sync(|services, _| json(services.admin().progress().stream_totals().received_bytes)),
     )
     .unprotected(),
     Endpoint::get(
         "/stream_manager/metrics/outgoing",
         "bytes that this node has sent in streams since it started",
-        Handler::Sync(|services, _| json(services.admin().stream_totals().sent_bytes)),
+        Handler::Sync(|services, _| json(services.admin().progress().stream_totals().sent_bytes)),
     )
     .unprotected(),
 ];
@@ -192,7 +192,7 @@ fn removal(arguments: &Arguments) -> Result<Removal, ApiError> {
 }
 
 fn nodes(services: &Services, membership: Membership) -> HandlerResult {
-    let nodes = services.admin().endpoints()?.into_iter();
+    let nodes = services.admin().ring().endpoints()?.into_iter();
     let wanted = nodes.filter(|node| node.membership == membership);
     json(Vec::from_iter(wanted.map(|node| node.address.to_string())))
 }

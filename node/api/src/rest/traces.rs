@@ -15,7 +15,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/trace_probability",
         "the fraction of requests that this node traces",
-        Handler::Sync(|services, _| json(services.admin().sampling().load().probability)),
+        Handler::Sync(|services, _| json(services.admin().config().sampling().load().probability)),
     )
     .unprotected(),
     Endpoint::post(
@@ -58,7 +58,7 @@ fn set_probability(services: &Services, arguments: &Arguments) -> HandlerResult 
             "the probability must be from 0 to 1, not {probability}"
         )));
     }
-    let sampling = services.admin().sampling();
+    let sampling = services.admin().config().sampling();
     sampling.publish(Sampling {
         probability,
         ..*sampling.load()
@@ -67,7 +67,7 @@ fn set_probability(services: &Services, arguments: &Arguments) -> HandlerResult 
 }
 
 fn slow_queries(services: &Services, _: &Arguments) -> HandlerResult {
-    let now = services.admin().sampling().load();
+    let now = services.admin().config().sampling().load();
     json(SlowQueries {
         enable: now.logs_slow,
         ttl: now.ttl,
@@ -78,7 +78,7 @@ fn slow_queries(services: &Services, _: &Arguments) -> HandlerResult {
 
 fn set_slow_queries(services: &Services, arguments: &Arguments) -> HandlerResult {
     const TTL_MAX: u32 = 365 * 86_400;
-    let sampling = services.admin().sampling();
+    let sampling = services.admin().config().sampling();
     let old = *sampling.load();
     let threshold = match arguments.optional("threshold") {
         Some(_) => Duration::from_micros(arguments.required_as("threshold")?),

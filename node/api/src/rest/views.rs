@@ -13,7 +13,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/views/{keyspace}",
         "names of the materialized views and global indexes of a keyspace",
-        Handler::Sync(|services, arguments| json(services.admin().views(arguments.required("keyspace")?)?)),
+        Handler::Sync(|services, arguments| json(services.admin().views().list(arguments.required("keyspace")?)?)),
     )
     .unprotected(),
     Endpoint::get(
@@ -32,7 +32,10 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 
 fn build_statuses(services: &Services, arguments: &Arguments) -> HandlerResult {
     let (keyspace, view) = (arguments.required("keyspace")?, arguments.required("view")?);
-    let statuses = services.admin().view_build_statuses(keyspace, view)?;
+    let statuses = services
+        .admin()
+        .views()
+        .view_build_statuses(keyspace, view)?;
     json(Vec::from_iter(statuses.into_iter().map(
         |(address, status)| Pair {
             key: address.to_string(),

@@ -10,6 +10,7 @@ use node_group0::Group0Handle;
 use node_strong::StrongHandle;
 
 /// The handles that the replacement of strongly consistent replicas uses.
+#[derive(Clone)]
 pub struct StrongReplicaContext {
     /// The environment interfaces.
     pub env: Env,

@@ -44,7 +44,7 @@ fn problem(text: &str) -> String {
 /// The topology and the schema, as this node knows them.
 pub(super) fn of_cluster(node: &ReportContext, admin: &dyn AdminApi) -> Result<Value, AdminError> {
     let state = node.published.load();
-    let nodes = admin.endpoints()?.into_iter().map(|endpoint| {
+    let nodes = admin.ring().endpoints()?.into_iter().map(|endpoint| {
         let host = state.topology.find_node(&endpoint.host_id);
         let member = host.and_then(|host| state.topology.nodes.get(&host));
         json!({
@@ -89,10 +89,13 @@ pub(super) fn of_cluster(node: &ReportContext, admin: &dyn AdminApi) -> Result<V
 
 /// The parts that become the files of this node's folder in the archive.
 pub(super) async fn of_node(node: &ReportContext, admin: &dyn AdminApi, findings: Value) -> Value {
-    let (status, series, mut topology) =
-        tokio::join!(admin.status(), admin.series(), admin.topology());
+    let (status, series, mut topology) = tokio::join!(
+        admin.monitoring().status(),
+        admin.monitoring().series(),
+        admin.progress().topology()
+    );
     topology.waiting = Vec::from_iter(topology.waiting.iter().map(|text| without_cause(text)));
-    let endpoints = admin.endpoints().unwrap_or_default().into_iter();
+    let endpoints = admin.ring().endpoints().unwrap_or_default().into_iter();
     let down = endpoints.filter(|endpoint| endpoint.liveness == Liveness::Down);
     let state = node.published.load();
     let health = json!({
@@ -101,8 +104,8 @@ pub(super) async fn of_node(node: &ReportContext, admin: &dyn AdminApi, findings
         "ready": status.ready,
         "problems": Value::from_iter(status.problems.iter().map(|text| problem(text))),
         "findings": findings,
-        "uptime_seconds": admin.uptime().as_secs(),
-        "leader": admin.leader().0.to_string(),
+        "uptime_seconds": admin.monitoring().uptime().as_secs(),
+        "leader": admin.group0().leader().0.to_string(),
         "down": Value::from_iter(down.map(|endpoint| endpoint.address.to_string())),
         "schema_version": state.schema.version().to_string(),
         "topology_version": state.topology.version,

@@ -160,7 +160,7 @@ impl Monitor {
                 cluster::gather(
                     node,
                     &self.peers,
-                    self.admin.endpoints()?,
+                    self.admin.ring().endpoints()?,
                     (report, &selection),
                     local,
                 )
@@ -187,7 +187,7 @@ impl Monitor {
             }
             MonitorRequest::Diagnostics => diagnostics::of_cluster(node, &*self.admin)?.to_string(),
             MonitorRequest::OfNode(host_id, report) => {
-                let mut endpoints = self.admin.endpoints()?;
+                let mut endpoints = self.admin.ring().endpoints()?;
                 endpoints.retain(|endpoint| endpoint.host_id == host_id);
                 let (request, local) = ((report, &selection), self.report(report, &selection));
                 let nodes = cluster::gather(node, &self.peers, endpoints, request, local).await;
@@ -261,7 +261,7 @@ impl Monitor {
     }
 
     async fn overview(&self) -> Value {
-        let status = self.admin.status().await;
+        let status = self.admin.monitoring().status().await;
         let gauge = |name: &str| {
             let all = status
                 .metrics
@@ -280,13 +280,13 @@ impl Monitor {
             "mode": status.mode,
             "version": self.node.program.version,
             "commit": self.node.program.commit,
-            "uptime_seconds": self.admin.uptime().as_secs(),
+            "uptime_seconds": self.admin.monitoring().uptime().as_secs(),
             "shards": self.node.requests.len(),
             "problems": status.problems,
             "data_problems": self.health.data().data_problems(),
             "findings": findings::all(&self.node, &self.hot_keys, &self.moves, &self.statements),
             "scattered_failures": findings::scattered_failures(&self.node, &self.statements),
-            "disk_bytes": self.admin.disk_bytes(),
+            "disk_bytes": self.admin.monitoring().disk_bytes(),
             "disk_free_bytes": gauge("messina_disk_free_bytes"),
             "memtable_bytes": gauge("messina_memtable_bytes"),
             "sample": self.history.borrow().newest(self.node.published.load().local.host_id),

@@ -36,6 +36,6 @@ pub(super) async fn report(admin: &dyn AdminApi) -> Value {
             })
         })
     });
-    let waiting = admin.topology().await.waiting;
+    let waiting = admin.progress().topology().await.waiting;
     json!({ "tasks": Value::from_iter(tasks), "waiting": waiting })
 }

@@ -8,7 +8,7 @@ use node_cluster::ClusterState;
 use node_env::Published;
 use node_storage::Storage;
 
-/// Between two looks at a build.
+/// The time between two polls of a build.
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 
 /// Builds attached indexes again, and waits until each is built or dropped.

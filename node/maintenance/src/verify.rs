@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, oneshot};
 /// Damaged places that an error names.
 const SHOWN_MAX: usize = 20;
 
-/// How long the answer waits for the compaction that finds out which keys the damage has taken.
+/// How long the response waits for the compaction that finds out which keys the damage has taken.
 const ISOLATION_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_PERIOD: Duration = Duration::from_millis(50);
 

@@ -1,4 +1,4 @@
-//! Carries out the snapshot and backup requests of REST.
+//! Takes, lists and clears the snapshots of this node, and queues the steps of backups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +13,18 @@ use node_snapshot::{BackupService, Names, QueuedStep, Snapshots, StepError, Tabl
 use tokio::sync::{mpsc, oneshot};
 
 /// The handles that snapshot requests use.
-pub(crate) struct SnapshotContext {
-    pub(crate) env: Env,
-    pub(crate) published: Arc<Published<ClusterState>>,
-    pub(crate) down: Published<BTreeSet<HostId>>,
-    pub(crate) snapshots: Arc<Snapshots>,
-    pub(crate) backups: Arc<BackupService>,
+#[derive(Clone)]
+pub struct SnapshotContext {
+    /// The environment interfaces.
+    pub env: Env,
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+    /// The nodes that are stopping, or whose heartbeats have timed out.
+    pub down: Published<BTreeSet<HostId>>,
+    /// The snapshots of this node.
+    pub snapshots: Arc<Snapshots>,
+    /// This node's part in backups and restores.
+    pub backups: Arc<BackupService>,
 }
 
 pub(crate) fn admin_error(error: impl Into<StepError>) -> AdminError {

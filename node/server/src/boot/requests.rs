@@ -6,10 +6,11 @@ use node_api::{
 };
 use node_membership::strong_replicas::lost_majority;
 use node_membership::tablet_moves;
+use node_roles::admin as roles;
 
-use crate::admin::roles::RoleImportContext;
-use crate::admin::{repair, roles};
-use crate::boot::NodeShared;
+use super::admin::role_admin;
+use super::shared::NodeShared;
+use crate::admin::repair;
 
 /// Makes the node leave, or attaches to that. `force` allows fewer replicas, and never a loss of
 /// writes.
@@ -102,11 +103,5 @@ pub async fn begin_role_upgrade(node: NodeShared) -> Result<(), AdminError> {
 /// # Cancel safety
 /// A part may be imported; the next call does the rest.
 pub async fn import_roles(node: NodeShared, how: RoleImport) -> Result<ImportedRoles, AdminError> {
-    let context = RoleImportContext {
-        env: node.env,
-        published: node.published,
-        group0: node.group0,
-        config: node.config,
-    };
-    roles::import_roles(context, how).await
+    roles::import_roles(role_admin(&node), how).await
 }

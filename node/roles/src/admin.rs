@@ -2,20 +2,45 @@
 
 use std::sync::Arc;
 
-use node_api::{AdminError, ImportedRoles, RoleImport};
+use futures_util::future::BoxFuture;
+use node_api::{AdminError, ImportedRoles, RoleApi, RoleImport};
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_env::{Env, Published, offload};
 use node_group0::{Group0Handle, MigrationStep, preview_import};
 use node_membership::from_group0_error;
-use node_roles::upgrade::check_logins;
 
-/// The handles that an import of roles uses.
-pub(crate) struct RoleImportContext {
-    pub(crate) env: Env,
-    pub(crate) published: Arc<Published<ClusterState>>,
-    pub(crate) group0: Group0Handle,
-    pub(crate) config: Published<Config>,
+use crate::LOGGER;
+use crate::upgrade::check_logins;
+
+/// The handles that the upgrade and the import of roles use.
+#[derive(Clone)]
+pub struct RoleAdmin {
+    /// The environment interfaces.
+    pub env: Env,
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+    /// The handle that proposes changes to group 0.
+    pub group0: Group0Handle,
+    /// The options that the node runs with.
+    pub config: Published<Config>,
+}
+
+impl RoleApi for RoleAdmin {
+    fn role_upgrade_state(&self) -> &'static str {
+        self.published.load().access.upgrade_state().stored()
+    }
+
+    fn begin_role_upgrade(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        Box::pin(begin_role_upgrade(self.group0.clone()))
+    }
+
+    fn import_roles(
+        &self,
+        how: RoleImport,
+    ) -> BoxFuture<'static, Result<ImportedRoles, AdminError>> {
+        Box::pin(import_roles(self.clone(), how))
+    }
 }
 
 /// Begins the upgrade, unless it has begun. The leader does the rest.
@@ -25,7 +50,7 @@ pub(crate) struct RoleImportContext {
 ///
 /// # Cancel safety
 /// It may have begun.
-pub(crate) async fn begin_role_upgrade(group0: Group0Handle) -> Result<(), AdminError> {
+pub async fn begin_role_upgrade(group0: Group0Handle) -> Result<(), AdminError> {
     let begun = group0.migrate(
         MigrationStep::BeginUpgrade,
         "begin the upgrade of roles and service levels",
@@ -40,10 +65,7 @@ pub(crate) async fn begin_role_upgrade(group0: Group0Handle) -> Result<(), Admin
 ///
 /// # Cancel safety
 /// A part may be imported; the next call does the rest.
-pub(crate) async fn import_roles(
-    node: RoleImportContext,
-    how: RoleImport,
-) -> Result<ImportedRoles, AdminError> {
+pub async fn import_roles(node: RoleAdmin, how: RoleImport) -> Result<ImportedRoles, AdminError> {
     check_logins(&node.config.load()).map_err(|why| AdminError::Rejected {
         why: why.to_owned(),
     })?;
@@ -65,6 +87,7 @@ pub(crate) async fn import_roles(
             .migrate(MigrationStep::Import { skips_invalid }, "import roles");
         imported.await.map_err(from_group0_error)?;
         tracing::info!(
+            target: LOGGER,
             roles = report.roles,
             grants = report.grants,
             skipped = report.invalid,

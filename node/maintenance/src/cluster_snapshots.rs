@@ -18,9 +18,9 @@ use node_snapshot::{
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use super::snapshots::{SnapshotContext, admin_error, listed, step, to_take};
+use crate::local_snapshots::{SnapshotContext, admin_error, listed, step, to_take};
 
-/// The listings of so many nodes are in memory at a time.
+/// The number of nodes whose listings are in memory at a time.
 const LISTINGS_AT_ONCE: usize = 16;
 
 /// One command for all nodes.

@@ -1,0 +1,61 @@
+//! The fake node's [`MembershipApi`].
+
+use std::net::IpAddr;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use node_api::{AdminError, DataAtRisk, DryRun, LostTablet, MembershipApi, Stakes, TabletMove};
+
+use super::node::FakeNode;
+
+impl MembershipApi for FakeNode {
+    fn move_tablet(
+        &self,
+        wanted: TabletMove,
+        force: bool,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{wanted}{}", if force { ", forced" } else { "" }))
+    }
+
+    fn dry_run(&self, change: &DryRun) -> Result<Stakes, AdminError> {
+        let is_refused =
+            matches!(change, DryRun::RemoveNode(removal) if !removal.allows_fewer_replicas);
+        Ok(Stakes {
+            effects: vec![format!("{change:?}")],
+            refusal: is_refused.then(|| "too few nodes".to_owned()),
+        })
+    }
+
+    fn recover_tablets(
+        &self,
+        force: bool,
+    ) -> BoxFuture<'static, Result<Vec<LostTablet>, AdminError>> {
+        let lost = LostTablet {
+            keyspace: "shop".to_owned(),
+            table: "orders".to_owned(),
+            first_token: 0,
+            last_token: 9,
+            survivor: "10.0.0.1".to_owned(),
+        };
+        self.work(format!("recover tablets, force: {force}"))
+            .map(|done| done.map(|()| vec![lost]))
+            .boxed()
+    }
+
+    fn data_at_risk(&self, _: &[String]) -> Result<DataAtRisk, AdminError> {
+        Ok(DataAtRisk::default())
+    }
+
+    fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.operations
+            .lock()
+            .unwrap()
+            .push("trust the clock".to_owned());
+        Box::pin(async { Ok(()) })
+    }
+
+    fn disconnect(&self, address: IpAddr) {
+        let operations = format!("disconnect {address}");
+        self.operations.lock().unwrap().push(operations);
+    }
+}

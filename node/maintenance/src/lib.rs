@@ -1,0 +1,23 @@
+//! Carries out what operators ask a node to do with its data.
+//!
+//! | module | job |
+//! |---|---|
+//! | `storage`, `verify`, `indexes` | flush, compact, verify files, rebuild indexes: [`StorageAdmin`] |
+//! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
+//! | `hints` | waits until hints are delivered: [`HintAdmin`] |
+//!
+//! The work itself is in `node_storage`, `node_snapshot` and `node_coordinator`. Their requests are
+//! here so that those crates, and the backup commands, do not depend on the REST server.
+
+mod cluster_snapshots;
+mod hints;
+mod indexes;
+mod local_snapshots;
+mod snapshots;
+mod storage;
+mod verify;
+
+pub use hints::HintAdmin;
+pub use local_snapshots::SnapshotContext;
+pub use snapshots::SnapshotAdmin;
+pub use storage::StorageAdmin;

@@ -1,0 +1,51 @@
+//! Carries out an operator's requests to group 0.
+
+use std::time::Duration;
+
+use cql_types::HostId;
+use futures_util::future::BoxFuture;
+use node_api::{AdminError, Group0Api, RaftAdminOp, RecoveryStatus};
+use node_group0::Group0Handle;
+
+use crate::errors::from_group0_error;
+use crate::group0_recovery::RecoveryHandle;
+
+/// The handles that requests to group 0 use.
+pub struct Group0Admin {
+    /// The handle that proposes changes to group 0.
+    pub group0: Group0Handle,
+    /// The handle that recovers group 0 without a quorum.
+    pub recovery: RecoveryHandle,
+}
+
+impl Group0Api for Group0Admin {
+    fn leader(&self) -> HostId {
+        self.group0.leader()
+    }
+
+    fn raft_admin(
+        &self,
+        task: RaftAdminOp,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        let group0 = self.group0.clone();
+        Box::pin(async move {
+            let done = match task {
+                RaftAdminOp::ReadBarrier => group0.read_barrier(timeout).await,
+                RaftAdminOp::Snapshot => group0.snapshot(timeout).await,
+                RaftAdminOp::StepDown => group0.step_down(timeout).await,
+            };
+            done.map_err(from_group0_error)
+        })
+    }
+
+    fn recovery_status(&self) -> BoxFuture<'static, Result<RecoveryStatus, AdminError>> {
+        let recovery = self.recovery.clone();
+        Box::pin(async move { recovery.status().await })
+    }
+
+    fn recover(&self, dead: Vec<String>) -> BoxFuture<'static, Result<(), AdminError>> {
+        let recovery = self.recovery.clone();
+        Box::pin(async move { recovery.recover(dead).await })
+    }
+}

@@ -1,0 +1,208 @@
+//! Wires up the administration interface, and starts the tasks that watch the node for it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use backend::{Capability, Factory};
+use node_api::AdminApi;
+use node_env::{Published, TaskGroup};
+use node_maintenance::{HintAdmin, SnapshotAdmin, SnapshotContext, StorageAdmin};
+use node_membership::admin::{Group0Admin, MembershipAdmin};
+use node_membership::drain::Drainer;
+use node_monitor::admin::{MonitoringAdmin, ProgressAdmin, RingAdmin};
+use node_monitor::health::HealthMonitor;
+use node_monitor::metrics::LocalStatus;
+use node_monitor::reports::{MonitorInit, MoveProgress};
+use node_monitor::tasks::TaskLog;
+use node_roles::admin::RoleAdmin;
+use node_snapshot::{QueuedStep, StepRouter};
+use node_storage::ShardStore;
+use node_views::admin::ViewAdmin;
+use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
+
+use super::identity::VERSIONS;
+use super::shared::NodeShared;
+use crate::admin::config::ConfigAdmin;
+use crate::admin::{NodeAdmin, TaskRequestContext};
+use crate::error::{BootError, spawn_until_stopped};
+
+/// How old the status of the store of the system tables may be.
+const STATUS_PERIOD: Duration = Duration::from_secs(1);
+
+/// What the process adds to a booted node for its administration.
+pub(crate) struct AdminParts<'p> {
+    pub(crate) config: ConfigAdmin,
+    pub(crate) engine: &'p dyn Factory,
+    /// The store of the system tables.
+    pub(crate) local: &'p ShardStore,
+    /// The token that a drain cancels to end the CQL connections.
+    pub(crate) stops_cql: CancellationToken,
+    /// One token for each shard, which is cancelled when its connections have ended.
+    pub(crate) clients_closed: Vec<CancellationToken>,
+    /// The channel to the thread that runs the monitor and the router of backup steps.
+    pub(crate) monitor: oneshot::Sender<(MonitorInit, StepRouter)>,
+}
+
+/// Returns the node for REST and metrics, and starts the tasks that watch it for them.
+pub(crate) fn start_admin(
+    node: &NodeShared,
+    parts: AdminParts<'_>,
+    tasks: &TaskGroup,
+) -> Result<Arc<dyn AdminApi>, BootError> {
+    let local_status = Published::new(LocalStatus::from(parts.local));
+    let reporting = report(parts.local.clone(), local_status.clone());
+    spawn_until_stopped(tasks, "system table status", reporting)?;
+    let health = HealthMonitor::new(node.health_context());
+    spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
+    let task_log = TaskLog::new(node.task_context(), health.clone());
+    spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
+    let (drainer, draining) =
+        Drainer::new(node.drain_context(), parts.stops_cql, parts.clients_closed);
+    spawn_until_stopped(tasks, "drain", draining)?;
+    let (backup_steps, router) =
+        StepRouter::new(Arc::clone(node.backup_service()), node.endpoint.clone());
+    let moves = MoveProgress::default();
+    let admin: Arc<dyn AdminApi> = Arc::new(NodeAdmin {
+        monitoring: MonitoringAdmin {
+            status: Arc::new(node.status_context()),
+            reports: Arc::new(node.report_context()),
+            release_version: VERSIONS.release,
+            started: node.started,
+            phase: node.phase.clone(),
+            drainer: drainer.clone(),
+            local_status,
+            health: health.clone(),
+            moves: moves.clone(),
+            monitor: node.monitor.clone(),
+        },
+        ring: ring_admin(node),
+        progress: progress_admin(node, task_log.clone()),
+        config: parts.config,
+        storage: storage_admin(node, parts.engine),
+        snapshots: snapshot_admin(node, backup_steps),
+        hints: hint_admin(node),
+        membership: membership_admin(node),
+        group0: group0_admin(node),
+        roles: role_admin(node),
+        views: view_admin(node),
+        node: task_request_context(node),
+        task_log,
+        drainer,
+    });
+    let init = MonitorInit {
+        node: node.report_context(),
+        admin: Arc::clone(&admin),
+        health,
+        moves,
+        queues: node.monitor.open(),
+    };
+    let _stopping = parts.monitor.send((init, router));
+    Ok(admin)
+}
+
+/// Publishes how the store of the system tables is doing, once a second.
+async fn report(local: ShardStore, status: Published<LocalStatus>) {
+    loop {
+        status.publish(LocalStatus::from(&local));
+        tokio::time::sleep(STATUS_PERIOD).await;
+    }
+}
+
+fn ring_admin(node: &NodeShared) -> RingAdmin {
+    RingAdmin {
+        published: Arc::clone(&node.published),
+        down: node.down.clone(),
+        reports: node.reports.clone(),
+        storage: node.storage.clone(),
+    }
+}
+
+fn progress_admin(node: &NodeShared, task_log: TaskLog) -> ProgressAdmin {
+    ProgressAdmin {
+        cluster: Arc::new(node.operation_context()),
+        handover: Arc::clone(&node.handover),
+        streams: node.streams.clone(),
+        task_log,
+        plan_waits: Arc::default(),
+    }
+}
+
+fn storage_admin(node: &NodeShared, engine: &dyn Factory) -> StorageAdmin {
+    StorageAdmin {
+        env: node.env.clone(),
+        published: Arc::clone(&node.published),
+        config: node.config.clone(),
+        storage: node.storage.clone(),
+        requests: node.requests.clone(),
+        recall: node.recall.clone(),
+        has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
+        verifying: Arc::default(),
+    }
+}
+
+fn snapshot_admin(node: &NodeShared, backup_steps: mpsc::Sender<QueuedStep>) -> SnapshotAdmin {
+    SnapshotAdmin {
+        context: SnapshotContext {
+            env: node.env.clone(),
+            published: Arc::clone(&node.published),
+            down: node.down.clone(),
+            snapshots: Arc::clone(&node.snapshots),
+            backups: Arc::clone(node.backup_service()),
+        },
+        backup_steps,
+    }
+}
+
+fn hint_admin(node: &NodeShared) -> HintAdmin {
+    HintAdmin {
+        env: node.env.clone(),
+        hint_backlog: node.hint_backlog.clone(),
+        coordinator: node.coordinator.clone(),
+    }
+}
+
+fn membership_admin(node: &NodeShared) -> MembershipAdmin {
+    MembershipAdmin {
+        moves: Arc::new(node.tablet_move_context()),
+        cluster: node.operation_context(),
+        strong_replicas: node.strong_replica_context(),
+        data_at_risk: node.data_at_risk_context(),
+        clock_file: node.clock_file.clone(),
+        endpoint: node.endpoint.clone(),
+    }
+}
+
+fn group0_admin(node: &NodeShared) -> Group0Admin {
+    Group0Admin {
+        group0: node.group0.clone(),
+        recovery: node.recovery.clone(),
+    }
+}
+
+pub(super) fn role_admin(node: &NodeShared) -> RoleAdmin {
+    RoleAdmin {
+        env: node.env.clone(),
+        published: Arc::clone(&node.published),
+        group0: node.group0.clone(),
+        config: node.config.clone(),
+    }
+}
+
+fn view_admin(node: &NodeShared) -> ViewAdmin {
+    ViewAdmin {
+        published: Arc::clone(&node.published),
+    }
+}
+
+fn task_request_context(node: &NodeShared) -> TaskRequestContext {
+    TaskRequestContext {
+        published: Arc::clone(&node.published),
+        phase: node.phase.clone(),
+        repairs: Arc::clone(&node.repairs),
+        view_checks: Arc::clone(&node.view_checks),
+        handover: Arc::clone(&node.handover),
+        cluster: node.operation_context(),
+        views: node.view_check_context(),
+    }
+}
