@@ -55,6 +55,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "node/config/",
             "node/backup/",
             "node/monitor/src/metrics/process.rs",
+            "node/roles/src/rest_token.rs",
             "node/snapshot/src/engine_files.rs",
             "node/storage/src/conversion/files.rs",
             "backends/",

@@ -5,6 +5,7 @@
 //! | `storage`, `verify`, `indexes` | flush, compact, verify files, rebuild indexes: [`StorageAdmin`] |
 //! | `snapshots`, `local_snapshots`, `cluster_snapshots` | take, list and clear: [`SnapshotAdmin`] |
 //! | `hints` | waits until hints are delivered: [`HintAdmin`] |
+//! | [`system_writes`] | passes a superuser's CQL writes to system tables on to group 0 |
 //!
 //! The work itself is in `node_storage`, `node_snapshot` and `node_coordinator`. Their requests are
 //! here so that those crates, and the backup commands, do not depend on the REST server.
@@ -15,6 +16,7 @@ mod indexes;
 mod local_snapshots;
 mod snapshots;
 mod storage;
+pub mod system_writes;
 mod verify;
 
 pub use hints::HintAdmin;

@@ -25,15 +25,12 @@ mod options;
 mod policy;
 mod process;
 mod readiness;
-mod rest_guard;
 mod rest_host_names;
-mod rest_token;
 mod run;
 mod shard_thread;
 mod signals;
 mod sockets;
 mod storage_limits;
-mod system_writes;
 mod systemd;
 
 pub use backend_engines::engines;

@@ -17,12 +17,12 @@ use node_config::{
 use node_env::Env;
 use node_env::spawn::{RealSpawnOptions, local_runtime};
 use node_nodetool::Console;
+use node_roles::read_credentials;
 
 use crate::boot::PROGRAM;
 use crate::error::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
-use crate::rest_token::read_credentials;
 use crate::run::run;
 use crate::{completions, convert, local};
 

@@ -16,6 +16,7 @@ use node_config::{ClientEncryption, Config, Source};
 use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
 use node_liveness::Phase;
 use node_membership::drain::{DrainContext, announce_stop, left};
+use node_roles::rest_guard::RestGuard;
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
 use node_tls::ClientTls;
@@ -35,8 +36,8 @@ use crate::log::NodeLogLevels;
 use crate::native_transport::NativeTransport;
 use crate::open_files::RaisedLimit;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
+use crate::policy::policy;
 use crate::readiness::{announce_ready, log_complete};
-use crate::rest_guard::RestGuard;
 use crate::rest_host_names::rest_host_names;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread, close};
 use crate::sockets::{bind, listen};
@@ -155,7 +156,7 @@ async fn start(
     let metrics = listen("prometheus_port", "listen for Prometheus", prometheus)?;
     let transport = tcp_transport(&config, internode);
     let (closing, started) = (CancellationToken::new(), Arc::default());
-    let (guard, mut audit) = RestGuard::new(&config).unzip();
+    let (guard, mut audit) = RestGuard::new(&config, policy(&config.options)).unzip();
     let services = Services {
         admin: Arc::clone(&started),
         log_levels: Arc::<NodeLogLevels>::clone(&log_levels),
@@ -166,7 +167,7 @@ async fn start(
     };
     let (monitor, init) = oneshot::channel();
     let admin_thread = start_admin_thread(&env, services, api, metrics, init, closing.clone())?;
-    let on_locked = || guard.iter().for_each(|guard| guard.token.ensure());
+    let on_locked = || guard.iter().for_each(|guard| guard.ensure_token());
     let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
     let clients = Arc::new(ClientListener::new(control.shared.listener_context(), tls));
     let stops_cql = control.shared.closes_clients.child_token();

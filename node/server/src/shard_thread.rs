@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use node_env::{Deadline, InjectionPoint, Injections, LoopHandle, TaskGroup};
 use node_query::{CloseReason, Service};
+use node_roles::rest_guard::AuditQueue;
 use node_storage::ShardStore;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -15,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use crate::boot::{Shard, ShardInit};
 use crate::error::{BootError, spawn_until_stopped};
 use crate::listener::{Accepted, ClientListener};
-use crate::rest_guard::AuditQueue;
 
 /// A connection begins, in a task that only its client relies on.
 pub(crate) const CONNECTION_BEGINS: InjectionPoint = InjectionPoint::new(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use node_maintenance::system_writes::{self, SystemWriteContext};
 use node_membership::balancer::BalancerContext;
 use node_membership::balancer::load::LoadContext;
 use node_membership::clocks::ClockContext;
@@ -17,6 +18,7 @@ use node_monitor::metrics::StatusContext;
 use node_monitor::reports::ReportContext;
 use node_monitor::tasks::TaskContext;
 use node_repair::local_damage::DamageContext;
+use node_roles::rest_guard::LoginContext;
 use node_roles::superuser::SuperuserContext;
 use node_roles::upgrade::RoleUpgradeContext;
 use node_topology::Plan;
@@ -27,8 +29,6 @@ use super::identity::{PROGRAM, VERSIONS};
 use super::shared::NodeShared;
 use crate::config_reload::LiveOptions;
 use crate::listener::ListenerContext;
-use crate::rest_guard::LoginContext;
-use crate::system_writes::{self, SystemWriteContext};
 
 impl NodeShared {
     pub(crate) fn view_build_context(&self) -> ViewBuildContext {

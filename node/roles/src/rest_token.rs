@@ -12,7 +12,9 @@ use node_api::TOKEN_DIGITS;
 use node_env::{Files as _, RealFiles};
 use subtle::ConstantTimeEq as _;
 
-/// Its name in the data directory, and while it is written.
+use crate::LOGGER;
+
+/// The name of the token's file in the data directory, and its name while it is written.
 pub(crate) const TOKEN_FILE: &str = "rest.token";
 const NEW_TOKEN_FILE: &str = "rest.token.new";
 
@@ -40,12 +42,14 @@ impl RestToken {
         }
         let file = self.path.display();
         if self.path.symlink_metadata().is_ok() {
-            tracing::warn!(%file, "replacing the REST token: its file is corrupt or not private to the node's user");
+            tracing::warn!(target: LOGGER, %file, "replacing the REST token: its file is corrupt or not private to the node's user");
         }
         match self.create() {
-            Ok(()) => tracing::info!(%file, "created a token for protected REST endpoints"),
+            Ok(()) => {
+                tracing::info!(target: LOGGER, %file, "created a token for protected REST endpoints")
+            }
             Err(error) => {
-                tracing::warn!(%file, %error, "failed to write the REST token; until the next restart, protected endpoints accept only passwords");
+                tracing::warn!(target: LOGGER, %file, %error, "failed to write the REST token; until the next restart, protected endpoints accept only passwords");
             }
         }
     }
@@ -92,7 +96,7 @@ fn read_private(path: &Path) -> Option<String> {
 }
 
 /// Reads a file with a token or passwords.
-pub(crate) fn read_credentials(path: &Path) -> io::Result<String> {
+pub fn read_credentials(path: &Path) -> io::Result<String> {
     io::read_to_string(File::open(path)?.take(FILE_BYTES_MAX))
 }
 

@@ -18,7 +18,7 @@ use node_group0::Group0Handle;
 use node_query::{ANONYMOUS, Clients, Policy};
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 
-use crate::policy::policy;
+use crate::LOGGER;
 use crate::rest_token::{RestToken, TOKEN_FILE};
 
 /// Requests that may wait for their password to be checked.
@@ -34,18 +34,21 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_ROLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The handles that logins to the REST API use.
-pub(crate) struct LoginContext {
-    pub(crate) published: Arc<Published<ClusterState>>,
-    pub(crate) group0: Group0Handle,
-    pub(crate) clients: Clients,
+pub struct LoginContext {
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+    /// The handle that waits for the first superuser.
+    pub group0: Group0Handle,
+    /// The state that all client connections share.
+    pub clients: Clients,
 }
 
 /// The guard of a node.
-pub(crate) struct RestGuard {
-    pub(crate) token: RestToken,
+pub struct RestGuard {
+    token: RestToken,
     /// Set when the node serves.
     node: OnceLock<LoginContext>,
-    /// Counts until then.
+    /// The policy that applies until then.
     first_policy: Arc<Policy>,
     waiting: Semaphore,
     /// REST has one hash at a time in the queue that it shares with CQL, so it delays those logins by one at most.
@@ -53,8 +56,8 @@ pub(crate) struct RestGuard {
     records: mpsc::Sender<Queued>,
 }
 
-/// The records on their way to `system.audit_log`, which a shard writes.
-pub(crate) struct AuditQueue(mpsc::Receiver<Queued>);
+/// The records that wait to be stored in `system.audit_log`, which a shard writes.
+pub struct AuditQueue(mpsc::Receiver<Queued>);
 
 struct Queued {
     record: AuditRecord,
@@ -63,9 +66,9 @@ struct Queued {
 }
 
 impl RestGuard {
-    /// `None` without an authenticator, or without REST.
-    pub(crate) fn new(config: &Config) -> Option<(Arc<Self>, AuditQueue)> {
-        let first_policy = Arc::new(policy(&config.options));
+    /// Returns `None` without an authenticator, or without REST. `policy` follows from `config`.
+    pub fn new(config: &Config, policy: Policy) -> Option<(Arc<Self>, AuditQueue)> {
+        let first_policy = Arc::new(policy);
         if !first_policy.authentication.is_on() || config.api().is_none() {
             return None;
         }
@@ -81,8 +84,13 @@ impl RestGuard {
         Some((Arc::new(guard), AuditQueue(queue)))
     }
 
+    /// Creates the token unless there is one. The data directory must be locked.
+    pub fn ensure_token(&self) {
+        self.token.ensure();
+    }
+
     /// The node serves: from now on passwords count too.
-    pub(crate) fn serve(&self, node: LoginContext) {
+    pub fn serve(&self, node: LoginContext) {
         assert!(self.node.set(node).is_ok(), "a node starts once");
     }
 
@@ -197,7 +205,7 @@ impl RestGuard {
             drop(self.records.try_send(queued));
             let storing = Deadline::after(RECORD_TIMEOUT).run(is_stored);
             if !is_starting && !matches!(storing.await, Ok(Ok(()))) && !is_logged {
-                tracing::error!("the following audit record may be missing from system.audit_log");
+                tracing::error!(target: LOGGER, "the following audit record may be missing from system.audit_log");
                 record.log();
             }
         }
@@ -230,7 +238,7 @@ impl Guard for RestGuard {
 
 impl AuditQueue {
     /// Stores the records, on the shard of the coordinator.
-    pub(crate) async fn store(mut self, coordinator: Rc<Coordinator>) {
+    pub async fn store(mut self, coordinator: Rc<Coordinator>) {
         while let Some(Queued {
             record,
             ttl,

@@ -15,14 +15,17 @@ use system_tables::{HomeKind, catalog, system};
 
 /// The handles that writes to stored system tables use.
 #[derive(Clone)]
-pub(crate) struct SystemWriteContext {
-    pub(crate) published: Arc<Published<ClusterState>>,
-    pub(crate) group0: Group0Handle,
-    pub(crate) config: Published<Config>,
+pub struct SystemWriteContext {
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+    /// The handle that proposes changes to group 0.
+    pub group0: Group0Handle,
+    /// The options that the node runs with.
+    pub config: Published<Config>,
 }
 
 /// Begins the write, if it has such a table.
-pub(crate) fn begin(node: &SystemWriteContext, mutations: &[Mutation]) -> Option<SystemWrite> {
+pub fn begin(node: &SystemWriteContext, mutations: &[Mutation]) -> Option<SystemWrite> {
     let home = mutations.iter().find_map(home_of)?;
     let (node, mutations) = (node.clone(), mutations.to_vec());
     Some(Box::pin(async move {
