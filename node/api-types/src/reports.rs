@@ -10,6 +10,16 @@ use crate::availability::StopRequest;
 /// The most tables or clients in one report.
 pub const ROWS_MAX: usize = 1_000;
 
+/// The `error` of a node whose release lacks the report. A response has no code for it, and
+/// `nodetool` talks to nodes of other releases, so these words are wire format.
+pub const LACKS_REPORT: &str = "the node runs an older release, which lacks this report";
+
+/// Whether an error says that a node runs an older release, so that asking again cannot help.
+#[must_use]
+pub fn is_older_release(error: &str) -> bool {
+    error.contains("older release")
+}
+
 /// What a node reports on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -103,9 +103,8 @@ impl AllNodes {
     fn failures(&self) -> Vec<String> {
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for (host, error) in &self.failed {
-            let name = format!("node {}: ", self.addresses([*host]).unwrap_or_default());
-            let why = error.to_string();
-            let why = why.strip_prefix(&name).unwrap_or(&why).to_owned();
+            let name = format!("node {}", self.addresses([*host]).unwrap_or_default());
+            let why = error.without_context(&name);
             by_reason.entry(why).or_default().push(*host);
         }
         let line = |(why, hosts)| format!("{}: {why}", self.addresses(hosts).unwrap_or_default());

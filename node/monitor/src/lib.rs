@@ -23,6 +23,7 @@ pub mod metrics;
 mod names;
 mod program;
 mod redaction;
+mod report_errors;
 pub mod reports;
 mod table_storage;
 pub mod tasks;

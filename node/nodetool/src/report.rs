@@ -11,6 +11,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::stream::{self, StreamExt as _};
 use http::{Method, StatusCode};
+use node_api_types::reports::is_older_release;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
@@ -198,7 +199,7 @@ async fn fetch_node(node: &Client<'_>, member: &Member) -> Result<Parts, String>
             Ok(Response { error, .. }) => why = error.unwrap_or_default(),
             Err(error) => why = error,
         }
-        if why.contains("older release") {
+        if is_older_release(&why) {
             break;
         }
     }

@@ -39,6 +39,14 @@ impl StepError {
         *why = format!("{place}: {why}");
         self
     }
+
+    /// The reason without the place that [`Self::context`] has put before it, if it is that place.
+    /// Nodes send errors as text, so the place cannot be a field.
+    #[must_use]
+    pub fn without_context(&self, place: &str) -> &str {
+        let (Self::Transient(why) | Self::Permanent(why)) = self;
+        why.strip_prefix(&format!("{place}: ")).unwrap_or(why)
+    }
 }
 
 macro_rules! from {

@@ -16,7 +16,7 @@ use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_liveness::Phase;
 use node_membership::node_states::membership;
-use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
+use node_rpc::{Peer, Peers, verb};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -25,6 +25,7 @@ use super::context::HealthContext;
 use super::outages::{Outage, Outages};
 use super::stop::Stop;
 use crate::names::names;
+use crate::report_errors::is_older_release;
 
 /// For the other nodes, and for group 0.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -126,12 +127,7 @@ impl StopCheck {
             .await
         {
             Ok(json) => serde_json::from_slice(&json).map_or(Response::Silent, Response::Standing),
-            Err(CallError::Remote(RemoteError::UnknownVerb)) => Response::OlderRelease,
-            Err(CallError::Remote(RemoteError::Rejected(why)))
-                if why.contains("unsupported report") =>
-            {
-                Response::OlderRelease
-            }
+            Err(error) if is_older_release(&error) => Response::OlderRelease,
             Err(_) => Response::Silent,
         }
     }

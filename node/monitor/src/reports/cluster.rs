@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use futures_util::future::join_all;
-use node_api::reports::{Report, Selection};
+use node_api::reports::{LACKS_REPORT, Report, Selection};
 use node_api::{Endpoint, Liveness, Membership};
 use node_env::Deadline;
-use node_rpc::{CallError, Peer, Peers, RemoteError, verb};
+use node_rpc::{CallError, Peer, Peers, verb};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 
 use super::context::ReportContext;
+use crate::report_errors::is_older_release;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -39,7 +40,7 @@ enum NoReport {
     Down,
     #[error("the node did not respond within {TIMEOUT:?}")]
     Timeout,
-    #[error("the node runs an older release, which lacks this report")]
+    #[error("{LACKS_REPORT}")]
     OlderRelease,
     #[error("the reports exceed {BYTES_MAX} bytes; narrow the request")]
     TooLarge,
@@ -89,10 +90,7 @@ pub(super) async fn gather(
             .call(peer, &verb::REPORT, body.as_bytes(), deadline)
             .await
             .map_err(|error| match error {
-                CallError::Remote(RemoteError::UnknownVerb) => NoReport::OlderRelease,
-                CallError::Remote(error) if error.to_string().contains("unsupported report") => {
-                    NoReport::OlderRelease
-                }
+                _ if is_older_release(&error) => NoReport::OlderRelease,
                 _ if deadline.has_passed() => NoReport::Timeout,
                 error => NoReport::Call(error),
             })?;

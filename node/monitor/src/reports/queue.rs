@@ -8,6 +8,8 @@ use node_api::reports::{MonitorRequest, Selection};
 use node_rpc::{Handlers, Reply, verb};
 use tokio::sync::{mpsc, oneshot};
 
+use crate::report_errors::unsupported;
+
 const QUEUED_MAX: usize = 32;
 
 /// A request that waits for the monitor.
@@ -68,8 +70,8 @@ impl MonitorQueue {
         handlers.with(&verb::REPORT, move |request| {
             let queue = self.clone();
             Reply::later(async move {
-                let (report, selection) = serde_json::from_slice(&request.body)
-                    .map_err(|error| format!("unsupported report: {error}"))?;
+                let (report, selection) =
+                    serde_json::from_slice(&request.body).map_err(unsupported)?;
                 let json = queue
                     .request(MonitorRequest::Local(report), selection)
                     .await;
