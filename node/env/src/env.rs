@@ -15,6 +15,7 @@ use crate::node_clock::NodeClock;
 use crate::resolver::{Resolver, SimResolver, SystemResolver};
 use crate::rng::{Rng, SeededRng};
 use crate::spawn::{RealSpawn, RealSpawnOptions, SimSpawn, SimSpawnOptions, Spawn, offload};
+use crate::throttle::BackgroundBudget;
 
 /// The outside world of one node; a clone is the same world.
 #[derive(Clone)]
@@ -27,6 +28,8 @@ pub struct Env {
     pub resolver: Arc<dyn Resolver>,
     /// Where the node's work goes.
     pub spawn: Arc<dyn Spawn>,
+    /// The time that the node's background jobs may take together.
+    pub background: BackgroundBudget,
     /// Points at which tests make things go wrong.
     pub injections: Injections,
     /// Ends the node on a fatal error.
@@ -67,6 +70,7 @@ impl Env {
             resolver,
             fail_stop: spawn.fail_stop().clone(),
             spawn,
+            background: BackgroundBudget::default(),
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
             rng,

@@ -14,6 +14,7 @@
 //! The crate also has what every part of a node needs: task ownership ([`TaskGroup`], [`Deadline`]), shared snapshots
 //! ([`Published`]), [`metrics`](mod@metrics), fault injection ([`Injections`], [`InjectedBugs`]) and stopping on a fatal
 //! error ([`FailStop`]).
+//! A [`TaskManager`] lists long jobs, and a [`Throttle`] keeps each to the [`BackgroundBudget`].
 //! Nothing here is global: many nodes live in one process when simulated.
 
 pub mod clock;
@@ -38,7 +39,9 @@ mod serial_offload;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod spawn;
+pub mod task_manager;
 mod tasks;
+mod throttle;
 
 pub use clock::{Clock, SimClock, SystemClock};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
@@ -59,7 +62,9 @@ pub use rng::{Rng, SeededRng};
 pub use sampling::Sampling;
 pub use serial_offload::SerialOffload;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
+pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};
+pub use throttle::{BackgroundBudget, BudgetCounters, ClientLoad, Throttle};
 
 /// Whether this build has the `simulation` feature, which the program that ships lacks.
 pub const HAS_SIMULATION: bool = cfg!(feature = "simulation");

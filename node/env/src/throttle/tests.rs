@@ -1,0 +1,109 @@
+//! Shares of virtual time, with and without clients.
+
+use futures_util::future::join_all;
+use rstest::rstest;
+
+use super::*;
+use crate::simulation::run;
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+const SHARDS: usize = 32;
+const BUSY: u64 = 10_000;
+
+/// Returns a budget whose node gets `rate` requests a second, and has been sampled once.
+async fn budget_at(rate: u64, limit_percent: u32) -> BackgroundBudget {
+    let (budget, start) = (BackgroundBudget::default(), Instant::now());
+    budget.watch_clients(move || ClientLoad {
+        requests: rate * micros(start.elapsed()) / 1_000_000,
+        shards: SHARDS,
+        limit_percent,
+    });
+    sleep(SAMPLE_PERIOD).await;
+    budget
+}
+
+/// Runs jobs for 100 s, each given by its percentage and the milliseconds of its steps. Returns the
+/// whole seconds that each has worked, which are thus percentages too.
+async fn shares(budget: &BackgroundBudget, jobs: &[(u32, u32)]) -> Vec<u64> {
+    let end = Instant::now() + Duration::from_secs(100);
+    let job = async |&(percent, step): &(u32, u32)| {
+        let (throttle, mut worked) = (budget.throttle(percent), Duration::ZERO);
+        while Instant::now() < end {
+            sleep(step * MILLISECOND).await;
+            worked += step * MILLISECOND;
+            throttle.pause(step * MILLISECOND).await;
+        }
+        worked.as_secs()
+    };
+    join_all(jobs.iter().map(job)).await
+}
+
+#[rstest]
+#[case::idle(0, 50, [10, 50, 100])]
+#[case::only_heartbeats(3_000, 50, [10, 50, 100])]
+#[case::no_limit(BUSY, 0, [10, 50, 100])]
+#[case::a_modest_job_leaves_the_rest(BUSY, 50, [10, 20, 20])]
+#[case::all_are_cut(BUSY, 15, [5, 5, 5])]
+fn jobs_divide_the_limit_only_while_clients_are_busy(
+    #[case] rate: u64,
+    #[case] limit_percent: u32,
+    #[case] expected: [u64; 3],
+) {
+    run(async {
+        let budget = budget_at(rate, limit_percent).await;
+        // Steps of very different lengths get the same share.
+        let worked = shares(&budget, &[(10, 10), (50, 200), (100, 2)]).await;
+        assert_eq!(worked, expected);
+        let counters = budget.counters();
+        assert_eq!(
+            counters.work_micros.get() / 1_000_000,
+            worked.iter().sum::<u64>()
+        );
+        assert_eq!(counters.yielded_micros.get() > 0, expected[2] < 100);
+    });
+}
+
+#[test]
+fn many_jobs_stay_within_the_limit_and_none_starves() {
+    run(async {
+        let budget = budget_at(BUSY, 50).await;
+        assert_eq!(shares(&budget, &[(100, 10); 50]).await, [1; 50]);
+        assert_eq!(budget.jobs(), 0);
+    });
+}
+
+#[test]
+fn a_dropped_throttle_frees_its_share_after_its_pause() {
+    run(async {
+        let budget = budget_at(BUSY, 50).await;
+        let (stays, leaves) = (budget.throttle(100), budget.throttle(100));
+        let pause = leaves.charge(MILLISECOND);
+        drop(leaves);
+        assert_eq!([pause, stays.charge(MILLISECOND)], [3 * MILLISECOND; 2]);
+        sleep(pause).await;
+        assert_eq!((budget.jobs(), stays.charge(MILLISECOND)), (1, MILLISECOND));
+    });
+}
+
+#[test]
+fn the_budget_adds_a_bounded_pause_and_never_shortens_the_usual_one() {
+    run(async {
+        let budget = budget_at(BUSY, 1).await;
+        let minute = Duration::from_secs(60);
+        assert_eq!(budget.throttle(100).charge(minute), PAUSE_MAX);
+        assert_eq!(budget.throttle(50).charge(minute), minute);
+    });
+}
+
+#[rstest]
+#[case::few_requests(10, MILLISECOND)]
+#[case::no_requests(0, Duration::ZERO)]
+fn a_cpu_shortage_counts_for_one_sample(#[case] rate: u64, #[case] expected: Duration) {
+    run(async {
+        let throttle = budget_at(rate, 50).await.throttle(100);
+        throttle.report_cpu_shortage();
+        assert_eq!(throttle.charge(MILLISECOND), expected);
+        sleep(SAMPLE_PERIOD).await;
+        assert_eq!(throttle.charge(MILLISECOND), Duration::ZERO);
+    });
+}
