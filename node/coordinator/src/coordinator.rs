@@ -10,7 +10,8 @@ use cql_types::{HostId, Seconds, ShardId, TableId, Token};
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
-    Deadline, InjectedBugs, Injections, NodeClock, Published, Reader, Rng, SeededRng, Setting,
+    BackgroundBudget, Deadline, InjectedBugs, Injections, NodeClock, Published, Reader, Rng,
+    SeededRng, Setting,
 };
 use node_replica::{
     LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
@@ -83,6 +84,8 @@ pub struct CoordinatorParts {
     pub hint_backlog: HintBacklog,
     /// The counters that all shards share.
     pub counters: Arc<CoordinatorCounters>,
+    /// The node's budget for background work.
+    pub background: BackgroundBudget,
     /// The node's injection points.
     pub injections: Injections,
     /// For simulations only.
@@ -100,6 +103,7 @@ pub struct Coordinator {
     pub(crate) virtual_tables: Rc<dyn VirtualTables>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) options: Setting<CoordinatorOptions>,
+    pub(crate) background: BackgroundBudget,
     counter_coordinator: Rc<CounterCoordinator>,
     hints: Rc<HintManager>,
     view_sender: ViewSender,
@@ -134,6 +138,7 @@ impl Coordinator {
             virtual_tables,
             hint_backlog,
             counters,
+            background,
             injections,
             bugs,
         } = parts;
@@ -309,6 +314,7 @@ impl Coordinator {
             virtual_tables,
             clock,
             options,
+            background,
             hints,
             view_sender,
             view_builder,

@@ -24,8 +24,8 @@ pub use options::BalancerOptions;
 /// How often a node looks whether it leads, and after how long a change of the schema alone is planned for.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// Planning takes one part of a thread's time in so many, at most.
-const TIME_SHARE: u32 = 5;
+/// The percentage of a thread's time that planning takes at most.
+const TIME_PERCENT: u32 = 20;
 
 /// The handles that the balancer uses.
 #[derive(Clone)]
@@ -142,14 +142,17 @@ pub async fn run(node: BalancerContext) {
 /// Returns whether there was nothing to do.
 async fn balance_once(node: &BalancerContext, rollbacks: &mut Rollbacks) -> bool {
     let failed = rollbacks.observe(&node.published.load());
+    let throttle = node.env.background.throttle(TIME_PERCENT);
     let began = Stopwatch::start();
     let Some((mut plan, steps)) = node.plan_with_steps().await else {
         return true;
     };
     let (is_settled, pause) = (
         plan.actions.is_empty() && steps.is_empty(),
-        began.elapsed() * (TIME_SHARE - 1),
+        throttle.charge(began.elapsed()),
     );
+    // A commit may wait long for a quorum, and needs no share meanwhile.
+    drop(throttle);
     plan.actions.retain(|action| !rollbacks.delays(action));
     let committed = async {
         for step in failed.into_iter().chain(steps) {

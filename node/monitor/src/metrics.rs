@@ -147,6 +147,7 @@ pub async fn node_status(
         strong::metrics(node, data.strong_without_quorum()),
         node.repairs.counters.counts(),
         node.view_checks.metrics(),
+        node.env.background.metrics(),
         local.metrics.clone(),
         node.storage.metrics(),
         node.coordinator_counters.counts(),

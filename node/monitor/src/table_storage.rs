@@ -16,9 +16,10 @@ use parking_lot::Mutex;
 
 use crate::estimates::{estimate, read_budget, samples};
 
-/// A measurement that takes longer is followed by a pause of so many times the excess.
+/// Only the time that a measurement takes beyond this is throttled, so small nodes stay current.
 const QUICK: Duration = Duration::from_millis(100);
-const PAUSE_FACTOR: u32 = 20;
+/// The percentage of a thread's time that long measurements take at most.
+const TIME_PERCENT: u32 = 5;
 
 /// The most that is read of one table to count its partitions.
 const TABLE_READ_MAX: u64 = 1 << 20;
@@ -75,13 +76,14 @@ impl TableStorage {
                 Arc::clone(state),
                 Arc::clone(&env.clock),
             );
+            let throttle = env.background.throttle(TIME_PERCENT);
             let measure = move || {
                 let sizes = Arc::new(measure(&state, &storage));
                 *this.sizes.lock() = sizes;
                 let now = clock.monotonic();
                 *measured = Measured {
                     version,
-                    pause_until: now + now.saturating_sub(began + QUICK) * PAUSE_FACTOR,
+                    pause_until: now + throttle.charge(now.saturating_sub(began + QUICK)),
                 };
             };
             offload(&env.spawn, "measure tables", measure).await

@@ -8,13 +8,17 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, HintBacklog};
-use node_env::{Env, Published};
+use node_env::{Env, Published, Throttle};
 use node_group0::Group0Handle;
 use node_replica::ShardHandle;
 use node_rpc::Peers;
 use node_storage::Storage;
 
+use crate::message::Open;
 use crate::tasks::Repairs;
+
+/// The percentage of a thread's time that an automatic repair takes, even on an idle node.
+const AUTOMATIC_PERCENT: u32 = 10;
 
 /// The live options of repair.
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +62,16 @@ pub struct RepairContext {
 impl RepairContext {
     pub(crate) fn is_up(&self, host: HostId) -> bool {
         !self.down.load().contains(&host) && !self.states.load().topology.is_excluded(host)
+    }
+
+    /// Returns the throttle for this node's part in a session.
+    pub(crate) fn throttle(&self, session: &Open) -> Throttle {
+        let percent = if session.is_automatic {
+            AUTOMATIC_PERCENT
+        } else {
+            100
+        };
+        self.env.background.throttle(percent)
     }
 
     /// The address of a node, for a message.

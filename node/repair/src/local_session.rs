@@ -11,7 +11,7 @@ use cql_types::{HostId, Seconds, TableId, Token, WriteTime, length_usize};
 use futures_util::future::{join_all, try_join_all};
 use node_cluster::{ClusterState, RestoreMarker, SpaceAssignment, Tablet};
 use node_env::spawn::offload;
-use node_env::{Deadline, Stopwatch, injected_bug};
+use node_env::{Deadline, Stopwatch, Throttle, injected_bug};
 use node_paxos::{ProposerId, state_row};
 use node_replica::{Fence, WriteBatch, WriteError};
 use node_storage::{
@@ -35,6 +35,8 @@ const FRAMES_IN_FLIGHT: usize = 16;
 const OVERLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// A snapshot keeps the files that compaction has replaced, so an older one is renewed.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(600);
+/// A throttled replica delays a read by at most this, which is far below the timeout of a step.
+const READ_DELAY_MAX: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The nodes of a tablet, ascending.
@@ -81,6 +83,9 @@ pub(crate) struct LocalSession {
     /// For each range, when the oldest deletion was made that this node has stored, and that the snapshot may lack.
     pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
     holds: Vec<TombstoneHold>,
+    /// The coordinator knows only its own clients, so every other replica throttles its reads too.
+    throttle: Option<Throttle>,
+    next_read: Cell<Option<Deadline>>,
 }
 
 impl LocalSession {
@@ -89,6 +94,7 @@ impl LocalSession {
         id: u64,
         table: TableId,
         open: Open,
+        coordinator: HostId,
     ) -> Result<Self, NodeError> {
         let spaces = node
             .states
@@ -96,7 +102,10 @@ impl LocalSession {
             .space_assignments(table)
             .cloned()
             .ok_or(NodeError::TabletChanged)?;
+        let is_remote = coordinator != node.states.load().local.host_id;
         let mut session = Self {
+            throttle: is_remote.then(|| node.throttle(&open)),
+            next_read: Cell::new(None),
             node: Rc::clone(node),
             id,
             table,
@@ -359,6 +368,9 @@ impl LocalSession {
         }: Read,
         sessions: u32,
     ) -> Result<Summary, NodeError> {
+        if let Some(due) = self.next_read.take().filter(|due| !due.has_passed()) {
+            tokio::time::sleep_until(due.instant()).await;
+        }
         let (from, watch) = (ExportCursor::from(from), Stopwatch::start());
         let (range, behind) = self.range_at(tokens, &from)?;
         let read = RepairRead {
@@ -389,6 +401,10 @@ impl LocalSession {
             end: chunk.next.clone().or(behind),
             chunk: Arc::new(chunk),
         }));
+        if let Some(throttle) = &self.throttle {
+            let pause = throttle.charge(watch.elapsed()).min(READ_DELAY_MAX);
+            self.next_read.set(Some(Deadline::after(pause)));
+        }
         Ok(Summary {
             busy: watch.elapsed() * sessions,
             ..self.shorten(None)?

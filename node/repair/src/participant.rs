@@ -166,7 +166,7 @@ impl Participant {
         };
         sessions.insert(
             from,
-            Rc::new(LocalSession::open(&self.node, id, table, open)?),
+            Rc::new(LocalSession::open(&self.node, id, table, open, from)?),
         );
         Ok(opened)
     }

@@ -12,7 +12,7 @@ use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds, Token, WriteTime};
 use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState, RepairRecord, RepairTimes};
-use node_env::{Deadline, InjectionPoint, injected_bug};
+use node_env::{Deadline, InjectionPoint, Throttle, injected_bug};
 use tokio::time::sleep;
 
 use crate::client::SessionClient;
@@ -33,8 +33,7 @@ pub(crate) const BEFORE_CLOSE: InjectionPoint = InjectionPoint::new(
 
 /// After so long a session begins no further tablet, so that a failure loses little.
 const DURATION_MAX: Duration = Duration::from_secs(300);
-/// An automatic repair pauses so many times as long as it has worked.
-const PAUSE_FACTOR: u32 = 9;
+/// The replicas would close a session that pauses for much longer.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// How long a delete gets to reach all replicas of a table that purges at once.
 const DELETE_DELAY: Duration = Duration::from_secs(2);
@@ -270,8 +269,9 @@ impl<'s> Session<'s> {
             before: self.began().before(gc.propagation_delay_s).0,
             now: self.node.env.clock.request_time().0,
         });
-        let (comparison, deadline) = (
+        let (comparison, throttle, deadline) = (
             Comparison::new(&self.client, &self.hosts, fold),
+            self.node.throttle(&self.request),
             Deadline::after(DURATION_MAX),
         );
         for &tokens in self
@@ -285,7 +285,7 @@ impl<'s> Session<'s> {
                 for oldest in join_all(
                     self.hosts
                         .iter()
-                        .map(|host| self.oldest_undecided(*host, tokens)),
+                        .map(|host| self.oldest_undecided(*host, tokens, &throttle)),
                 )
                 .await
                 {
@@ -296,7 +296,7 @@ impl<'s> Session<'s> {
                     }
                 }
             }
-            self.compare_range(&comparison, tokens).await?;
+            self.compare_range(&comparison, tokens, &throttle).await?;
             self.repaired.push(tokens);
             self.task.update(|progress| progress.tablets_done += 1);
         }
@@ -307,6 +307,7 @@ impl<'s> Session<'s> {
         &self,
         host: HostId,
         tokens: Tokens,
+        throttle: &Throttle,
     ) -> Result<WriteTime, RepairError> {
         let (mut oldest, mut from) = (WriteTime::MAX, Cursor::before(tokens.0));
         loop {
@@ -323,7 +324,7 @@ impl<'s> Session<'s> {
                 Some(next) if next > from => from = next,
                 Some(_) => return Err(RepairError::BadResponse("its cursor makes no progress")),
             }
-            self.pause(watch.elapsed()).await?;
+            self.pause(throttle, watch.elapsed()).await?;
         }
     }
 
@@ -331,6 +332,7 @@ impl<'s> Session<'s> {
         &self,
         comparison: &Comparison<'_>,
         tokens: Tokens,
+        throttle: &Throttle,
     ) -> Result<(), RepairError> {
         let now = self.node.env.clock.purge_seconds().min(self.began());
         let times = self
@@ -364,17 +366,17 @@ impl<'s> Session<'s> {
             );
             self.task
                 .update(|progress| progress.rows_written += outcome.written);
-            self.pause(outcome.busy).await?;
+            self.pause(throttle, outcome.busy).await?;
             next = outcome.next;
         }
         Ok(())
     }
 
     /// Keeps to the throttles, and ends a repair that is no longer wanted.
-    async fn pause(&self, busy: Duration) -> Result<(), RepairError> {
+    async fn pause(&self, throttle: &Throttle, busy: Duration) -> Result<(), RepairError> {
         let (options, bytes) = ((self.node.options)(), self.client.network_bytes.take());
         self.task.update(|progress| progress.network_bytes += bytes);
-        let mut pause = (bytes * 1_000_000)
+        let for_traffic = (bytes * 1_000_000)
             .checked_div(options.bytes_per_second)
             .map_or(Duration::ZERO, Duration::from_micros);
         if self.request.is_automatic {
@@ -383,11 +385,11 @@ impl<'s> Session<'s> {
             if has_other_work || !options.is_automatic {
                 return Err(RepairError::Aborted);
             }
-            pause = pause.max(busy.saturating_mul(PAUSE_FACTOR));
         }
         if self.task.has_ended() {
             return Err(RepairError::Aborted);
         }
+        let pause = throttle.charge(busy).max(for_traffic);
         if !pause.is_zero() {
             sleep(pause.min(PAUSE_MAX)).await;
         }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use backend::Factory;
 use node_coordinator::HintBacklog;
-use node_env::{Env, Published, TaskGroup};
+use node_env::{ClientLoad, Env, Published, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_membership::balancer::load;
 use node_membership::directory_guard::DirectoryGuard;
@@ -248,6 +248,7 @@ fn spawn_maintenance(
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
     data_at_risk::log(&shared.published.load(), []);
+    watch_client_load(shared);
     spawn_until_stopped(
         tasks,
         "clock maintenance",
@@ -269,6 +270,16 @@ fn spawn_maintenance(
         "superuser",
         superuser::ensure(shared.superuser_context(), superuser),
     )
+}
+
+/// Lets background jobs yield to clients.
+fn watch_client_load(shared: &NodeShared) {
+    let (counters, config) = (shared.counters.clone(), shared.config.clone());
+    shared.env.background.watch_clients(move || ClientLoad {
+        requests: counters.iter().map(|shard| shard.requests.get()).sum(),
+        shards: counters.len(),
+        limit_percent: config.load().options.background_work_limit_percent,
+    });
 }
 
 /// What each shard starts from; the first one finishes the logged batches of earlier runs.

@@ -278,7 +278,8 @@ impl ShardStore {
         sizes
     }
 
-    /// Whether the node's flushes take more of a busy CPU to keep up. Background writers pause then.
+    /// Whether the node's flushes take more of a busy CPU to keep up.
+    /// Background writers then yield to clients.
     #[must_use]
     pub fn is_flush_urgent(&self) -> bool {
         self.shard.node.cpu_priority.urgency() > Urgency::NONE

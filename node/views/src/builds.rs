@@ -10,7 +10,7 @@ use std::time::Duration;
 use cql_types::{TableId, Token};
 use node_cluster::{ClusterState, TokenRanges, ViewBuild};
 use node_coordinator::{BuildCursor, Coordinator};
-use node_env::{Deadline, Published};
+use node_env::{BackgroundBudget, Deadline, Published, Throttle};
 use node_group0::Group0Handle;
 use tokio::time::sleep;
 
@@ -28,6 +28,8 @@ pub struct ViewBuildContext {
     pub published: Arc<Published<ClusterState>>,
     /// The handle that proposes changes to group 0.
     pub group0: Group0Handle,
+    /// The node's budget for background work.
+    pub background: BackgroundBudget,
 }
 
 /// This node's part in the build of one view.
@@ -54,6 +56,8 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
         node.published.subscribe(),
         BTreeMap::<TableId, LocalBuild>::new(),
     );
+    // All views share one throttle, which holds a part of the budget only while there is work.
+    let mut throttle = None;
     loop {
         let state = states.load();
         let unbuilt = Vec::from_iter(
@@ -80,7 +84,10 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
                 .view_backlog()
                 .builds
                 .update(|shown| shown.max(in_progress));
-            let turn = local.take_turn(view, &build, &node, &coordinator).await;
+            let throttle = throttle.get_or_insert_with(|| node.background.throttle(100));
+            let turn = local
+                .take_turn(view, &build, &node, &coordinator, throttle)
+                .await;
             if let Err(error) = &turn
                 && !local.is_failing
             {
@@ -90,6 +97,7 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
             best = best.max(turn.unwrap_or(Turn::Failed));
         }
         coordinator.view_backlog().builds.set(in_progress);
+        throttle.take_if(|_| best != Turn::Worked);
         match best {
             Turn::Idle => drop(states.changed().await),
             Turn::Failed => sleep(RETRY_INTERVAL).await,
@@ -105,6 +113,7 @@ impl LocalBuild {
         build: &ViewBuild,
         node: &ViewBuildContext,
         coordinator: &Coordinator,
+        throttle: &Throttle,
     ) -> Result<Turn, Box<dyn std::error::Error>> {
         let host = node.published.load().local.host_id;
         // A range that has left and comes back has another replica's rows.
@@ -128,7 +137,7 @@ impl LocalBuild {
                 .insert(known.unwrap_or_else(|| BuildCursor::new(first, last)));
             let outcome = coordinator
                 .view_builder()
-                .build(view, cursor, PAGES_PER_TURN)
+                .build(view, cursor, PAGES_PER_TURN, throttle)
                 .await;
             match cursor.remaining() {
                 None => self.built.add(first, last),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_mutation::{Position, RowBuf, ViewComparer};
 use cql_types::{TableId, Token};
-use node_env::{Deadline, InjectedBugs, Injections, Stopwatch};
+use node_env::{Deadline, InjectedBugs, Injections, Stopwatch, Throttle};
 use node_replica::truncation::request_truncation;
 use tokio::time::sleep;
 
@@ -24,6 +24,11 @@ const SUSPECTS_AGE: Duration = Duration::from_secs(60);
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The percentage of the time that a check takes, even on an idle node.
+const TIME_PERCENT: u32 = 50;
+/// Steps that take no time must still let requests in.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+
 /// What a check does next. A step that fails changes nothing.
 enum Stage {
     Scan,
@@ -38,6 +43,7 @@ enum Stage {
 /// A check of one view against its base table. It takes at most half of the time for itself.
 pub struct ViewCheck {
     replicas: Replicas,
+    throttle: Throttle,
     injections: Injections,
     bugs: InjectedBugs,
     view: TableId,
@@ -74,6 +80,7 @@ impl ViewCheck {
                 clock: Arc::clone(&coordinator.clock),
                 options: coordinator.options.clone(),
             },
+            throttle: coordinator.background.throttle(TIME_PERCENT),
             injections: coordinator.view_builder().injections.clone(),
             bugs: coordinator.local.state().local.bugs,
             view,
@@ -127,7 +134,7 @@ impl ViewCheck {
         self.checkpoint
     }
 
-    /// Reads a page or a batch of rows, and then pauses for as long as that took.
+    /// Reads a page or a batch of rows, and then pauses for at least as long as that took.
     ///
     /// # Errors
     /// The view is gone, or the step has kept failing.
@@ -140,7 +147,7 @@ impl ViewCheck {
             let watch = Stopwatch::start();
             match self.try_step().await {
                 Ok(()) => {
-                    sleep(watch.elapsed().max(Duration::from_millis(1))).await;
+                    sleep(self.throttle.charge(watch.elapsed()).max(PAUSE_MIN)).await;
                     break;
                 }
                 Err(error) if matches!(error, ViewCheckError::Dropped) => return Err(error),

@@ -20,7 +20,7 @@ use cql_mutation::{
 use cql_types::{HostId, TableId, Token, WriteTime};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use node_env::{Deadline, Injected, Injections, injected_bug};
+use node_env::{Deadline, Injected, Injections, Stopwatch, Throttle, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
@@ -33,8 +33,6 @@ const PAGE_ROWS: u64 = 512;
 const TURN_ROWS: usize = 16;
 /// The turns of a page that may wait for replicas at once.
 const WRITES_IN_FLIGHT: usize = 32;
-/// About what the flush of a page takes. In this time it needs no CPU that requests want.
-const FLUSH_PAUSE: Duration = Duration::from_millis(3);
 const PAGE_BYTES: u64 = 256 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a longer row, only the columns that the view needs are read.
@@ -159,18 +157,19 @@ impl ViewBuilder {
         view: TableId,
         cursor: &mut BuildCursor,
         pages: usize,
+        throttle: &Throttle,
     ) -> Result<(), BuildError> {
         self.injections.pass(BUILD_VIEW_PAGE).await?;
         // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
         for _ in 0..pages {
+            let watch = Stopwatch::start();
             let page = self.read_page(view, cursor.clone()).await?;
             self.deliver(page.mutations, page.truncation).await?;
             *cursor = page.next;
             if self.delivery.local.replica().store().is_flush_urgent() {
-                tokio::time::sleep(FLUSH_PAUSE).await;
-            } else {
-                tokio::task::yield_now().await;
+                throttle.report_cpu_shortage();
             }
+            throttle.pause(watch.elapsed()).await;
             if cursor.is_done {
                 break;
             }

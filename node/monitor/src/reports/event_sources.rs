@@ -21,8 +21,8 @@ use crate::names::names;
 /// Between two looks at the nodes and at the tables of group 0.
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// A look at the schema is followed by a pause of so many times its duration.
-const PAUSE_FACTOR: u32 = 20;
+/// The percentage of a thread's time that following the schema takes at most.
+const TIME_PERCENT: u32 = 5;
 
 /// Never ends.
 pub(super) async fn watch(node: &ReportContext, events: &RefCell<Events>, started: i64) {
@@ -270,7 +270,10 @@ async fn watch_restores(node: &ReportContext, add: impl Fn(Vec<Event>)) {
         });
         add(ended.collect());
         drop(state);
-        tokio::time::sleep(clock.monotonic().saturating_sub(began) * PAUSE_FACTOR).await;
+        let throttle = node.env.background.throttle(TIME_PERCENT);
+        throttle
+            .pause(clock.monotonic().saturating_sub(began))
+            .await;
     }
 }
 

@@ -35,6 +35,7 @@ impl NodeShared {
         ViewBuildContext {
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
+            background: self.env.background.clone(),
         }
     }
 

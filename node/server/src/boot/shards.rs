@@ -236,6 +236,7 @@ impl ShardInit {
             large: shared.large_responses.clone(),
             hint_backlog: shared.hint_backlog.clone(),
             counters: Arc::clone(&shared.coordinator_counters),
+            background: env.background.clone(),
             bugs: env.bugs,
             injections: env.injections.clone(),
             virtual_tables,
