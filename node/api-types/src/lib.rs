@@ -21,9 +21,9 @@ pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict
 pub use credentials::{Credentials, TOKEN_DIGITS};
 pub use gossip::{APPLICATION_STATES, ApplicationState, EndpointState, Pair};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};
+pub use node_env::task_manager::{Progress, TaskState};
 pub use operations::{
-    DryRun, Operation, Progress, Removal, Stakes, Stream, StreamTotals, Task, TaskModule,
-    TaskState, TopologyStatus,
+    DryRun, Operation, Removal, Stakes, Stream, StreamTotals, Task, TaskModule, TopologyStatus,
 };
 pub use recovery::{
     DataAtRisk, DeadNode, EmptiedRange, LostTablet, RecoveryNode, RecoveryStatus, TableAtRisk,

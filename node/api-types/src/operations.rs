@@ -1,6 +1,7 @@
 //! Operations that change the cluster, and the tasks that show how far they are.
 
 use cql_types::{HostId, Uuid};
+use node_env::task_manager::{self, Progress, TaskState};
 use serde::{Deserialize, Serialize};
 
 /// What an operator asks of the cluster or of this node, and may wait hours for.
@@ -138,27 +139,22 @@ pub struct Task {
     pub progress: Option<Progress>,
 }
 
-/// Whether and how a task has ended.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub enum TaskState {
-    /// It has not.
-    #[default]
-    Running,
-    /// It has succeeded.
-    Done,
-    /// It has failed or was aborted, for this reason.
-    Failed(String),
-}
-
-/// How far a task is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Progress {
-    /// What is counted.
-    pub units: &'static str,
-    /// How many are done.
-    pub completed: u64,
-    /// Of how many.
-    pub total: u64,
+impl Task {
+    /// Returns what every task of a task manager shows. The caller adds what the job works on.
+    #[must_use]
+    pub fn of<J>(task: &task_manager::Task<J>, kind: &str) -> Self {
+        let status = task.status();
+        Self {
+            id: task.id,
+            kind: kind.to_owned(),
+            is_abortable: task.is_abortable() && status.ended.is_none(),
+            state: status.state,
+            started: Some(task.started),
+            ended: status.ended,
+            progress: status.progress,
+            ..Self::default()
+        }
+    }
 }
 
 /// The work that changes of the cluster have left to do, as one node sees it.

@@ -5,15 +5,16 @@
 
 mod repairs;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_schema::Replication;
 use cql_types::{TableId, Token, Uuid};
-use node_api::{Progress, Task, TaskModule, TaskState};
+use node_api::{AdminError, Progress, Task, TaskModule, TaskState};
 use node_cluster::{ClusterState, StreamPlan, Tablet, TabletReplica, TopologyRequest, Transition};
 use node_config::Config;
-use node_env::{Env, Published};
+use node_env::task_manager::{self, AbortError, TaskLimits};
+use node_env::{Env, Published, TaskManager};
 use node_group0::Group0Handle;
 use node_membership::tablet_moves::transition_outcome;
 use node_repair::Repairs;
@@ -26,8 +27,11 @@ use system_tables::types::TabletStage;
 use crate::health::HealthMonitor;
 use crate::names::{names, table_name};
 
-/// How many ended transitions are remembered.
-const ENDED_MAX: usize = 1_000;
+/// The cluster starts transitions, so they need no queue here.
+const TRANSITION_LIMITS: TaskLimits = TaskLimits {
+    queued_max: 0,
+    ended_max: 1_000,
+};
 
 /// A rollback explains a wait for so long: the balancer lets its tablet rest for up to five minutes.
 const ROLLBACK_SHOWN_MILLIS: i64 = 360_000;
@@ -55,24 +59,22 @@ pub struct TaskContext {
 }
 
 /// A transition, as it was last seen.
-#[derive(Clone)]
 struct SeenTransition {
     table: TableId,
     last_token: Token,
-    transition: Transition,
+    transition: Mutex<Transition>,
     /// Why it began; a rollback replaces the reason in the transition.
     reason: Arc<str>,
     leaving: Option<TabletReplica>,
     pending: Option<TabletReplica>,
     streams: StreamPlan,
-    state: TaskState,
-    ended: Option<i64>,
 }
+
+type TransitionTask = task_manager::Task<SeenTransition>;
 
 #[derive(Default)]
 struct Seen {
-    running: BTreeMap<Uuid, SeenTransition>,
-    ended: VecDeque<SeenTransition>,
+    running: BTreeMap<Uuid, Arc<TransitionTask>>,
     /// The most tablets that each pending request has had left.
     totals: BTreeMap<Uuid, u64>,
     /// The tasks of each module that had ended when it was last drained.
@@ -84,6 +86,7 @@ struct Seen {
 pub struct TaskLog {
     node: TaskContext,
     health: HealthMonitor,
+    transitions: Arc<TaskManager<SeenTransition>>,
     seen: Arc<Mutex<Seen>>,
 }
 
@@ -91,6 +94,11 @@ impl TaskLog {
     /// Starts with no tasks; [`Self::watch`] notes them.
     pub fn new(node: TaskContext, health: HealthMonitor) -> Self {
         Self {
+            transitions: Arc::new(TaskManager::new(
+                &node.env,
+                "transitions",
+                TRANSITION_LIMITS,
+            )),
             node,
             health,
             seen: Arc::default(),
@@ -110,39 +118,34 @@ impl TaskLog {
         let mut seen = self.seen.lock();
         let mut before = std::mem::take(&mut seen.running);
         for (table, _, tablet, transition) in state.tablets.transitions() {
-            let mut one = before
-                .remove(&transition.id)
-                .unwrap_or_else(|| SeenTransition {
+            let one = before.remove(&transition.id).unwrap_or_else(|| {
+                let job = SeenTransition {
                     table,
                     last_token: tablet.last_token,
-                    transition: transition.clone(),
+                    transition: Mutex::new(transition.clone()),
                     reason: Arc::clone(&transition.reason),
                     leaving: tablet.leaving_replica(),
                     pending: tablet.pending_replica(),
                     streams: tablet.stream_plan(&state.topology),
-                    state: TaskState::Running,
-                    ended: None,
-                });
-            if one.transition.stage != transition.stage {
-                one.transition = transition.clone();
+                };
+                self.transitions
+                    .track(transition.id, transition.started.millis(), job)
+            });
+            let mut last = one.job.transition.lock();
+            if last.stage != transition.stage {
+                *last = transition.clone();
             }
+            drop(last);
             seen.running.insert(transition.id, one);
         }
-        for mut one in before.into_values() {
+        for one in before.into_values() {
             let tablet = state
                 .tablets
-                .get(one.table)
-                .and_then(|map| map.tablet(one.last_token));
-            one.state = ended(transition_outcome(
-                Some(&one.transition),
-                &one.transition.new_replicas,
-                tablet,
-            ));
-            one.ended = Some(self.node.env.clock.request_time().millis());
-            if seen.ended.len() == ENDED_MAX {
-                seen.ended.pop_front();
-            }
-            seen.ended.push_back(one);
+                .get(one.job.table)
+                .and_then(|map| map.tablet(one.job.last_token));
+            let last = one.job.transition.lock().clone();
+            let outcome = transition_outcome(Some(&last), &last.new_replicas, tablet);
+            self.transitions.end(&one, outcome);
         }
         let of_nodes = state
             .topology
@@ -166,10 +169,7 @@ impl TaskLog {
     /// The tasks of a module, oldest first.
     pub fn list(&self, module: TaskModule) -> Vec<Task> {
         let state = self.node.published.load();
-        let transitions = || {
-            let seen = self.seen.lock();
-            Vec::from_iter(seen.ended.iter().chain(seen.running.values()).cloned())
-        };
+        let transitions = || self.transitions.list();
         let mut tasks = match module {
             TaskModule::NodeOps => Vec::from_iter(
                 state
@@ -177,7 +177,10 @@ impl TaskLog {
                     .into_iter()
                     .map(|request| self.request_task(&state, request)),
             ),
-            TaskModule::Tablets => transitions().iter().map(|one| one.task(&state)).collect(),
+            TaskModule::Tablets => transitions()
+                .iter()
+                .map(|one| transition_task(&state, one))
+                .collect(),
             TaskModule::Streaming => transitions()
                 .iter()
                 .filter_map(|one| self.stream_task(&state, one))
@@ -212,20 +215,17 @@ impl TaskLog {
         let state = self.node.published.load();
         let since = self.node.env.clock.request_time().millis() - ROLLBACK_SHOWN_MILLIS;
         let mut reasons = BTreeMap::<String, usize>::new();
-        {
-            let (seen, mut tablets) = (self.seen.lock(), BTreeSet::new());
-            for one in seen
-                .ended
-                .iter()
-                .rev()
-                .take_while(|one| one.ended > Some(since))
+        let mut tablets = BTreeSet::new();
+        for one in self.transitions.history().iter().rev() {
+            let (status, job) = (one.status(), &one.job);
+            if status.ended <= Some(since) {
+                break;
+            }
+            if tablets.insert((job.table, job.last_token))
+                && let TaskState::Failed(reason) = status.state
+                && state.tablets.get(job.table).is_some()
             {
-                if tablets.insert((one.table, one.last_token))
-                    && let TaskState::Failed(reason) = &one.state
-                    && state.tablets.get(one.table).is_some()
-                {
-                    *reasons.entry(reason.clone()).or_default() += 1;
-                }
+                *reasons.entry(reason).or_default() += 1;
             }
         }
         let has_request = state
@@ -240,6 +240,28 @@ impl TaskLog {
         lines
             .map(|(reason, count)| format!("the last move of {count} tablets, which is repeated if it is needed, was {reason}"))
             .collect()
+    }
+
+    /// Aborts a task that this node runs. Returns `false` if it runs none with this ID, as for a
+    /// task of the cluster, which group 0 must cancel.
+    ///
+    /// # Errors
+    /// The task has ended, or cannot be stopped safely.
+    pub fn abort_local(&self, id: Uuid) -> Result<bool, AdminError> {
+        let results = [
+            self.node.repairs.tasks.abort(id),
+            self.node.view_checks.abort(id),
+        ];
+        match results
+            .into_iter()
+            .find(|one| *one != Err(AbortError::Unknown))
+        {
+            None => Ok(false),
+            Some(Ok(())) => Ok(true),
+            Some(Err(error)) => Err(AdminError::Rejected {
+                why: error.to_string(),
+            }),
+        }
     }
 
     /// Expires the finished tasks of a module.
@@ -303,7 +325,7 @@ impl TaskLog {
             id: request.id,
             kind: kind.to_owned(),
             is_abortable: is_pending && cancellation(state, request.id).is_some(),
-            state: request.outcome.map_or(TaskState::Running, ended),
+            state: request.outcome.map_or(TaskState::Running, TaskState::from),
             started: request.started.map(|time| time.0),
             ended: request.ended.map(|time| time.0),
             keyspace,
@@ -315,23 +337,24 @@ impl TaskLog {
     }
 
     /// What this node receives for a transition, from all its sources.
-    fn stream_task(&self, state: &ClusterState, one: &SeenTransition) -> Option<Task> {
-        let (local, id) = (state.local.host_id, one.transition.id);
+    fn stream_task(&self, state: &ClusterState, seen: &TransitionTask) -> Option<Task> {
+        let (local, id, one) = (state.local.host_id, seen.id, &seen.job);
         if !one.streams.receivers.contains(&local) {
             return None;
         }
-        let task = one.task(state);
+        let task = transition_task(state, seen);
+        let transition = one.transition.lock().clone();
         let reported = self.node.group0.reports().progress.load();
-        let stage = one.transition.stage;
+        let stage = transition.stage;
         let outcome = match reported.failed.get(&id) {
             Some(why) => TaskState::Failed(why.clone()),
             None if task.state != TaskState::Running => task.state.clone(),
-            None if one.transition.is_rolling_back() => {
-                TaskState::Failed(one.transition.reason.to_string())
+            None if transition.is_rolling_back() => {
+                TaskState::Failed(transition.reason.to_string())
             }
             None if reported.streamed.contains(&id) => TaskState::Done,
             None if stage == TabletStage::AllowWriteBothReadOld
-                || one.transition.session().is_some() =>
+                || transition.session().is_some() =>
             {
                 TaskState::Running
             }
@@ -372,41 +395,29 @@ impl TaskLog {
     }
 }
 
-impl SeenTransition {
-    fn task(&self, state: &ClusterState) -> Task {
-        let (keyspace, table) = table_name(state, self.table);
-        let place = |word, replica: Option<TabletReplica>| {
-            replica
-                .map(|replica| format!(" {word} {}", names(state, [replica.host])))
-                .unwrap_or_default()
-        };
-        let (from, to) = (place("from", self.leaving), place("to", self.pending));
-        let stage = match self.state {
-            TaskState::Running if self.transition.is_rolling_back() => {
-                format!(" ({})", self.transition.reason)
-            }
-            TaskState::Running => format!(" (stage {})", self.transition.stage.stored()),
-            TaskState::Done | TaskState::Failed(_) => String::new(),
-        };
-        Task {
-            id: self.transition.id,
-            kind: self.transition.kind.stored().to_owned(),
-            state: self.state.clone(),
-            is_abortable: self.state == TaskState::Running
-                && cancellation(state, self.transition.id).is_some(),
-            started: Some(self.transition.started.millis()),
-            ended: self.ended,
-            description: format!("{keyspace}.{table}{from}{to}: {}{stage}", self.reason),
-            keyspace,
-            table,
-            entity: self.last_token.0.to_string(),
-            ..Task::default()
-        }
+fn transition_task(state: &ClusterState, seen: &TransitionTask) -> Task {
+    let (one, transition) = (&seen.job, seen.job.transition.lock().clone());
+    let shown = Task::of(seen, transition.kind.stored());
+    let (keyspace, table) = table_name(state, one.table);
+    let place = |word, replica: Option<TabletReplica>| {
+        replica
+            .map(|replica| format!(" {word} {}", names(state, [replica.host])))
+            .unwrap_or_default()
+    };
+    let (from, to) = (place("from", one.leaving), place("to", one.pending));
+    let stage = match shown.state {
+        TaskState::Running if transition.is_rolling_back() => format!(" ({})", transition.reason),
+        TaskState::Running => format!(" (stage {})", transition.stage.stored()),
+        TaskState::Done | TaskState::Failed(_) => String::new(),
+    };
+    Task {
+        is_abortable: shown.state == TaskState::Running && cancellation(state, seen.id).is_some(),
+        description: format!("{keyspace}.{table}{from}{to}: {}{stage}", one.reason),
+        keyspace,
+        table,
+        entity: one.last_token.0.to_string(),
+        ..shown
     }
-}
-
-fn ended(outcome: Result<(), String>) -> TaskState {
-    outcome.map_or_else(TaskState::Failed, |()| TaskState::Done)
 }
 
 /// How many tablets a pending request has yet to change, if it changes any.

@@ -110,7 +110,7 @@ async fn restore(
             Ok(())
         };
         let restored = Box::pin(session.restore(&hosts, erase)).await;
-        node.repairs.end(&task, Ok(()));
+        node.repairs.tasks.forget(&task);
         restored?;
         node.repairs.counters.restored_ranges.add(1);
         tracing::info!(keyspace = %table.keyspace, table = %table.name, first_token = range.first.0, last_token = range.last.0, "restored a damaged range from the other replicas");

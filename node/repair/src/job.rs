@@ -101,7 +101,7 @@ pub(crate) async fn repair_table(
                     .push((first.0, last.0)),
             }
         }
-        groups.retain(|replicas, _| task.scope.participants(replicas.clone()).len() > 1);
+        groups.retain(|replicas, _| task.job.scope.participants(replicas.clone()).len() > 1);
         let Some(schema) = state
             .schema
             .table_by_id(table)
@@ -113,7 +113,7 @@ pub(crate) async fn repair_table(
             ranges.truncate(SESSION_TABLETS_MAX);
             let mut session =
                 Session::new(local, task, (&state, schema), &replicas, ranges.clone());
-            let outcome = Box::pin(session.run(&task.scope.participants(replicas))).await;
+            let outcome = Box::pin(session.run(&task.job.scope.participants(replicas))).await;
 
             add_all(&mut ended, &session.repaired);
             match outcome {
@@ -140,12 +140,12 @@ pub(crate) async fn repair_table(
             } else {
                 moves
             };
-            if deadline.has_passed() || task.is_automatic() || task.has_ended() {
+            if deadline.has_passed() || !task.is_requested() || task.has_ended() {
                 return Err(lasting.unwrap_or(error));
             }
-            task.update(|progress| progress.waiting = Some(error.to_string()));
+            task.set_waiting(Some(error.to_string()));
             tokio::time::sleep(RETRY_INTERVAL).await;
-            task.update(|progress| progress.waiting = None);
+            task.set_waiting(None);
         }
     }
 }

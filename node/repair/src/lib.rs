@@ -38,4 +38,6 @@ mod tasks;
 pub use context::{RepairContext, RepairOptions};
 pub use service::RepairService;
 pub use status::RepairStatus;
-pub use tasks::{RepairCounters, RepairProgress, RepairScope, RepairTask, Repairs, TabletChoice};
+pub use tasks::{
+    RepairCounters, RepairJob, RepairProgress, RepairScope, RepairTask, Repairs, TabletChoice,
+};

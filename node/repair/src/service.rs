@@ -113,7 +113,7 @@ impl RepairService {
             };
             node.repairs.take_damage_alert();
             let mut restored = Ok(());
-            if is_automatic() || node.repairs.next_requested().is_some() {
+            if is_automatic() || node.repairs.tasks.next_queued().is_some() {
                 restored = restore_all(&self.local).await;
             }
             if is_enabled && node.env.clock.is_checked() && !node.env.clock.is_outvoted() {
@@ -125,7 +125,7 @@ impl RepairService {
             }
             last_failure = failure;
             self.local.only_copies.clear();
-            if let Some(task) = node.repairs.next_requested() {
+            if let Some(task) = node.repairs.tasks.next_queued() {
                 self.run_requested(&task).await;
                 node.repairs.has_work.notify_one();
             } else if is_automatic() {
@@ -136,11 +136,11 @@ impl RepairService {
 
     async fn run_requested(&self, task: &RepairTask) {
         let (node, mut work, mut failures) = (&self.local.node, Vec::new(), Vec::new());
-        task.update(|progress| progress.waiting = None);
-        for table in &task.scope.tables {
+        task.set_waiting(None);
+        for table in &task.job.scope.tables {
             work.push((
                 *table,
-                count_into(task, task.scope.ranges_of(&node.states.load(), *table)),
+                count_into(task, task.job.scope.ranges_of(&node.states.load(), *table)),
             ));
             yield_now().await;
         }
@@ -157,7 +157,7 @@ impl RepairService {
             Some((only, [])) => Err(only.clone()),
             Some((first, others)) => Err(format!("{first} (the log names {} more)", others.len())),
         };
-        node.repairs.end(task, outcome);
+        node.repairs.tasks.end(task, outcome);
     }
 
     async fn run_due(&self, schedule: &mut Schedule) {
@@ -176,7 +176,7 @@ impl RepairService {
             let outcome = self
                 .repair(&task, table, &count_into(&task, due.clone()))
                 .await;
-            node.repairs.end(&task, Ok(()));
+            node.repairs.tasks.forget(&task);
             match outcome {
                 Err(RepairError::Aborted) => return,
                 Err(error) => schedule.attempted(id, !error.is_transient()),
@@ -203,9 +203,9 @@ impl RepairService {
         table: &Table,
         ranges: &TokenRanges,
     ) -> Result<(), RepairError> {
-        let (repairs, before) = (&self.local.node.repairs, task.progress());
+        let (repairs, before) = (&self.local.node.repairs, task.job.progress());
         let outcome = repair_table(&self.local, task, table.id, ranges).await;
-        let (Table { keyspace, name, .. }, after) = (table, task.progress());
+        let (Table { keyspace, name, .. }, after) = (table, task.job.progress());
         let (tablets, rows_written) = (
             after.tablets_done - before.tablets_done,
             after.rows_written - before.rows_written,
@@ -220,7 +220,7 @@ impl RepairService {
             }
             Err(error)
                 if matches!(error, RepairError::Aborted)
-                    || task.is_automatic() && error.is_transient() =>
+                    || !task.is_requested() && error.is_transient() =>
             {
                 tracing::debug!(%keyspace, table = %name, %error, "a repair has given way");
             }
@@ -292,6 +292,7 @@ impl RepairService {
 
 /// Adds tablets to the total of a task.
 fn count_into(task: &RepairTask, tablets: Vec<(Token, Token)>) -> TokenRanges {
-    task.update(|progress| progress.tablets += tablets.len() as u64);
+    task.job
+        .update(|progress| progress.tablets += tablets.len() as u64);
     tablets.into_iter().collect()
 }

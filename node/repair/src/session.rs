@@ -80,7 +80,7 @@ impl<'s> Session<'s> {
                 truncation: state.truncation(table.id).0,
                 replicas: replicas.iter().map(|host| host.0.as_u128()).collect(),
                 ranges,
-                is_automatic: task.is_automatic(),
+                is_automatic: !task.is_requested(),
                 restores: false,
             },
             hosts: Vec::new(),
@@ -298,7 +298,7 @@ impl<'s> Session<'s> {
             }
             self.compare_range(&comparison, tokens, &throttle).await?;
             self.repaired.push(tokens);
-            self.task.update(|progress| progress.tablets_done += 1);
+            self.task.job.update(|progress| progress.tablets_done += 1);
         }
         Ok(self.node.env.injections.pass(BEFORE_CLOSE).await?)
     }
@@ -365,6 +365,7 @@ impl<'s> Session<'s> {
                 "the cursor of a repair does not advance in {tokens:?}"
             );
             self.task
+                .job
                 .update(|progress| progress.rows_written += outcome.written);
             self.pause(throttle, outcome.busy).await?;
             next = outcome.next;
@@ -375,12 +376,14 @@ impl<'s> Session<'s> {
     /// Keeps to the throttles, and ends a repair that is no longer wanted.
     async fn pause(&self, throttle: &Throttle, busy: Duration) -> Result<(), RepairError> {
         let (options, bytes) = ((self.node.options)(), self.client.network_bytes.take());
-        self.task.update(|progress| progress.network_bytes += bytes);
+        self.task
+            .job
+            .update(|progress| progress.network_bytes += bytes);
         let for_traffic = (bytes * 1_000_000)
             .checked_div(options.bytes_per_second)
             .map_or(Duration::ZERO, Duration::from_micros);
         if self.request.is_automatic {
-            let has_other_work = self.node.repairs.next_requested().is_some()
+            let has_other_work = self.node.repairs.tasks.next_queued().is_some()
                 || self.node.repairs.take_damage_alert();
             if has_other_work || !options.is_automatic {
                 return Err(RepairError::Aborted);
@@ -416,7 +419,7 @@ impl<'s> Session<'s> {
                 .filter(|tokens| confirmed.iter().all(|one| one.contains(tokens)))
                 .collect();
         }
-        self.task.update(|progress| {
+        self.task.job.update(|progress| {
             progress.tablets_done -= (compared.len() - self.repaired.len()) as u64
         });
         self.node

@@ -1,17 +1,20 @@
 //! The repairs that this node coordinates, as all its threads see them.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cql_types::{HostId, TableId, Token, Uuid};
+use cql_types::{HostId, TableId, Token};
 use node_cluster::TokenRanges;
-use node_env::{Env, NodeClock, Rng as _, SeededRng};
+use node_env::task_manager::{Abortable, QueueFull, Task, TaskLimits};
+use node_env::{Env, Rng as _, SeededRng, TaskManager};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-const PENDING_MAX: usize = 64;
-const REMEMBERED_MAX: usize = 1_024;
+const LIMITS: TaskLimits = TaskLimits {
+    queued_max: 64,
+    ended_max: 1_024,
+};
 
 node_env::counters! {
     /// What repair has done on this node.
@@ -79,41 +82,31 @@ pub struct RepairProgress {
     pub rows_written: u64,
     /// Bytes that the coordinator has sent and received.
     pub network_bytes: u64,
-    /// What holds it up.
-    pub waiting: Option<String>,
-    /// When it ended, in milliseconds since the epoch, and how.
-    pub outcome: Option<(i64, Result<(), String>)>,
 }
 
-/// One repair.
+/// What a repair covers, and what it has done.
 #[derive(Debug)]
-pub struct RepairTask {
-    /// Its id as a task.
-    pub id: Uuid,
-    /// Counts the requests since the node started; `None` for an automatic repair.
-    pub number: Option<u32>,
+pub struct RepairJob {
     /// What it covers.
     pub scope: RepairScope,
-    /// When it was requested, in milliseconds since the epoch.
-    pub started: i64,
     progress: Mutex<RepairProgress>,
 }
 
-impl RepairTask {
+/// One repair. An automatic one bypasses the queue, and so has no number.
+pub type RepairTask = Task<RepairJob>;
+
+impl RepairJob {
+    fn new(scope: RepairScope) -> Self {
+        Self {
+            scope,
+            progress: Mutex::default(),
+        }
+    }
+
     /// How far it is.
     #[must_use]
     pub fn progress(&self) -> RepairProgress {
         self.progress.lock().clone()
-    }
-
-    /// Whether it has succeeded, failed or been aborted.
-    #[must_use]
-    pub fn has_ended(&self) -> bool {
-        self.progress.lock().outcome.is_some()
-    }
-
-    pub(crate) const fn is_automatic(&self) -> bool {
-        self.number.is_none()
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut RepairProgress)) {
@@ -125,10 +118,9 @@ impl RepairTask {
 pub struct Repairs {
     /// Its metrics.
     pub counters: RepairCounters,
-    clock: Arc<NodeClock>,
-    rng: Mutex<SeededRng>,
-    /// Oldest first. An automatic one is forgotten when it ends.
-    tasks: Mutex<VecDeque<Arc<RepairTask>>>,
+    /// The pending repairs and the latest requested ones. An aborted one stops after its chunk.
+    pub tasks: TaskManager<RepairJob>,
+    session_ids: Mutex<SeededRng>,
     /// The node at which the last repair of each table has failed.
     pub(crate) failed_at: Mutex<BTreeMap<TableId, HostId>>,
     pub(crate) has_work: Notify,
@@ -141,79 +133,29 @@ impl Repairs {
     pub fn new(env: &Env) -> Self {
         Self {
             counters: RepairCounters::default(),
-            clock: Arc::clone(&env.clock),
-            rng: Mutex::new(env.rng("repair")),
-            tasks: Mutex::default(),
+            tasks: TaskManager::new(env, "repair tasks", LIMITS),
+            session_ids: Mutex::new(env.rng("repair")),
             failed_at: Mutex::default(),
             has_work: Notify::new(),
             has_new_damage: AtomicBool::new(false),
         }
     }
 
-    /// Queues a repair; `None` if too many wait. One that has begun is not shared, since it may miss later writes.
-    pub fn request(&self, scope: RepairScope) -> Option<Arc<RepairTask>> {
-        let mut tasks = self.tasks.lock();
-        if tasks.iter().filter(|task| !task.has_ended()).count() >= PENDING_MAX {
-            return None;
-        }
-        let number = tasks
-            .iter()
-            .rev()
-            .find_map(|task| task.number)
-            .map_or(1, |last| last.wrapping_add(1));
-        if tasks.len() >= REMEMBERED_MAX
-            && let Some(oldest) = tasks.iter().position(|task| task.has_ended())
-        {
-            tasks.remove(oldest);
-        }
-        let task = self.new_task(scope, Some(number));
-        task.update(|progress| progress.waiting = Some("it is queued".to_owned()));
-        tasks.push_back(Arc::clone(&task));
+    /// Queues a repair.
+    ///
+    /// # Errors
+    /// Too many repairs wait.
+    pub fn request(&self, scope: RepairScope) -> Result<Arc<RepairTask>, QueueFull> {
+        // A pending repair of the same scope is not shared, since it may miss later writes.
+        let task = self.tasks.enqueue(RepairJob::new(scope), |_| false)?;
         self.has_work.notify_one();
-        Some(task)
+        Ok(task)
     }
 
-    /// The pending repairs and the latest requested ones, oldest first.
-    #[must_use]
-    pub fn list(&self) -> Vec<Arc<RepairTask>> {
-        self.tasks.lock().iter().cloned().collect()
-    }
-
-    /// Ends a pending repair after its current chunk. Returns whether there is one.
-    pub fn abort(&self, id: Uuid) -> bool {
-        let found = self
-            .list()
-            .into_iter()
-            .find(|task| task.id == id && !task.has_ended());
-        found
-            .inspect(|task| self.end(task, Err("it was aborted".to_owned())))
-            .is_some()
-    }
-
+    /// Lists an automatic repair, which the caller forgets when it ends.
     pub(crate) fn begin_automatic(&self, table: TableId) -> Arc<RepairTask> {
-        let task = self.new_task(RepairScope::whole(vec![table]), None);
-        self.tasks.lock().push_back(Arc::clone(&task));
-        task
-    }
-
-    pub(crate) fn end(&self, task: &RepairTask, outcome: Result<(), String>) {
-        task.update(|progress| {
-            progress.waiting = None;
-            progress
-                .outcome
-                .get_or_insert((self.clock.newest_time().millis(), outcome));
-        });
-        self.tasks
-            .lock()
-            .retain(|other| other.id != task.id || !task.is_automatic());
-    }
-
-    pub(crate) fn next_requested(&self) -> Option<Arc<RepairTask>> {
-        self.tasks
-            .lock()
-            .iter()
-            .find(|task| !task.is_automatic() && !task.has_ended())
-            .cloned()
+        let job = RepairJob::new(RepairScope::whole(vec![table]));
+        self.tasks.start(job, Abortable::Yes)
     }
 
     /// Makes the periodic repair that runs give way.
@@ -227,16 +169,6 @@ impl Repairs {
     }
 
     pub(crate) fn session_id(&self) -> u64 {
-        self.rng.lock().next_u64()
-    }
-
-    fn new_task(&self, scope: RepairScope, number: Option<u32>) -> Arc<RepairTask> {
-        Arc::new(RepairTask {
-            id: Uuid::from_bytes(self.rng.lock().uuid_bytes()),
-            number,
-            scope,
-            started: self.clock.newest_time().millis(),
-            progress: Mutex::default(),
-        })
+        self.session_ids.lock().next_u64()
     }
 }

@@ -118,14 +118,13 @@ impl AdminApi for NodeAdmin {
 
     fn operate(&self, operation: Operation) -> BoxedFuture<Result<(), AdminError>> {
         let (node, drainer) = (self.node.clone(), self.drainer.clone());
+        let tasks = self.task_log.clone();
         Box::pin(async move {
             let is_stopping = *node.phase.load() == Phase::Stopping;
             let cluster = node.operation_context();
             match operation {
                 Operation::Drain => drainer.drain().await,
-                Operation::Abort(id) if node.view_checks.abort(id) || node.repairs.abort(id) => {
-                    Ok(())
-                }
+                Operation::Abort(id) if tasks.abort_local(id)? => Ok(()),
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => {

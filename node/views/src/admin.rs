@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cql_schema::{Keyspace, Table};
-use node_api::{AdminError, TaskState, ViewBuildStatus, ViewCheckResult};
+use node_api::{AdminError, ViewBuildStatus, ViewCheckResult};
 use node_cluster::ClusterState;
 use node_env::Published;
 
@@ -100,23 +100,19 @@ pub async fn check_view(
         }
         node.view_checks.request(view, repair)?
     };
-    task.ended.cancelled().await;
-    let status = task.status.lock().clone();
-    let report = status.report;
-    match status.state {
-        TaskState::Failed(why) => Err(AdminError::Failed {
-            why: format!("the check of {keyspace}.{name} has not finished: {why}"),
-        }),
-        TaskState::Done | TaskState::Running => Ok(ViewCheckResult {
-            base_rows: report.base_rows,
-            view_rows: report.view_rows,
-            missing: report.missing,
-            surplus: report.surplus,
-            different: report.different,
-            skipped: report.skipped,
-            repaired: report.repaired,
-        }),
-    }
+    task.outcome().await.map_err(|why| AdminError::Failed {
+        why: format!("the check of {keyspace}.{name} has not finished: {why}"),
+    })?;
+    let report = *task.job.report.lock();
+    Ok(ViewCheckResult {
+        base_rows: report.base_rows,
+        view_rows: report.view_rows,
+        missing: report.missing,
+        surplus: report.surplus,
+        different: report.different,
+        skipped: report.skipped,
+        repaired: report.repaired,
+    })
 }
 
 /// How far each node has built a view.

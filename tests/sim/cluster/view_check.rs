@@ -451,7 +451,7 @@ fn a_check_is_a_task_that_can_be_aborted_and_needs_all_replicas() {
                 panic!("the second request has not found the first")
             };
             assert!(task.is_abortable && task.progress.is_some() && task.table == "t_v");
-            assert!(shared.view_checks.abort(task.id));
+            assert_eq!(shared.view_checks.abort(task.id), Ok(()));
         };
         let (one, other, ()) = tokio::join!(failure("t_v"), failure("t_v"), abort);
         assert!(one.contains("aborted") && one == other, "{one}");

@@ -8,6 +8,7 @@ use node_repair::{RepairProgress, RepairTask, Repairs};
 pub(super) fn list(states: &Published<ClusterState>, repairs: &Repairs) -> Vec<Task> {
     let state = states.load();
     repairs
+        .tasks
         .list()
         .iter()
         .map(|repair| task(&state, repair))
@@ -20,55 +21,46 @@ fn task(state: &ClusterState, repair: &RepairTask) -> Task {
         tablets_done,
         rows_written,
         network_bytes,
-        waiting,
-        outcome,
-    } = repair.progress();
+    } = repair.job.progress();
     let first = repair
+        .job
         .scope
         .tables
         .iter()
         .find_map(|table| state.schema.table_by_id(*table));
-    let (ended, outcome) = outcome.unzip();
+    let kind = if repair.is_requested() {
+        "repair"
+    } else {
+        "auto_repair"
+    };
+    let shown = Task::of(repair, kind);
     let total = tablets.max(tablets_done);
     Task {
-        id: repair.id,
-        kind: if repair.number.is_some() {
-            "repair"
-        } else {
-            "auto_repair"
-        }
-        .to_owned(),
-        is_abortable: ended.is_none(),
-        started: Some(repair.started),
-        ended,
         keyspace: first
             .map(|table| table.keyspace.to_string())
             .unwrap_or_default(),
         table: first
-            .filter(|_| repair.scope.tables.len() == 1)
+            .filter(|_| repair.job.scope.tables.len() == 1)
             .map(|table| table.name.to_string())
             .unwrap_or_default(),
         entity: repair
             .number
             .map(|number| number.to_string())
             .unwrap_or_default(),
-        description: match waiting {
+        description: match repair.status().waiting {
             Some(why) => format!("waiting: {why}"),
-            None if total == 0 && outcome == Some(Ok(())) => {
+            None if total == 0 && shown.state == TaskState::Done => {
                 "no tablet with several replicas was selected".to_owned()
             }
             None => format!(
                 "{tablets_done} of {total} tablets compared, {rows_written} rows written, {network_bytes} bytes exchanged"
             ),
         },
-        state: outcome.map_or(TaskState::Running, |outcome| {
-            outcome.map_or_else(TaskState::Failed, |()| TaskState::Done)
-        }),
         progress: Some(Progress {
             units: "tablets",
             completed: tablets_done,
             total,
         }),
-        ..Task::default()
+        ..shown
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn request_repair(
     }
     let task = repairs
         .request(scope)
-        .ok_or(AdminError::Busy("too many repairs are waiting"))?;
+        .map_err(|_| AdminError::Busy("too many repairs are waiting"))?;
     Ok(RepairId {
         number: task.number.unwrap_or_default(),
         task: task.id,

@@ -184,12 +184,12 @@ impl AutomaticChecks<'_> {
 
     fn is_ready(&self, pending: &Pending) -> bool {
         let (state, task) = (self.node.published.load(), &pending.task);
-        if task.ended.is_cancelled() || state.schema.table_by_id(task.view).is_none() {
+        if task.has_ended() || state.schema.table_by_id(task.job.view).is_none() {
             return true;
         }
-        let is_built = state.is_view_built(task.view);
+        let is_built = state.is_view_built(task.job.view);
         if !is_built {
-            task.status.lock().waiting = Some("the view is being built".to_owned());
+            task.set_waiting(Some("the view is being built".to_owned()));
         }
         is_built && pending.due.has_passed()
     }
@@ -202,7 +202,7 @@ impl AutomaticChecks<'_> {
                 position,
                 ..began.check.clone()
             };
-            match self.pending.borrow_mut().get_mut(&task.view) {
+            match self.pending.borrow_mut().get_mut(&task.job.view) {
                 Some(pending) if pending.losses == began.losses => {
                     pending.check.position = position
                 }
@@ -210,7 +210,7 @@ impl AutomaticChecks<'_> {
             }
             if next_save.has_passed() {
                 next_save = Deadline::after(SAVE_PERIOD);
-                self.store.save(task.view, &check).await?;
+                self.store.save(task.job.view, &check).await?;
             }
             Ok(())
         };
@@ -229,17 +229,17 @@ impl AutomaticChecks<'_> {
             }
             Err(error) => {
                 node.view_checks.counters.failed.add(1);
-                tracing::warn!(target: LOGGER, keyspace = %task.keyspace, view = %task.name, %error, "failed to check a view; retrying");
-                task.status.lock().waiting = Some(error.to_string());
+                tracing::warn!(target: LOGGER, keyspace = %task.job.keyspace, view = %task.job.name, %error, "failed to check a view; retrying");
+                task.set_waiting(Some(error.to_string()));
             }
         }
     }
 
     /// Forgets a check that has ended, unless more was lost meanwhile.
     async fn end_attempt(&self, began: &Pending) -> Result<(), ViewCheckError> {
-        let view = began.task.view;
+        let view = began.task.job.view;
         let table = self.node.published.load().schema.table_by_id(view).cloned();
-        let has_ended = began.task.ended.is_cancelled();
+        let has_ended = began.task.has_ended();
         if let Some(pending) = self.pending.borrow_mut().get_mut(&view)
             && (!has_ended || table.is_some() && pending.losses != began.losses)
         {

@@ -1,6 +1,7 @@
 //! Runs a view check as a task.
 
 use node_coordinator::{CheckPosition, Coordinator, ViewCheck, ViewCheckError};
+use node_env::task_manager::Progress;
 
 use super::context::ViewCheckContext;
 use super::tasks::CheckTask;
@@ -14,21 +15,21 @@ pub(super) async fn run_check(
     from: CheckPosition,
     mut on_checkpoint: impl AsyncFnMut(CheckPosition) -> Result<(), ViewCheckError>,
 ) -> Result<(), ViewCheckError> {
-    let mut check = ViewCheck::new(coordinator, task.view, task.repairs, from);
+    let mut check = ViewCheck::new(coordinator, task.job.view, task.job.repairs, from);
     while check.checkpoint() != CheckPosition::End {
         let before = check.report();
-        let Some(stepped) = task.ended.run_until_cancelled(check.step()).await else {
+        let Some(stepped) = task.until_ended(check.step()).await else {
             return Ok(());
         };
         node.view_checks.count(task, before, check.report());
         stepped?;
-        task.advance(check.position());
+        task.set_progress(Progress::percent(check.position().percent()));
         on_checkpoint(check.checkpoint()).await?;
     }
-    let report = task.status.lock().report;
+    let report = *task.job.report.lock();
     let (keyspace, view, unrepaired) = (
-        &task.keyspace,
-        &task.name,
+        &task.job.keyspace,
+        &task.job.name,
         report.differences() - report.repaired,
     );
     if unrepaired == 0 {

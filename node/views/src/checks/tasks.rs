@@ -1,24 +1,21 @@
 //! The view checks that a node has queued, runs, or has ended lately.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cql_schema::{Table, ViewKind};
 use cql_types::{TableId, Uuid};
-use node_api::{AdminError, Progress, Task, TaskState};
-use node_coordinator::{CheckPosition, ViewCheckReport};
-use node_env::{Env, Metric, NodeClock, Rng as _, SeededRng, metrics};
+use node_api::{AdminError, Task};
+use node_coordinator::ViewCheckReport;
+use node_env::task_manager::{self, AbortError, Abortable, Progress, QueueFull, TaskLimits};
+use node_env::{Env, Metric, TaskManager, metrics};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
 
 use super::needs::Needs;
 
-/// How many checks of operators may wait or run.
-const REQUESTED_MAX: usize = 64;
-
-/// How many ended checks are remembered.
-const ENDED_MAX: usize = 256;
+const LIMITS: TaskLimits = TaskLimits {
+    queued_max: 64,
+    ended_max: 256,
+};
 
 node_env::counters! {
     /// What the view checks of a node have done.
@@ -50,80 +47,67 @@ pub(crate) fn operator_name(table: &Table) -> &str {
     }
 }
 
-#[derive(Clone)]
-pub(crate) struct Status {
-    pub(crate) state: TaskState,
-    pub(crate) report: ViewCheckReport,
-    position: CheckPosition,
-    /// Why it is not running now.
-    pub(super) waiting: Option<String>,
-    ended: Option<i64>,
-}
-
-/// One check.
-pub(crate) struct CheckTask {
-    pub(super) id: Uuid,
+/// What a check covers, and what it has found.
+pub(crate) struct CheckJob {
     pub(super) view: TableId,
     pub(super) keyspace: String,
     pub(super) name: String,
     pub(super) repairs: bool,
     /// Why it has started by itself.
     reason: Option<String>,
-    started: i64,
-    pub(crate) status: Mutex<Status>,
-    /// Cancelled when it has ended, or is aborted.
-    pub(crate) ended: CancellationToken,
+    pub(crate) report: Mutex<ViewCheckReport>,
 }
 
-impl CheckTask {
-    pub(super) fn advance(&self, position: CheckPosition) {
-        let mut status = self.status.lock();
-        (status.position, status.waiting) = (position, None);
-    }
+/// One check.
+pub(crate) type CheckTask = task_manager::Task<CheckJob>;
 
-    fn is_requested(&self) -> bool {
-        self.reason.is_none() && !self.ended.is_cancelled()
-    }
-
-    fn task(&self) -> Task {
-        let status = self.status.lock().clone();
-        let ViewCheckReport {
-            missing,
-            surplus,
-            different,
-            skipped,
-            repaired,
-            ..
-        } = status.report;
-        let (keyspace, name) = (&self.keyspace, &self.name);
-        let reason = self.reason.as_ref().map(|why| format!(", because {why}"));
-        let waiting = status.waiting.map(|why| format!(" (waiting: {why})"));
-        Task {
-            id: self.id,
-            kind: if self.repairs {
-                "view repair"
-            } else {
-                "view check"
-            }
-            .to_owned(),
-            is_abortable: status.state == TaskState::Running,
-            state: status.state,
-            started: Some(self.started),
-            ended: status.ended,
-            keyspace: keyspace.clone(),
-            table: name.clone(),
-            description: format!(
-                "{keyspace}.{name}{}: {missing} missing, {surplus} surplus, {different} different, {skipped} skipped, {repaired} repaired{}",
-                reason.unwrap_or_default(),
-                waiting.unwrap_or_default()
-            ),
-            progress: Some(Progress {
-                units: "percent",
-                completed: status.position.percent(),
-                total: 100,
-            }),
-            ..Task::default()
+impl CheckJob {
+    fn new(view: &Table, repairs: bool, reason: Option<String>) -> Self {
+        Self {
+            view: view.id,
+            keyspace: view.keyspace.to_string(),
+            name: operator_name(view).to_owned(),
+            repairs,
+            reason,
+            report: Mutex::default(),
         }
+    }
+}
+
+fn describe(task: &CheckTask) -> Task {
+    let job = &task.job;
+    let ViewCheckReport {
+        missing,
+        surplus,
+        different,
+        skipped,
+        repaired,
+        ..
+    } = *job.report.lock();
+    let (keyspace, name) = (&job.keyspace, &job.name);
+    let reason = job.reason.as_ref().map(|why| format!(", because {why}"));
+    let waiting = task
+        .status()
+        .waiting
+        .map(|why| format!(" (waiting: {why})"));
+    let shown = Task::of(
+        task,
+        if job.repairs {
+            "view repair"
+        } else {
+            "view check"
+        },
+    );
+    Task {
+        keyspace: keyspace.clone(),
+        table: name.clone(),
+        description: format!(
+            "{keyspace}.{name}{}: {missing} missing, {surplus} surplus, {different} different, {skipped} skipped, {repaired} repaired{}",
+            reason.unwrap_or_default(),
+            waiting.unwrap_or_default()
+        ),
+        progress: shown.progress.or(Some(Progress::percent(0))),
+        ..shown
     }
 }
 
@@ -132,11 +116,7 @@ pub struct ViewChecks {
     /// What they have done.
     pub counters: ViewCheckCounters,
     pub(super) needs: Needs,
-    clock: Arc<NodeClock>,
-    ids: Mutex<SeededRng>,
-    /// Oldest first.
-    tasks: Mutex<VecDeque<Arc<CheckTask>>>,
-    has_requested: Notify,
+    pub(super) tasks: TaskManager<CheckJob>,
 }
 
 impl ViewChecks {
@@ -145,10 +125,7 @@ impl ViewChecks {
         Self {
             counters: ViewCheckCounters::default(),
             needs: Needs::default(),
-            clock: Arc::clone(&env.clock),
-            ids: Mutex::new(env.rng("view checks")),
-            tasks: Mutex::default(),
-            has_requested: Notify::new(),
+            tasks: TaskManager::new(env, "view checks", LIMITS),
         }
     }
 
@@ -165,23 +142,23 @@ impl ViewChecks {
     /// The running and the latest ended checks, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<Task> {
-        self.tasks.lock().iter().map(|one| one.task()).collect()
+        self.tasks.list().iter().map(|one| describe(one)).collect()
     }
 
-    /// Ends a check; `false` if the id is that of none. An automatic one is not started again.
-    pub fn abort(&self, id: Uuid) -> bool {
-        let task = self.tasks.lock().iter().find(|one| one.id == id).cloned();
-        if let Some(task) = &task {
-            self.end(task, Err("it was aborted".to_owned()));
-        }
-        task.is_some()
+    /// Ends a check. An automatic one is not started again.
+    ///
+    /// # Errors
+    /// The ID is that of no pending check.
+    pub fn abort(&self, id: Uuid) -> Result<(), AbortError> {
+        self.tasks.abort(id)?;
+        self.counters.failed.add(1);
+        Ok(())
     }
 
     /// How many automatic checks have not ended.
     pub fn required(&self) -> usize {
-        let tasks = self.tasks.lock();
-        let automatic = tasks.iter().filter(|one| one.reason.is_some());
-        automatic.filter(|one| !one.ended.is_cancelled()).count()
+        let pending = self.tasks.pending();
+        pending.iter().filter(|one| !one.is_requested()).count()
     }
 
     /// The metrics of the checks.
@@ -199,94 +176,37 @@ impl ViewChecks {
         view: &Table,
         repairs: bool,
     ) -> Result<Arc<CheckTask>, AdminError> {
-        let mut tasks = self.tasks.lock();
-        let pending = || tasks.iter().filter(|one| one.is_requested());
-        if let Some(same) = pending().find(|one| one.view == view.id && one.repairs == repairs) {
-            return Ok(Arc::clone(same));
-        }
-        if pending().count() >= REQUESTED_MAX {
-            return Err(AdminError::Rejected {
-                why: format!(
-                    "{REQUESTED_MAX} view checks are pending on this node; wait for them, or abort some"
-                ),
-            });
-        }
-        let task = self.new_task(view, repairs, None);
-        tasks.push_back(Arc::clone(&task));
-        self.has_requested.notify_one();
-        Ok(task)
-    }
-
-    /// Waits for the oldest check that an operator has asked for.
-    pub(super) async fn next_requested(&self) -> Arc<CheckTask> {
-        loop {
-            let oldest = self
-                .tasks
-                .lock()
-                .iter()
-                .find(|one| one.is_requested())
-                .cloned();
-            match oldest {
-                Some(task) => return task,
-                None => self.has_requested.notified().await,
-            }
-        }
+        let is_same = |job: &CheckJob| job.view == view.id && job.repairs == repairs;
+        let queued = self
+            .tasks
+            .enqueue(CheckJob::new(view, repairs, None), is_same);
+        queued.map_err(|QueueFull(pending)| AdminError::Rejected {
+            why: format!(
+                "{pending} view checks are pending on this node; wait for them, or abort some"
+            ),
+        })
     }
 
     /// Lists an automatic check.
     pub(super) fn add_automatic(&self, view: &Table, reason: &str) -> Arc<CheckTask> {
-        let task = self.new_task(view, true, Some(reason.to_owned()));
-        self.tasks.lock().push_back(Arc::clone(&task));
+        let job = CheckJob::new(view, true, Some(reason.to_owned()));
+        let task = self.tasks.start(job, Abortable::Yes);
+        task.set_waiting(Some("it is queued".to_owned()));
         task
-    }
-
-    fn new_task(&self, view: &Table, repairs: bool, reason: Option<String>) -> Arc<CheckTask> {
-        let mut ids = self.ids.lock();
-        Arc::new(CheckTask {
-            id: Uuid::from_u64_pair(ids.next_u64(), ids.next_u64()),
-            view: view.id,
-            keyspace: view.keyspace.to_string(),
-            name: operator_name(view).to_owned(),
-            repairs,
-            reason,
-            started: self.clock.request_time().millis(),
-            status: Mutex::new(Status {
-                state: TaskState::Running,
-                report: ViewCheckReport::default(),
-                position: CheckPosition::START,
-                waiting: Some("queued".to_owned()),
-                ended: None,
-            }),
-            ended: CancellationToken::new(),
-        })
     }
 
     /// Only the first outcome of a check counts.
     pub(super) fn end(&self, task: &CheckTask, outcome: Result<(), String>) {
-        let mut status = task.status.lock();
-        if status.state != TaskState::Running {
-            return;
-        }
-        match outcome {
-            Ok(()) => self.counters.completed.add(1),
-            Err(_) => self.counters.failed.add(1),
-        }
-        status.state = outcome.map_or_else(TaskState::Failed, |()| TaskState::Done);
-        (status.waiting, status.ended) = (None, Some(self.clock.request_time().millis()));
-        drop(status);
-        task.ended.cancel();
-        let mut tasks = self.tasks.lock();
-        let has_ended = |one: &Arc<CheckTask>| one.ended.is_cancelled();
-        if tasks.iter().filter(|one| has_ended(one)).count() > ENDED_MAX
-            && let Some(oldest) = tasks.iter().position(has_ended)
-        {
-            tasks.remove(oldest);
-        }
+        let counter = match outcome {
+            Ok(()) => &self.counters.completed,
+            Err(_) => &self.counters.failed,
+        };
+        counter.add(self.tasks.end(task, outcome).into());
     }
 
     /// Adds what a step has found to its task and to the metrics.
     pub(super) fn count(&self, task: &CheckTask, before: ViewCheckReport, after: ViewCheckReport) {
-        let (counters, total) = (&self.counters, &mut task.status.lock().report);
+        let (counters, total) = (&self.counters, &mut *task.job.report.lock());
         for (counter, total, more) in [
             (
                 &counters.scanned,

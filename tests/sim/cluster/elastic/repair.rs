@@ -39,6 +39,7 @@ impl Member {
         let id = messina::request_repair(node, &request).map_err(|error| error.to_string())?;
         let task = node
             .repairs
+            .tasks
             .list()
             .into_iter()
             .find(|task| task.id == id.task)
@@ -46,7 +47,7 @@ impl Member {
         until("a repair has ended", || task.has_ended()).await;
         // Until all have its time.
         sleep(SECOND / 10).await;
-        task.progress().outcome.unwrap().1.map(|()| task.progress())
+        task.outcome().await.map(|()| task.job.progress())
     }
 
     /// Gives how many rows it has written.

@@ -214,6 +214,7 @@ impl<'a> Cluster<'a> {
             let id = messina::request_repair(&node, &request).map_err(|error| error.to_string())?;
             let task = node
                 .repairs
+                .tasks
                 .list()
                 .into_iter()
                 .find(|task| task.id == id.task)
@@ -221,7 +222,7 @@ impl<'a> Cluster<'a> {
             while !task.has_ended() {
                 sleep(POLL).await;
             }
-            task.progress().outcome.unwrap().1
+            task.outcome().await
         });
         let outcome = repairing
             .await
