@@ -81,17 +81,26 @@ pub enum TaskModule {
     Repair,
     /// The tables that are being restored.
     Restore,
+    /// This node's parts in the builds of views and global indexes.
+    ViewBuild,
+    /// The builds of this node's attached indexes.
+    IndexBuild,
+    /// The major compactions, cleanups and verifications of this node.
+    Compaction,
 }
 
 impl TaskModule {
     /// All of them.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 9] = [
         Self::NodeOps,
         Self::Tablets,
         Self::Streaming,
         Self::ViewCheck,
         Self::Repair,
         Self::Restore,
+        Self::ViewBuild,
+        Self::IndexBuild,
+        Self::Compaction,
     ];
 
     /// The name that tools know.
@@ -104,6 +113,9 @@ impl TaskModule {
             Self::ViewCheck => "view_check",
             Self::Repair => "repair",
             Self::Restore => "restore",
+            Self::ViewBuild => "view_build",
+            Self::IndexBuild => "index_build",
+            Self::Compaction => "compaction",
         }
     }
 }

@@ -23,7 +23,7 @@ pub struct TaskStatus {
     pub task_type: String,
     /// Whether the task belongs to the `cluster` or to one `node`.
     pub kind: String,
-    /// What the task covers: the `cluster`, a `keyspace`, a `table` or a `tablet`.
+    /// What the task covers: the `cluster`, a `node`, a `keyspace`, a `table` or a `tablet`.
     pub scope: String,
     /// The task is `running`, `done` or `failed`.
     pub state: String,

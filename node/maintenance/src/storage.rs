@@ -13,6 +13,7 @@ use node_env::{Env, Published};
 use node_membership::operations;
 use node_monitor::compactions;
 use node_monitor::index_recall::RecallQueue;
+use node_monitor::tasks::{CompactionJob, TaskLog};
 use node_replica::ShardHandle;
 use node_storage::Storage;
 use tokio::sync::Mutex;
@@ -37,6 +38,8 @@ pub struct StorageAdmin {
     pub recall: RecallQueue,
     /// Whether the node runs the engine's compactions, so that it can pause them.
     pub has_compaction_steps: bool,
+    /// The list in which major compactions and verifications appear.
+    pub task_log: TaskLog,
     /// The lock that lets one verification run at a time.
     pub verifying: Arc<Mutex<()>>,
 }
@@ -53,12 +56,15 @@ impl StorageApi for StorageAdmin {
 
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {
         let flush = self.flush(target);
-        let storage = self.storage.clone();
+        let (storage, tasks) = (self.storage.clone(), self.task_log.clone());
         Box::pin(async move {
             flush.await?;
-            storage.compact().await.map_err(|error| AdminError::Failed {
-                why: error.to_string(),
-            })
+            let compacting = async {
+                storage.compact().await.map_err(|error| AdminError::Failed {
+                    why: error.to_string(),
+                })
+            };
+            tasks.run(CompactionJob::Major, compacting).await
         })
     }
 
@@ -100,9 +106,10 @@ impl StorageApi for StorageAdmin {
 
     fn verify(&self) -> BoxFuture<'static, Result<(), AdminError>> {
         let node = self.clone();
-        Box::pin(
-            async move { verify(&node.env, &node.published, &node.storage, node.verifying).await },
-        )
+        Box::pin(async move {
+            let verifying = verify(&node.env, &node.published, &node.storage, node.verifying);
+            node.task_log.run(CompactionJob::Verify, verifying).await
+        })
     }
 }
 

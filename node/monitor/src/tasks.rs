@@ -1,12 +1,16 @@
-//! Topology requests, tablet transitions and streams as the tasks that an operator lists.
+//! The tasks that an operator lists: those of this node's task managers, and the topology requests,
+//! tablet transitions and streams of the cluster.
 //!
 //! The cluster forgets a transition when it ends, and never knows how much a request had to do. So each node notes both from
 //! the states that it sees, until it restarts.
 
+mod compactions;
+mod index_builds;
 mod repairs;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_schema::Replication;
 use cql_types::{TableId, Token, Uuid};
@@ -18,14 +22,21 @@ use node_env::{Env, Published, TaskManager};
 use node_group0::Group0Handle;
 use node_membership::tablet_moves::transition_outcome;
 use node_repair::Repairs;
+use node_storage::Storage;
 use node_streaming::Streams;
 use node_topology::{cancellation, missing_replicas};
-use node_views::ViewChecks;
+use node_views::{ViewBuilds, ViewChecks};
 use parking_lot::Mutex;
 use system_tables::types::TabletStage;
 
 use crate::health::HealthMonitor;
 use crate::names::{names, table_name};
+use index_builds::IndexBuilds;
+
+pub use compactions::CompactionJob;
+
+/// The time between two looks at the attached indexes.
+const INDEX_POLL_PERIOD: Duration = Duration::from_secs(2);
 
 /// The cluster starts transitions, so they need no queue here.
 const TRANSITION_LIMITS: TaskLimits = TaskLimits {
@@ -50,10 +61,14 @@ pub struct TaskContext {
     pub group0: Group0Handle,
     /// The options that the node runs with.
     pub config: Published<Config>,
+    /// The storage of all shards.
+    pub storage: Storage,
     /// The tablets that this node sends and receives.
     pub streams: Streams,
     /// The repairs that this node coordinates.
     pub repairs: Arc<Repairs>,
+    /// This node's parts in the builds of views.
+    pub view_builds: Arc<ViewBuilds>,
     /// The view checks that this node runs.
     pub view_checks: Arc<ViewChecks>,
 }
@@ -87,6 +102,8 @@ pub struct TaskLog {
     node: TaskContext,
     health: HealthMonitor,
     transitions: Arc<TaskManager<SeenTransition>>,
+    index_builds: Arc<IndexBuilds>,
+    compactions: Arc<TaskManager<CompactionJob>>,
     seen: Arc<Mutex<Seen>>,
 }
 
@@ -99,14 +116,52 @@ impl TaskLog {
                 "transitions",
                 TRANSITION_LIMITS,
             )),
+            index_builds: Arc::new(IndexBuilds::new(&node.env)),
+            compactions: Arc::new(TaskManager::new(
+                &node.env,
+                "compaction tasks",
+                compactions::LIMITS,
+            )),
             node,
             health,
             seen: Arc::default(),
         }
     }
 
-    /// Follows the states of the cluster; never ends.
+    /// Follows the states of the cluster and the attached indexes; never ends.
     pub async fn watch(self) {
+        tokio::join!(self.watch_states(), self.watch_indexes());
+    }
+
+    /// Runs an operator's command as a task of the module `compaction`.
+    ///
+    /// # Errors
+    /// That of `work`, or the task was aborted.
+    ///
+    /// # Cancel safety
+    /// As safe as `work`; the task fails.
+    pub async fn run(
+        &self,
+        job: CompactionJob,
+        work: impl Future<Output = Result<(), AdminError>>,
+    ) -> Result<(), AdminError> {
+        let result = self.compactions.run(job, job.abortable(), work).await;
+        result.unwrap_or_else(|| {
+            Err(AdminError::Failed {
+                why: "the task was aborted".to_owned(),
+            })
+        })
+    }
+
+    async fn watch_indexes(&self) {
+        loop {
+            self.index_builds
+                .observe(&self.node.published.load(), &self.node.storage);
+            tokio::time::sleep(INDEX_POLL_PERIOD).await;
+        }
+    }
+
+    async fn watch_states(&self) {
         let mut states = self.node.published.subscribe();
         loop {
             self.observe(states.load());
@@ -188,6 +243,17 @@ impl TaskLog {
             TaskModule::ViewCheck => self.node.view_checks.list(),
             TaskModule::Repair => repairs::list(&self.node.published, &self.node.repairs),
             TaskModule::Restore => self.health.restore_tasks(),
+            TaskModule::ViewBuild => self.node.view_builds.list(),
+            TaskModule::IndexBuild => {
+                self.index_builds.observe(&state, &self.node.storage);
+                self.index_builds.list()
+            }
+            TaskModule::Compaction => {
+                let tasks = self.compactions.list().into_iter();
+                tasks
+                    .map(|one| compactions::describe(&self.node, &one))
+                    .collect()
+            }
         };
         tasks.sort_by_key(|task| task.started);
         let options = &self.node.config.load().options;
@@ -195,8 +261,12 @@ impl TaskLog {
             TaskModule::NodeOps
             | TaskModule::ViewCheck
             | TaskModule::Repair
-            | TaskModule::Restore => options.user_task_ttl_in_seconds,
-            TaskModule::Tablets | TaskModule::Streaming => options.task_ttl_in_seconds,
+            | TaskModule::Restore
+            | TaskModule::Compaction => options.user_task_ttl_in_seconds,
+            TaskModule::Tablets
+            | TaskModule::Streaming
+            | TaskModule::ViewBuild
+            | TaskModule::IndexBuild => options.task_ttl_in_seconds,
         };
         let expiry = self.node.env.clock.request_time().millis() - i64::from(ttl) * 1_000;
         let seen = self.seen.lock();
@@ -251,6 +321,7 @@ impl TaskLog {
         let results = [
             self.node.repairs.tasks.abort(id),
             self.node.view_checks.abort(id),
+            self.compactions.abort(id),
         ];
         match results
             .into_iter()

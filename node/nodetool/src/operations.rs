@@ -53,22 +53,22 @@ pub(crate) fn commands() -> [Command; 8] {
         Command::new("drain").about("Stop serving clients and flush; the node must be restarted to serve again"),
         Command::new("netstats").about("Print this node's streams, and what moving tablets wait for"),
         Command::new("tasks")
-            .about("List, inspect, wait for or abort topology requests, tablet transitions, streams, view checks and repairs")
+            .about("List, inspect, wait for or abort long jobs, such as topology requests, tablet moves, repairs, builds and major compactions")
             .subcommands([
                 Command::new("modules").about("Print the modules that have tasks"),
                 Command::new("list")
                     .about("Print the running tasks of all modules, or all tasks of one")
-                    .arg(Arg::new("module").help("node_ops, tablets, streaming, view_check, repair or restore")),
+                    .arg(Arg::new("module").help("node_ops, tablets, streaming, view_check, repair, restore, view_build, index_build or compaction")),
                 of_task("status", "Print the state, progress and reason of a task"),
                 of_task("tree", "Print a task and its parts on this node"),
                 Command::new("drain")
                     .about("Remove the finished tasks from this node's lists")
                     .arg(Arg::new("module").long("module").help("Default: all modules")),
-                of_ttl("ttl", "Print or set how long finished transitions and streams are listed"),
-                of_ttl("user-ttl", "Print or set how long finished topology requests are listed"),
+                of_ttl("ttl", "Print or set how long finished transitions, streams and builds are listed"),
+                of_ttl("user-ttl", "Print or set how long the other finished tasks are listed"),
                 of_task("wait", "Wait until a task has ended; exit with 1 if it has failed")
                     .arg(Arg::new("timeout").long("timeout").help("Seconds to wait; default: unlimited")),
-                of_task("abort", "Cancel a repair, view check, decommission, removal, change of replication or move"),
+                of_task("abort", "Cancel a repair, view check, verification, decommission, removal, change of replication or move"),
             ]),
     ]
 }
@@ -335,17 +335,15 @@ async fn tasks(
     let [module, id, timeout] =
         ["module", "task_id", "timeout"].map(|name| escaped(text(given, name)));
     match name {
-        "modules" => Ok(Output::items(
-            &node.get::<Vec<_>>("/task_manager/list_modules").await?,
-        )),
+        "modules" => Ok(Output::items(&modules(node).await?)),
         "list" if module.is_empty() => {
             let mut running = Vec::new();
-            for module in TaskModule::ALL {
+            for module in modules(node).await? {
                 running.extend(
-                    list(node, module.as_str())
+                    list(node, &module)
                         .await?
                         .into_iter()
-                        .filter(|task| task.is_running() || is_stopped_restore(module, task)),
+                        .filter(|task| task.is_running() || is_stopped_restore(&module, task)),
                 );
             }
             Ok(task_table(&running))
@@ -387,8 +385,12 @@ async fn tasks(
                 .await?,
         )),
         "drain" => {
-            let (all, one) = (TaskModule::ALL.map(TaskModule::as_str), [&*module]);
-            for module in if module.is_empty() { &all[..] } else { &one } {
+            let drained = if module.is_empty() {
+                modules(node).await?
+            } else {
+                vec![module]
+            };
+            for module in drained {
                 node.request(Method::POST, &format!("/task_manager/drain/{module}"))
                     .await?;
             }
@@ -400,9 +402,14 @@ async fn tasks(
     }
 }
 
+/// Asks the node for its modules, because an older release has fewer.
+async fn modules(node: &Client<'_>) -> Result<Vec<String>, String> {
+    node.get("/task_manager/list_modules").await
+}
+
 /// It has failed and not ended: its table stays incomplete until somebody resumes it.
-fn is_stopped_restore(module: TaskModule, task: &TaskStatus) -> bool {
-    module == TaskModule::Restore && task.end_time.is_empty()
+fn is_stopped_restore(module: &str, task: &TaskStatus) -> bool {
+    module == TaskModule::Restore.as_str() && task.end_time.is_empty()
 }
 
 /// Cancels a task, and says what remains of it.

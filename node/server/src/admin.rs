@@ -20,11 +20,11 @@ use node_membership::decommission::{self, Handover};
 use node_membership::drain::Drainer;
 use node_membership::operations::{self, OperationContext};
 use node_monitor::admin::{MonitoringAdmin, ProgressAdmin, RingAdmin};
-use node_monitor::tasks::TaskLog;
+use node_monitor::tasks::{CompactionJob, TaskLog};
 use node_repair::Repairs;
 use node_roles::admin::RoleAdmin;
 use node_views::admin::{ViewAdmin, check_view};
-use node_views::{ViewCheckContext, ViewChecks};
+use node_views::ViewCheckContext;
 
 use config::ConfigAdmin;
 
@@ -37,7 +37,6 @@ pub(crate) struct TaskRequestContext {
     pub(crate) published: Arc<Published<ClusterState>>,
     pub(crate) phase: Published<Phase>,
     pub(crate) repairs: Arc<Repairs>,
-    pub(crate) view_checks: Arc<ViewChecks>,
     pub(crate) handover: Arc<Handover>,
     pub(crate) cluster: OperationContext,
     pub(crate) views: ViewCheckContext,
@@ -136,7 +135,10 @@ impl AdminApi for NodeAdmin {
                 Operation::RemoveNode(removal) => operations::remove_node(&cluster, &removal).await,
                 Operation::ExcludeNodes(names) => operations::exclude(&cluster, &names).await,
                 Operation::Rebuild => operations::rebuild(&cluster).await,
-                Operation::Cleanup { is_global } => operations::cleanup(&cluster, is_global).await,
+                Operation::Cleanup { is_global } => {
+                    let cleaning = operations::cleanup(&cluster, is_global);
+                    tasks.run(CompactionJob::Cleanup, cleaning).await
+                }
                 Operation::SetBalancing(is_enabled) => {
                     operations::set_balancing(&cluster, is_enabled).await
                 }

@@ -183,6 +183,7 @@ pub(crate) async fn boot_with(
         streams: Streams::new(Arc::clone(&env.clock)),
         strong,
         repairs: Arc::new(node_repair::Repairs::new(&env)),
+        view_builds: Arc::new(node_views::ViewBuilds::new(&env)),
         view_checks: Arc::new(ViewChecks::new(&env)),
         monitor: Default::default(),
         recall: Default::default(),

@@ -2,6 +2,8 @@
 //!
 //! The last report is where a build resumes after a restart. Views take turns, so one whose replicas are down holds up no other.
 
+mod tasks;
+
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,11 +12,15 @@ use std::time::Duration;
 use cql_types::{TableId, Token};
 use node_cluster::{ClusterState, TokenRanges, ViewBuild};
 use node_coordinator::{BuildCursor, Coordinator};
+use node_env::task_manager::Progress;
 use node_env::{BackgroundBudget, Deadline, Published, Throttle};
 use node_group0::Group0Handle;
 use tokio::time::sleep;
 
 use crate::LOGGER;
+use tasks::BuildTask;
+
+pub use tasks::ViewBuilds;
 
 const PAGES_PER_TURN: usize = 16;
 /// Ranges without rows take no time, so a turn has several.
@@ -30,6 +36,8 @@ pub struct ViewBuildContext {
     pub group0: Group0Handle,
     /// The node's budget for background work.
     pub background: BackgroundBudget,
+    /// The builds as operators see them.
+    pub view_builds: Arc<ViewBuilds>,
 }
 
 /// This node's part in the build of one view.
@@ -39,6 +47,8 @@ struct LocalBuild {
     cursor: Option<BuildCursor>,
     next_report: Deadline,
     is_failing: bool,
+    /// It runs while group 0 lacks a report of some of this node's ranges.
+    task: Option<Arc<BuildTask>>,
 }
 
 /// How a turn has ended.
@@ -66,7 +76,9 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
                 .map(|view| view.id)
                 .filter(|view| !state.is_view_built(*view)),
         );
-        builds.retain(|view, _| unbuilt.contains(view));
+        for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
+            local.end_task(&node, state.schema.table_by_id(view).is_some());
+        }
         let (mut best, mut in_progress) = (Turn::Idle, 0);
         for view in unbuilt {
             let Some(build) = node.published.load().view_build(view) else {
@@ -78,8 +90,16 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
                 cursor: None,
                 next_report: Deadline::after(REPORT_INTERVAL),
                 is_failing: false,
+                task: None,
             });
-            in_progress += usize::from(build.next_token(host).is_some());
+            let has_work = build.next_token(host).is_some();
+            if !has_work {
+                local.end_task(&node, true);
+            } else if local.task.is_none() {
+                let table = node.published.load().schema.table_by_id(view).cloned();
+                local.task = table.map(|table| node.view_builds.start(&table));
+            }
+            in_progress += usize::from(has_work);
             coordinator
                 .view_backlog()
                 .builds
@@ -92,6 +112,10 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
                 && !local.is_failing
             {
                 tracing::info!(target: LOGGER, %view, %error, "failed to build a view; retrying");
+            }
+            if let Some(task) = &local.task {
+                task.set_progress(tasks::progress(&local.built, &build.stored_on(host)));
+                task.set_waiting(turn.as_ref().err().map(ToString::to_string));
             }
             local.is_failing = turn.is_err();
             best = best.max(turn.unwrap_or(Turn::Failed));
@@ -107,6 +131,20 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
 }
 
 impl LocalBuild {
+    /// The task succeeds if this node's part is built, and fails if the view is gone.
+    fn end_task(&mut self, node: &ViewBuildContext, is_built: bool) {
+        let Some(task) = self.task.take() else {
+            return;
+        };
+        let outcome = if is_built {
+            task.set_progress(Progress::percent(100));
+            Ok(())
+        } else {
+            Err("the view was dropped".to_owned())
+        };
+        node.view_builds.tasks.end(&task, outcome);
+    }
+
     async fn take_turn(
         &mut self,
         view: TableId,

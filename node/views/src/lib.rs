@@ -13,6 +13,7 @@ pub mod admin;
 pub mod builds;
 pub mod checks;
 
+pub use builds::ViewBuilds;
 pub use checks::context::ViewCheckContext;
 pub use checks::tasks::{ViewCheckCounters, ViewChecks};
 pub use checks::unsynced_file::UnsyncedFile;

@@ -1,4 +1,4 @@
-//! `/task_manager`: topology requests, tablet transitions, streams and view checks, with their progress.
+//! `/task_manager`: the long jobs of the cluster and of this node, with their progress.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const WAIT_PERIOD: Duration = Duration::from_millis(250);
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/task_manager/list_modules",
-        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives, `view_check` for its view checks, `repair` for its repairs, `restore` for the tables that are being restored",
+        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives, `view_check` for its view checks, `repair` for its repairs, `restore` for the tables that are being restored, `view_build` and `index_build` for its builds, `compaction` for its major compactions, cleanups and verifications",
         Handler::Sync(|_, _| json(TaskModule::ALL.map(TaskModule::as_str))),
     )
     .unprotected(),
@@ -61,7 +61,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[Parameter::optional("timeout", "seconds to wait; default: unlimited")]),
     Endpoint::post(
         "/task_manager/abort_task/{task_id}",
-        "cancels a task whose `is_abortable` is true: a repair, view check, decommission, removal, change of replication or move; 403 for any other",
+        "cancels a task whose `is_abortable` is true: a repair, view check, verification, decommission, removal, change of replication or move; 403 for any other",
         Handler::LongRunning(|services, arguments| operate(services, abort(services, arguments))),
     ),
     Endpoint::get(
@@ -106,7 +106,8 @@ fn task_status(module: TaskModule, task: Task) -> TaskStatus {
         TaskModule::NodeOps => ("cluster", "cluster"),
         TaskModule::Tablets => ("cluster", "tablet"),
         TaskModule::Streaming => ("node", "tablet"),
-        TaskModule::ViewCheck => ("node", "table"),
+        TaskModule::ViewCheck | TaskModule::ViewBuild | TaskModule::IndexBuild => ("node", "table"),
+        TaskModule::Compaction => ("node", "node"),
         TaskModule::Repair => ("node", "keyspace"),
         TaskModule::Restore => ("cluster", "table"),
     };
@@ -271,12 +272,28 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Handle
 }
 
 fn abort(services: &Services, arguments: &Arguments) -> Result<Operation, ApiError> {
-    let (_, task) = find(&**services.admin(), arguments.required_as("task_id")?)?;
+    let (module, task) = find(&**services.admin(), arguments.required_as("task_id")?)?;
     if task.is_abortable {
         return Ok(Operation::Abort(task.id));
     }
+    let why = match module {
+        TaskModule::ViewBuild | TaskModule::IndexBuild => {
+            "a build ends when it is complete, or when its view or index is dropped"
+        }
+        TaskModule::Compaction => {
+            "a verification can while it runs, but a major compaction or a cleanup always runs to its end"
+        }
+        TaskModule::NodeOps
+        | TaskModule::Tablets
+        | TaskModule::Streaming
+        | TaskModule::ViewCheck
+        | TaskModule::Repair
+        | TaskModule::Restore => {
+            "a repair, view check, removal or change of replication can while it runs, a decommission until its node has no tablets left, and a move until its stage `use_new`"
+        }
+    };
     Err(ApiError::forbidden(format!(
-        "task {} cannot be aborted: a repair, view check, removal or change of replication can while it runs, a decommission until its node has no tablets left, and a move until its stage `use_new`",
+        "task {} cannot be aborted: {why}",
         task.id
     )))
 }

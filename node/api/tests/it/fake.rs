@@ -129,7 +129,10 @@ impl AdminApi for FakeNode {
         };
         let ended = Some(1_700_000_060_000);
         match module {
-            TaskModule::Restore => Vec::new(),
+            TaskModule::Restore
+            | TaskModule::ViewBuild
+            | TaskModule::IndexBuild
+            | TaskModule::Compaction => Vec::new(),
             TaskModule::Repair => [
                 (1, TaskState::Done),
                 (2, TaskState::Failed("127.0.0.2 is down".to_owned())),

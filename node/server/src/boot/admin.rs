@@ -79,7 +79,7 @@ pub(crate) fn start_admin(
         ring: ring_admin(node),
         progress: progress_admin(node, task_log.clone()),
         config: parts.config,
-        storage: storage_admin(node, parts.engine),
+        storage: storage_admin(node, parts.engine, task_log.clone()),
         snapshots: snapshot_admin(node, backup_steps),
         hints: hint_admin(node),
         membership: membership_admin(node),
@@ -128,7 +128,7 @@ fn progress_admin(node: &NodeShared, task_log: TaskLog) -> ProgressAdmin {
     }
 }
 
-fn storage_admin(node: &NodeShared, engine: &dyn Factory) -> StorageAdmin {
+fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> StorageAdmin {
     StorageAdmin {
         env: node.env.clone(),
         published: Arc::clone(&node.published),
@@ -137,6 +137,7 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory) -> StorageAdmin {
         requests: node.requests.clone(),
         recall: node.recall.clone(),
         has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
+        task_log,
         verifying: Arc::default(),
     }
 }
@@ -200,7 +201,6 @@ fn task_request_context(node: &NodeShared) -> TaskRequestContext {
         published: Arc::clone(&node.published),
         phase: node.phase.clone(),
         repairs: Arc::clone(&node.repairs),
-        view_checks: Arc::clone(&node.view_checks),
         handover: Arc::clone(&node.handover),
         cluster: node.operation_context(),
         views: node.view_check_context(),

@@ -36,6 +36,7 @@ impl NodeShared {
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
             background: self.env.background.clone(),
+            view_builds: Arc::clone(&self.view_builds),
         }
     }
 
@@ -217,8 +218,10 @@ impl NodeShared {
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
             config: self.config.clone(),
+            storage: self.storage.clone(),
             streams: self.streams.clone(),
             repairs: Arc::clone(&self.repairs),
+            view_builds: Arc::clone(&self.view_builds),
             view_checks: Arc::clone(&self.view_checks),
         }
     }

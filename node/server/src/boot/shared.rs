@@ -26,7 +26,7 @@ use node_snapshot::{BackupService, Snapshots};
 use node_storage::Storage;
 use node_streaming::Streams;
 use node_strong::StrongHandle;
-use node_views::{UnsyncedFile, ViewChecks};
+use node_views::{UnsyncedFile, ViewBuilds, ViewChecks};
 use tokio_util::sync::CancellationToken;
 
 /// State shared by all threads of a node; clones refer to the same state.
@@ -89,6 +89,8 @@ pub struct NodeShared {
     pub strong: StrongHandle,
     /// The repairs that it coordinates.
     pub repairs: Arc<Repairs>,
+    /// Its parts in the builds of views.
+    pub view_builds: Arc<ViewBuilds>,
     /// The view checks that it runs.
     pub view_checks: Arc<ViewChecks>,
     /// When each other node was last heard in this run, on the monotonic clock.
