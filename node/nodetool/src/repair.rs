@@ -52,7 +52,7 @@ pub(crate) fn command() -> Command {
         "Only this node's share, so that all nodes together repair each tablet once; also -pr",
     );
     cluster_command()
-        .about("Repair this node's tablets now, without the throttle of automatic repair")
+        .about("Repair this node's tablets now, at full speed unless clients keep the nodes busy")
         .arg(share)
 }
 
