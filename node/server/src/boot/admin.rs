@@ -6,7 +6,7 @@ use std::time::Duration;
 use backend::{Capability, Factory};
 use node_api::AdminApi;
 use node_env::{Published, TaskGroup};
-use node_maintenance::{HintAdmin, SnapshotAdmin, SnapshotContext, StorageAdmin};
+use node_maintenance::{HintAdmin, SnapshotAdmin, SnapshotContext, StorageAdmin, TaskAdmin};
 use node_membership::admin::{Group0Admin, MembershipAdmin};
 use node_membership::drain::Drainer;
 use node_monitor::admin::{MonitoringAdmin, ProgressAdmin, RingAdmin};
@@ -23,8 +23,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::identity::VERSIONS;
 use super::shared::NodeShared;
+use crate::admin::NodeAdmin;
 use crate::admin::config::ConfigAdmin;
-use crate::admin::{NodeAdmin, TaskRequestContext};
 use crate::error::{BootError, spawn_until_stopped};
 
 /// How old the status of the store of the system tables may be.
@@ -86,9 +86,7 @@ pub(crate) fn start_admin(
         group0: group0_admin(node),
         roles: role_admin(node),
         views: view_admin(node),
-        node: task_request_context(node),
-        task_log,
-        drainer,
+        tasks: task_admin(node, task_log, drainer),
     });
     let init = MonitorInit {
         node: node.report_context(),
@@ -196,13 +194,15 @@ fn view_admin(node: &NodeShared) -> ViewAdmin {
     }
 }
 
-fn task_request_context(node: &NodeShared) -> TaskRequestContext {
-    TaskRequestContext {
+fn task_admin(node: &NodeShared, task_log: TaskLog, drainer: Drainer) -> TaskAdmin {
+    TaskAdmin {
         published: Arc::clone(&node.published),
         phase: node.phase.clone(),
         repairs: Arc::clone(&node.repairs),
         handover: Arc::clone(&node.handover),
         cluster: node.operation_context(),
         views: node.view_check_context(),
+        task_log,
+        drainer,
     }
 }

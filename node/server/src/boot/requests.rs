@@ -10,7 +10,6 @@ use node_roles::admin as roles;
 
 use super::admin::role_admin;
 use super::shared::NodeShared;
-use crate::admin::repair;
 
 /// Makes the node leave, or attaches to that. `force` allows fewer replicas, and never a loss of
 /// writes.
@@ -65,7 +64,7 @@ pub async fn recover_tablets(node: NodeShared, force: bool) -> Result<Vec<LostTa
 /// # Errors
 /// It names something unknown, some node is not upgraded, or too many repairs wait.
 pub fn request_repair(node: &NodeShared, request: &RepairRequest) -> Result<RepairId, AdminError> {
-    repair::request_repair(&node.published, &node.repairs, request)
+    node_maintenance::request_repair(&node.published, &node.repairs, request)
 }
 
 /// Begins a view check, or finds the same one pending, and waits for its end.

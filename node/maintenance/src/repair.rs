@@ -16,7 +16,7 @@ const fn rejected(why: String) -> AdminError {
 ///
 /// # Errors
 /// It names something unknown, some node is not upgraded, or too many repairs wait.
-pub(crate) fn request_repair(
+pub fn request_repair(
     states: &Published<ClusterState>,
     repairs: &Repairs,
     request: &RepairRequest,
