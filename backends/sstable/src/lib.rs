@@ -23,6 +23,7 @@ mod hooks;
 mod ingest;
 mod key_range;
 mod manifest;
+mod number_hasher;
 mod open;
 mod output;
 mod point_read;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, UnitWeighter};
 
-use crate::cache::open_files::FixedState;
+use crate::number_hasher::FixedState;
 
 /// A dictionary is trained on this many bytes of blocks. More gain under a hundredth.
 pub(super) const TRAINING_BYTES: usize = 64 << 10;

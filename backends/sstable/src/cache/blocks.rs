@@ -9,7 +9,7 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use crate::block::dictionary::LoadedDictionary;
-use crate::cache::open_files::FixedState;
+use crate::number_hasher::FixedState;
 
 /// What a block costs beyond its bytes: its header, its count of references and its entry in the cache.
 pub(crate) const BLOCK_OVERHEAD_BYTES: u64 = 160;
