@@ -1,1 +1,1 @@
-"""What `benches/versus` and `benches/instructions` share: child processes, builds and tables."""
+"""What the benchmark scripts share: child processes, builds and tables."""

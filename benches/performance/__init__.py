@@ -1,0 +1,1 @@
+"""Generates `docs/reference/performance.md` from one build on one idle machine."""

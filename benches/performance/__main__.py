@@ -1,0 +1,187 @@
+"""Makes the measurements that are missing, and writes the page once it has them all."""
+
+import argparse
+import os
+import platform
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from harness import machine
+from harness.cargo import ROOT
+from harness.process import BenchmarkError, exit_with, progress, require, run
+from versus import install
+from versus.servers import Cassandra, Messina
+from versus.vectors import command as vectors
+from versus.vectors import data
+
+from performance import build, goals, idle, page, references, runner
+from performance.build import SERVER, Build
+from performance.figures import Figures
+from performance.plan import MEASUREMENTS, PROGRAMS, VERSUS, Measurement
+from performance.store import Identity, Store
+
+DESCRIPTION = f"""\
+Generates {references.PAGE} from one build on this machine, which must be otherwise idle. The
+measurements take about {sum(each.minutes for each in MEASUREMENTS):.0f} minutes on two cores, after
+the build and the first installation of the tools. An interrupted run resumes when you repeat its
+command. Missed goals are reported, but are no failure. Exits with 1 if other pages must change, and
+with 2 if it cannot measure. Needs two CPUs, 10 GB below $TMPDIR, JDK 17, Maven, cargo and npm."""
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(
+        prog="benches/performance/run", description=DESCRIPTION, allow_abbrev=False
+    )
+    option = parser.add_argument
+    names = [each.name for each in MEASUREMENTS]
+    option("--binary", type=Path, help="a built messina, in place of a build; needs --profile")
+    option(
+        "--programs", type=Path, help=f"the directory of {', '.join(PROGRAMS)} (that of --binary)"
+    )
+    option(
+        "--profile", choices=build.PROFILES, help="how to build, or how --binary was built (dist)"
+    )
+    option(
+        "--only",
+        nargs="+",
+        choices=names,
+        metavar="NAME",
+        help=f"measure only these: {', '.join(names)}",
+    )
+    option(
+        "--prepare", action="store_true", help="only build and install, which may share the machine"
+    )
+    option(
+        "--quick",
+        action="store_true",
+        help="try the set-up on any machine, and leave the manual alone",
+    )
+    option(
+        "--results",
+        type=Path,
+        default=ROOT / "target/performance",
+        help="where results are kept (target/performance)",
+    )
+    options = parser.parse_args()
+    if options.binary and not options.profile:
+        parser.error("the page names the build, so give --profile with --binary")
+    if not options.binary and (options.programs or options.profile == "packages"):
+        parser.error("--programs and --profile packages need --binary")
+    options.profile = options.profile or "dist"
+    return options
+
+
+def identify(built: Build, profile: str, *, quick: bool) -> Identity:
+    require("findmnt", "util-linux")
+    command = ["findmnt", "--noheadings", "--output", "FSTYPE", "--target", tempfile.gettempdir()]
+    file_system = run("findmnt", command, ROOT, 60).split()[-1]
+    if file_system == "tmpfs" and not quick:
+        raise BenchmarkError(f"{tempfile.gettempdir()} is in memory; set TMPDIR to a disk")
+    return Identity(
+        version=Messina(built.files[SERVER]).version(),
+        profile=profile,
+        digests=built.digests(),
+        host=platform.node(),
+        hardware=machine.hardware(),
+        cpus=sorted(os.sched_getaffinity(0)),
+        file_system=file_system,
+        # Its version needs only the JDK, and not the jars.
+        tools=f"{Cassandra(Path()).version()} and latte {install.LATTE_VERSION}",
+        quick=quick,
+    )
+
+
+def prepare(measurements: Sequence[Measurement], built: Build, *, quick: bool) -> None:
+    """Installs the tools first, so that a missing one does not end the run halfway."""
+    if missing := {each.program for each in measurements} - {VERSUS, *built.files}:
+        raise BenchmarkError(
+            f"--programs has no {', '.join(sorted(missing))}; benches/README.md says how to build them"
+        )
+    for each in measurements:
+        if each.needs_latte:
+            install.latte()
+        if each.needs_cassandra:
+            install.cassandra()
+            install.matplotlib()
+        if each.name == "vectors":
+            _, rows = vectors.parse(each.words(quick=quick)[1:], sorted(os.sched_getaffinity(0)))
+            data.load(rows)
+
+
+def pending(measurements: Sequence[Measurement], store: Store) -> list[Measurement]:
+    quick = store.identity.quick
+    return [each for each in measurements if store.load(each.name, each.words(quick=quick)) is None]
+
+
+def measure_all(
+    measurements: Sequence[Measurement], store: Store, measure: Callable[[Measurement], str]
+) -> None:
+    """Goes on after a failure, because the others take long and do not depend on it."""
+    failed, quick = [], store.identity.quick
+    for each in measurements:
+        progress(
+            f"{each.name}: measuring" + ("" if quick else f" for about {each.minutes:g} minutes")
+        )
+        started = time.monotonic()
+        try:
+            output = measure(each)
+        except idle.BusyError:
+            raise
+        except BenchmarkError as error:
+            progress(f"error: {error}")
+            failed.append(each.name)
+        else:
+            store.save(each.name, each.words(quick=quick), output, time.monotonic() - started)
+    if failed:
+        raise BenchmarkError(f"{', '.join(failed)} failed; remove the cause, and {idle.RESUME}")
+
+
+def publish(store: Store, root: Path) -> int:
+    """Writes the page below `root`, or beside the results after a quick run."""
+    identity, outputs = store.identity, {}
+    for each in MEASUREMENTS:
+        if (output := store.load(each.name, each.words(quick=identity.quick))) is not None:
+            outputs[each.name] = output
+    if missing := [each.name for each in MEASUREMENTS if each.name not in outputs]:
+        progress(f"the page is not written yet, because it also needs {', '.join(missing)}")
+        return 0
+    figures = Figures(outputs)
+    text = page.render(figures, identity)
+    path = store.directory / "performance.md" if identity.quick else root / references.PAGE
+    path.write_text(text)
+    progress(f"wrote {path}")
+    for name in "one-node", "three-nodes":
+        for caveat in figures.document(name)["caveats"]:
+            progress(f"note: {name}: {caveat}")
+    for miss in goals.misses(figures):
+        progress(f"missed goal: {miss}")
+    changes = [*references.broken_links(root, text)]
+    if not identity.quick:
+        changes += references.stale_sentences(root, figures, identity.profile)
+    for change in changes:
+        progress(f"to change: {change}")
+    return 1 if changes else 0
+
+
+def main() -> int:
+    options = parse()
+    if options.binary:
+        built = build.given(options.binary, options.programs or options.binary.parent)
+    else:
+        built = build.with_cargo(options.profile)
+    store = Store(options.results.resolve(), identify(built, options.profile, quick=options.quick))
+    built = built.copy_to(store.directory / "bin")
+    progress(f"{store.identity.version}: the build and its results are in {store.directory}")
+    chosen = [each for each in MEASUREMENTS if not options.only or each.name in options.only]
+    measurements = pending(chosen, store)
+    prepare(measurements, built, quick=options.quick)
+    if options.prepare:
+        return 0
+    measure_all(measurements, store, lambda each: runner.measure(each, built, quick=options.quick))
+    return publish(store, ROOT)
+
+
+if __name__ == "__main__":
+    exit_with(main)

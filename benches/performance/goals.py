@@ -1,0 +1,120 @@
+"""What the figures of the page should reach. Misses go to the terminal, and never to the page."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from versus.report import number
+from versus.scale_out.report import P99_RATIO_MAX, STREAM_CPU_RATIO_MAX
+
+from performance.figures import CPU, THROUGHPUT, Figures, ratio
+
+MB_PER_MIB = 2**20 / 1e6
+
+# Cassandra's CPU time for an operation, divided by Messina's.
+CASSANDRA_CPU_MIN = {
+    ("one-node", "rows-write"): 15,
+    ("one-node", "rows-read"): 18,
+    ("one-node", "series-append"): 12,
+    ("one-node", "flushed-read"): 15,
+    ("one-node", "flushed-mixed"): 12,
+    ("three-nodes", "lwt-update"): 10,
+    ("three-nodes", "lwt-hot"): 10,
+    ("three-nodes", "counter-update"): 10,
+}
+
+# The CPU time of `sstable`, divided by that of `lsm`.
+ENGINE_CPU_MAX = {
+    ("engines", "sustained overwrites"): 0.5,
+    ("engines", "flushed-mixed"): 0.6,
+    ("engines", "series-append"): 0.7,
+    ("engines", "flushed-read"): 1,
+    ("engines-uncached", "a JSON order"): 1.1,
+    ("engines-uncached", "one with Zstandard"): 1.1,
+    ("engines-uncached", "a point"): 1.1,
+    ("engines-uncached", "100 points"): 1.1,
+}
+
+
+@dataclass(frozen=True)
+class Goal:
+    name: str
+    value: float
+    at_most: float | None = None
+    at_least: float | None = None
+
+    def miss(self) -> str | None:
+        if self.at_most is not None and self.value > self.at_most:
+            return f"{self.name} is {number(self.value)}, and should be at most {self.at_most}"
+        if self.at_least is not None and self.value < self.at_least:
+            return f"{self.name} is {number(self.value)}, and should be at least {self.at_least}"
+        return None
+
+
+def misses(figures: Figures) -> list[str]:
+    groups = _requests, _space, _one_node, _engines, _scaling
+    return [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
+
+
+def _requests(figures: Figures) -> Iterator[Goal]:
+    for (name, workload), least in CASSANDRA_CPU_MIN.items():
+        times = 1 / ratio(figures.compared(name, workload, CPU))
+        yield Goal(f"{name}, {workload}: Cassandra's CPU over Messina's", times, at_least=least)
+    write, _ = figures.compared("three-nodes", "rows-write", CPU)
+    for workload, most in ("lwt-update", 4), ("counter-update", 2):
+        cpu, _ = figures.compared("three-nodes", workload, CPU)
+        yield Goal(f"three-nodes, {workload}: CPU over that of rows-write", cpu / write, most)
+    for workload, limit in ("rows-write", 1.5), ("rows-read", 1):
+        times = ratio(figures.strong(workload, CPU))
+        yield Goal(f"strong, {workload}: CPU over that of an eventual table", times, limit)
+    times = ratio(figures.strong("lwt-update", THROUGHPUT))
+    yield Goal("strong, lwt-update: throughput over that of an eventual table", times, at_least=2)
+    for workload, least in ("lwt-update", 10), ("lwt-hot", 20):
+        strong, _ = figures.strong(workload, THROUGHPUT)
+        times = strong / figures.compared("three-nodes", workload, THROUGHPUT)[1]
+        yield Goal(f"strong, {workload}: throughput over Cassandra's", times, at_least=least)
+    yield Goal("vectors: recall@10", figures.searches[0]["recall"], at_least=0.95)
+
+
+def _space(figures: Figures) -> Iterator[Goal]:
+    for scan in "full scan", "count(*)":
+        times = ratio(figures.space("scans", scan, "duration_s"))
+        yield Goal(f"{scan}: time over Cassandra's", times, 0.1)
+    for table, most in ("small rows", 1), ("time series", 0.6):
+        times = ratio(figures.space("space_bytes", table))
+        yield Goal(f"{table}: disk space over Cassandra's", times, most)
+    for compressor in "LZ4", "Zstandard":
+        times = ratio(figures.space("compression", compressor, 0))
+        yield Goal(f"JSON with {compressor}: disk space over Cassandra's", times, 1)
+
+
+def _one_node(figures: Figures) -> Iterator[Goal]:
+    yield Goal("startup: ms to the first read", figures.startup_ms, 20)
+    yield Goal("startup: ms to the first INSERT", figures.first_insert_ms, 100)
+    yield Goal("startup: MB resident when idle", figures.idle_mib * MB_PER_MIB, 20)
+    yield Goal("replay: MB/s", figures.replay_mib_per_s * MB_PER_MIB, at_least=500)
+    last, second = (figures.cell("sustained", "CPU µs/write", tenth) for tenth in ("10", "2"))
+    yield Goal("sustained: CPU of the last tenth over that of the second", last / second, 1.5)
+    yield Goal("sustained: peak MiB", figures.cell("sustained", "peak resident, MiB", "10"), 576)
+
+
+def _engines(figures: Figures) -> Iterator[Goal]:
+    for (name, workload), most in ENGINE_CPU_MAX.items():
+        times = ratio(figures.engine_cpu(name, workload))
+        yield Goal(f"{name}, {workload}: CPU of sstable over that of lsm", times, most)
+    for column, most in ("serial share", 2), ("file reads per flushed row", 0), ("rewritten", 0):
+        yield Goal(f"engines, sstable: {column}", figures.cell("engines", column, "sstable"), most)
+    yield Goal("model: write amplification at 64 GB", figures.write_amplification(64, 4), 7)
+    yield Goal("model: write amplification at 10 TB", figures.write_amplification(10_240, 32), 10)
+    yield Goal("model: CPU ms to open the files", figures.many_files["startup"]["cpu_ms"], 100)
+    yield Goal("model: CPU ms of a compaction step", figures.many_files["step"]["cpu_ms"], 1)
+
+
+def _scaling(figures: Figures) -> Iterator[Goal]:
+    growth = figures.growth
+    streaming = growth["growth"]["join_cpu_s"] / growth["streamed_bytes"]
+    loading = growth["load_cpu_s"] / growth["loaded_bytes"]
+    yield Goal(
+        "scale-out: CPU of streaming over loading", streaming / loading, STREAM_CPU_RATIO_MAX
+    )
+    yield Goal("scale-out: p99 over that at rest", ratio(figures.scaling_p99_ms), P99_RATIO_MAX)
+    yield Goal("scale-out: failed requests", sum(each["failed"] for each in figures.changes), 0)

@@ -1,0 +1,280 @@
+"""Fills `page.template` with tables."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from string import Template
+
+from harness import markdown
+from versus import warmup
+from versus.report import number
+
+from performance import plan
+from performance.build import PROFILES
+from performance.figures import CPU, SERVERS, THROUGHPUT, Figures, Pair, ratio
+from performance.store import Identity
+
+TEMPLATE = Path(__file__).with_name("page.template")
+TRIAL = "**This is a trial run with little data and cold servers. Do not quote its figures.**\n\n"
+MB = 1e6
+# A smaller difference than this can be noise, and is not called a weakness.
+WEAKNESS_RATIO_MIN = 1.1
+
+ENGINE_WORKLOADS = {
+    "sustained overwrites": "An overwrite, with a `memory` of 256 MB",
+    "series-append": "An append to a time series",
+    "flushed-mixed": "Half reads and half overwrites of flushed rows",
+    "flushed-read": "A read of a flushed row",
+}
+ENGINE_UNCACHED_READS = {
+    "a JSON order": "An uncached read of a JSON order",
+    "one with Zstandard": "An uncached read of a JSON order with Zstandard",
+    "a point": "An uncached read of one point",
+    "100 points": "An uncached read of 100 points",
+}
+ENGINE_TABLES = {
+    "time series": "points",
+    "JSON": "JSON orders",
+    "JSON with Zstandard": "JSON orders with Zstandard",
+}
+
+
+def render(figures: Figures, identity: Identity) -> str:
+    comparisons = [
+        each
+        for name in ("one-node", "three-nodes")
+        for each in figures.document(name)["comparisons"]
+    ]
+    jit_share = max(each["cassandra"]["sample"]["jit_share"] for each in comparisons)
+    one, three = (figures.document(name)["options"] for name in ("one-node", "three-nodes"))
+    timeouts = figures.compared("three-nodes", "lwt-hot", "timeouts")
+    vectors = figures.document("vectors")
+    scale_out = figures.document("scale-out")["options"]
+    return Template(TEMPLATE.read_text()).substitute(
+        trial=TRIAL if identity.quick else "",
+        version=identity.version,
+        profile=PROFILES[identity.profile],
+        hardware=identity.hardware,
+        file_system=identity.file_system,
+        sync_ms=f"{figures.cell('disk', 'ms', 'median'):.2f}",
+        tools=identity.tools,
+        memory=f"{one['memory']:,}",
+        in_flight=one["in_flight"],
+        steady=warmup.RULE,
+        one_warmup=one["max_warmup"],
+        three_warmup=three["max_warmup"],
+        jit_percent=f"{jit_share * 100:.0f}",
+        one_node=_workloads(figures, "one-node", plan.ONE_NODE),
+        three_nodes=_workloads(figures, "three-nodes", plan.THREE_NODES),
+        messina_timeouts=f"{timeouts[0]:,}",
+        cassandra_timeouts=f"{timeouts[1]:,}",
+        cas_timeout=f"{three['cas_timeout'] / 1000:g}",
+        strong=_strong(figures),
+        space=_pairs(SERVERS, _space(figures)),
+        compression=_pairs(SERVERS, _compression(figures)),
+        documents=f"{figures.document('space')['options']['documents']:,}",
+        startup=_startup(figures),
+        engine_cpu=_pairs(["`sstable`", "`lsm`"], _engine_cpu(figures), "CPU, µs"),
+        engine_files=_engine_files(figures),
+        model=_model(figures),
+        sustained_gib=f"{plan.SUSTAINED_MIB / 1024:g}",
+        sustained_memory=plan.SUSTAINED_MEMORY,
+        sustained=_sustained(figures),
+        vector_rows=f"{vectors['rows']:,}",
+        vector_insert=number(vectors["results"]["Messina"]["insert_cpu_us"]),
+        vectors=_vectors(figures),
+        grow_mb=f"{scale_out['size']:,}",
+        clients_mb=f"{scale_out['clients_size']:,}",
+        load_percent=scale_out["load"],
+        scaling=_scaling(figures),
+        weaknesses="".join(f"- {each}\n" for each in _weaknesses(figures)),
+    )
+
+
+def _pairs(columns: Iterable[str], rows: Mapping[str, Pair], title: str = "Measurement") -> str:
+    return markdown.table(
+        [title, *columns, "Ratio"],
+        ([name, *map(number, pair), f"{ratio(pair):.2f}"] for name, pair in rows.items()),
+    )
+
+
+def _results(rows: Mapping[str, str]) -> str:
+    return markdown.table(["Measurement", "Result"], rows.items())
+
+
+def _requests(columns: Iterable[str], rows: Iterable[tuple[str, bool, Pair, Pair]]) -> str:
+    """Each row has a workload, whether it was steady, its CPU times and its throughputs."""
+    first, second = columns
+    heading = [
+        f"{first}, CPU µs",
+        f"{second}, CPU µs",
+        "Ratio",
+        f"{first}, ops/s",
+        f"{second}, ops/s",
+    ]
+    return markdown.table(
+        ["Workload", *heading],
+        (
+            [f"`{name}`{'' if steady else ' †'}", *map(number, cpu), f"{ratio(cpu):.2f}"]
+            + [*map(number, throughput)]
+            for name, steady, cpu, throughput in rows
+        ),
+    )
+
+
+def _workloads(figures: Figures, name: str, workloads: Iterable[str]) -> str:
+    rows = []
+    for workload in workloads:
+        is_steady = all(each["steady"] for each in figures.comparison(name, workload))
+        cpu, throughput = (figures.compared(name, workload, each) for each in (CPU, THROUGHPUT))
+        rows.append((workload, is_steady, cpu, throughput))
+    return _requests(SERVERS, rows)
+
+
+def _strong(figures: Figures) -> str:
+    rows = []
+    for workload in plan.STRONG:
+        cpu, throughput = (figures.strong(workload, each) for each in (CPU, THROUGHPUT))
+        rows.append((workload, figures.is_strong_steady(workload), cpu, throughput))
+    return _requests(["Strong", "Eventual"], rows)
+
+
+def _space(figures: Figures) -> dict[str, Pair]:
+    options = figures.document("space")["options"]
+    rows, points = f"{options['rows']:,} rows", f"{options['series'] * 1000:,} points"
+    return {
+        f"Full scan of {rows}, s": figures.space("scans", "full scan", "duration_s"),
+        f"`count(*)` of {rows}, s": figures.space("scans", "count(*)", "duration_s"),
+        f"Data files of {rows}, MB": figures.space("space_bytes", "small rows", unit=MB),
+        f"Data files of {points}, MB": figures.space("space_bytes", "time series", unit=MB),
+    }
+
+
+def _compression(figures: Figures) -> dict[str, Pair]:
+    rows = {}
+    for name in "LZ4", "Zstandard":
+        rows[f"Data files with {name}, MB"] = figures.space("compression", name, 0, unit=MB)
+        rows[f"CPU of a full scan with {name}, s"] = figures.space("compression", name, 1, "cpu_s")
+    return rows
+
+
+def _startup(figures: Figures) -> str:
+    return _results(
+        {
+            "From an empty directory to the first read": f"{number(figures.startup_ms)} ms",
+            "From an empty directory to an INSERT into a new table": (
+                f"{number(figures.first_insert_ms)} ms"
+            ),
+            "Resident memory when idle": f"{number(figures.idle_mib)} MiB",
+            "Commit log replay with two shards": f"{number(figures.replay_mib_per_s)} MiB/s",
+        }
+    )
+
+
+def _engine_cpu(figures: Figures) -> dict[str, Pair]:
+    parts = ("engines", ENGINE_WORKLOADS), ("engines-uncached", ENGINE_UNCACHED_READS)
+    return {
+        title: figures.engine_cpu(name, workload)
+        for name, titles in parts
+        for workload, title in titles.items()
+    }
+
+
+def _engine_files(figures: Figures) -> str:
+    rows = {}
+    for table, title in ENGINE_TABLES.items():
+        count = figures.cell("engines", "rows", table)
+        rows[f"Data files of {count:,.0f} {title}, MB"] = figures.engines(
+            "engines", "data files, MB", table
+        )
+    for title, column in (
+        ("Data files before the DROP of the larger of two tables, MB", "MB before DROP"),
+        ("Time until that DROP has freed nine tenths, ms", "ms until a tenth is left"),
+        ("Rewritten after that DROP, MB", "rewritten"),
+        ("CPU on threads that exist once for each node, with four shards, %", "serial share"),
+    ):
+        rows[title] = figures.engines("engines", column)
+    cells = ([title, *(f"{value:,g}" for value in pair)] for title, pair in rows.items())
+    return markdown.table(["Measurement", "`sstable`", "`lsm`"], cells)
+
+
+def _model(figures: Figures) -> str:
+    files = figures.many_files
+    return _results(
+        {
+            "Write amplification at 64 GB, with 4 shards": number(
+                figures.write_amplification(64, 4)
+            ),
+            "Write amplification at 10 TB, with 32 shards": number(
+                figures.write_amplification(10_240, 32)
+            ),
+            f"CPU to open an engine of {files['files']:,} files": (
+                f"{number(files['startup']['cpu_ms'])} ms"
+            ),
+        }
+    )
+
+
+def _sustained(figures: Figures) -> str:
+    def cell(column: str, *labels: str) -> str:
+        return number(figures.cell("sustained", column, *labels))
+
+    return _results(
+        {
+            "CPU of a write in the second tenth of the load": f"{cell('CPU µs/write', '2')} µs",
+            "CPU of a write in the last tenth": f"{cell('CPU µs/write', '10')} µs",
+            "Writes a second in the last tenth": cell("writes/s", "10"),
+            "Peak resident memory of the load": f"{cell('peak resident, MiB', '10')} MiB",
+            "Restart after `kill -9`": f"{figures.cell('sustained', 'restart, s'):.1f} s",
+        }
+    )
+
+
+def _vectors(figures: Figures) -> str:
+    rows = []
+    for each in figures.searches:
+        width = "1" if each["setting"] == "default" else each["setting"].split()[-1]
+        share = "No filter" if each["share"] == 1 else f"{each['share'] * 100:.2g} %"
+        rows.append([share, width, f"{each['recall']:.3f}", number(each["cpu_us"])])
+    rows.sort(key=lambda row: (row[0] != "No filter", float(row[1])))
+    return markdown.table(
+        ["Rows that pass the filter", "`search_width`", "Recall@10", "CPU, µs"], rows
+    )
+
+
+def _scaling(figures: Figures) -> str:
+    growth, (highest, at_rest) = figures.growth["growth"], figures.scaling_p99_ms
+    return _results(
+        {
+            "From the start of the fourth node until balanced": f"{number(growth['join_s'])} s",
+            "Cleanup after that": f"{number(growth['cleanup_s'])} s",
+            "Client p99 at rest": f"{number(at_rest)} ms",
+            "Client p99 during the worst change": f"{number(highest)} ms",
+            "Requests that failed during the changes": (
+                f"{sum(each['failed'] for each in figures.changes):,}"
+            ),
+        }
+    )
+
+
+def _weaknesses(figures: Figures) -> Iterator[str]:
+    """Only those that this run shows, so that the list cannot contradict the tables."""
+    tables = {
+        "Small rows take": figures.space("space_bytes", "small rows"),
+        "A time series takes": figures.space("space_bytes", "time series"),
+        "JSON with LZ4 takes": figures.space("compression", "LZ4", 0),
+        "JSON with Zstandard takes": figures.space("compression", "Zstandard", 0),
+    }
+    candidates = {
+        f"{name} more disk space than in Cassandra.": pair for name, pair in tables.items()
+    }
+    reads = {"flushed-read": ENGINE_WORKLOADS["flushed-read"], **ENGINE_UNCACHED_READS}
+    cpu = _engine_cpu(figures)
+    for title in reads.values():
+        candidates[f"{title} takes more CPU with `sstable` than with `lsm`."] = cpu[title]
+    candidates["A plain write takes more CPU in a strongly consistent table."] = figures.strong(
+        "rows-write", CPU
+    )
+    candidates["Changes of the cluster raise client latency if the CPUs are busy."] = (
+        figures.scaling_p99_ms
+    )
+    return (text for text, pair in candidates.items() if ratio(pair) > WEAKNESS_RATIO_MIN)

@@ -1,0 +1,136 @@
+"""The measurements of the page, in the order in which they run."""
+
+from dataclasses import dataclass
+
+# The program of a measurement that `benches/versus/run` makes.
+VERSUS = "versus"
+MODEL = "examples/model"
+
+ONE_NODE = (
+    *("rows-write", "rows-read", "series-append", "series-slice"),
+    *("flushed-read", "flushed-mixed"),
+)
+THREE_NODES = ("rows-write", "rows-read", "lwt-update", "lwt-hot", "counter-update")
+# Each workload of `THREE_NODES` that has a counterpart on a strongly consistent table.
+STRONG = {
+    "rows-write": "strong-write",
+    "rows-read": "strong-read",
+    "lwt-update": "strong-lwt-update",
+    "lwt-hot": "strong-lwt-hot",
+}
+THREE_NODE_OPTIONS = "--nodes 3 --sync batch"
+THREE_NODE_DURATIONS = "--window 3 --max-warmup 42 --duration 8"
+
+SUSTAINED_MIB = 4096
+SUSTAINED_MEMORY = "512MB"
+
+
+@dataclass(frozen=True)
+class Measurement:
+    name: str
+    # An estimate for two idle cores.
+    minutes: float
+    # `VERSUS`, or a path below the directory of the benchmark programs.
+    program: str
+    arguments: str = ""
+    # The arguments that set sizes and durations, and those that replace them with `--quick`.
+    size: str = ""
+    quick_size: str = ""
+    # The JSON file that it writes, if its output is not its result.
+    file: str | None = None
+    starts_nodes: bool = True
+    needs_latte: bool = False
+    needs_cassandra: bool = False
+
+    def words(self, *, quick: bool) -> list[str]:
+        return f"{self.arguments} {self.quick_size if quick else self.size}".split()
+
+
+# The short ones come first, so that a broken set-up shows early.
+MEASUREMENTS = (
+    Measurement("disk", 0.1, "disk", quick_size="--syncs 20", starts_nodes=False),
+    Measurement("startup", 0.2, "startup", quick_size="--runs 1 --idle 1"),
+    Measurement("replay", 0.5, "replay", quick_size="--megabytes 32"),
+    Measurement(
+        "strong",
+        2,
+        VERSUS,
+        f"{' '.join(STRONG.values())} {THREE_NODE_OPTIONS} --messina-only",
+        THREE_NODE_DURATIONS,
+        "--quick",
+        needs_latte=True,
+    ),
+    Measurement(
+        "scale-out",
+        4,
+        VERSUS,
+        "scale-out grow clients --messina-only --load 20",
+        "--clients-size 50 --duration 5",
+        "--size 30 --clients-size 10 --duration 2",
+        file="scale-out.json",
+        needs_latte=True,
+    ),
+    Measurement(
+        "vectors",
+        3,
+        VERSUS,
+        "vectors --messina-only",
+        "--max-warmup 8",
+        "--rows 5000 --memory 512 --window 1 --max-warmup 1 --duration 1",
+        file="vectors.json",
+    ),
+    Measurement(
+        "one-node",
+        18,
+        VERSUS,
+        " ".join(ONE_NODE),
+        quick_size="--quick",
+        file="results.json",
+        needs_latte=True,
+        needs_cassandra=True,
+    ),
+    Measurement(
+        "three-nodes",
+        12,
+        VERSUS,
+        f"{' '.join(THREE_NODES)} {THREE_NODE_OPTIONS}",
+        THREE_NODE_DURATIONS,
+        "--quick",
+        file="results.json",
+        needs_latte=True,
+        needs_cassandra=True,
+    ),
+    Measurement(
+        "space",
+        6,
+        VERSUS,
+        "speed scan space compression",
+        "--rows 500000",
+        "--quick",
+        file="speed.json",
+        needs_latte=True,
+        needs_cassandra=True,
+    ),
+    Measurement(
+        "engines",
+        9,
+        "engines",
+        "--parts serial,cpu,space,drop",
+        "--rows 1000000",
+        "--rows 40000",
+    ),
+    Measurement(
+        "engines-uncached", 5, "engines", "--parts uncached", "--rows 600000", "--rows 4000"
+    ),
+    Measurement("model", 1.5, MODEL, starts_nodes=False),
+    Measurement(
+        "sustained",
+        6,
+        "sustained",
+        f"--memory {SUSTAINED_MEMORY}",
+        f"--megabytes {SUSTAINED_MIB}",
+        "--megabytes 32",
+    ),
+)
+
+PROGRAMS = sorted({each.program for each in MEASUREMENTS} - {VERSUS})

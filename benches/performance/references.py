@@ -1,0 +1,109 @@
+"""Finds links and sentences of other pages that the generated page makes wrong."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from performance import plan
+from performance.figures import CPU, Figures, ratio
+
+PAGE = "docs/reference/performance.md"
+# The README's words for each value of `--profile`.
+BUILDS = {"packages": "the packages", "dist": "a `dist` build", "release": "a `release` build"}
+
+
+@dataclass(frozen=True)
+class Quotation:
+    """Words of another page that repeat a figure."""
+
+    file: str
+    expected: str
+
+
+@dataclass(frozen=True)
+class Summary:
+    """Words of another page that sum up figures."""
+
+    file: str
+    words: str
+    holds: bool
+    measured: str
+
+
+def broken_links(root: Path, page: str) -> Iterator[str]:
+    headings = re.findall(r"^#+ (.+)$", page, re.MULTILINE)
+    anchors = {re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in headings}
+    for path in sorted(
+        [*root.glob("*.md"), *root.glob("benches/*.md"), *root.glob("docs/**/*.md")]
+    ):
+        for number, line in enumerate(path.read_text().splitlines(), start=1):
+            for anchor in re.findall(r"performance\.md#([\w-]+)", line):
+                if anchor not in anchors:
+                    yield f"{path.relative_to(root)}:{number}: the page has no section #{anchor}"
+
+
+def stale_sentences(root: Path, figures: Figures, profile: str) -> Iterator[str]:
+    for quotation in _quotations(figures, profile):
+        if quotation.expected not in (root / quotation.file).read_text():
+            yield f'{quotation.file}: write "{quotation.expected}"'
+    for summary in _summaries(figures):
+        if summary.words not in (root / summary.file).read_text():
+            yield (
+                f'{summary.file}: "{summary.words}" was reworded; check it against'
+                f" {summary.measured}, and update benches/performance/references.py"
+            )
+        elif not summary.holds:
+            yield f'{summary.file}: "{summary.words}" disagrees with {summary.measured}'
+
+
+def _quotations(figures: Figures, profile: str) -> list[Quotation]:
+    percents = [100 * ratio(figures.compared("one-node", each, CPU)) for each in plan.ONE_NODE]
+    startup = f"Starts in {figures.startup_ms:.0f} ms and idles at {figures.idle_mib:.0f} MiB"
+    return [
+        Quotation("README.md", startup),
+        Quotation("README.md", f"Uses {min(percents):.0f} to {max(percents):.0f}% of the CPU"),
+        Quotation("README.md", f"({BUILDS[profile]}; one node"),
+        Quotation(
+            "docs/operations/sizing.md", f"with {plan.SUSTAINED_MIB / 1024:g} GB and a `memory`"
+        ),
+    ]
+
+
+def _summaries(figures: Figures) -> list[Summary]:
+    reads = [ratio(figures.engine_cpu("engines", "flushed-read"))] + [
+        ratio(figures.engine_cpu("engines-uncached", each))
+        for each in ("a JSON order", "a point", "100 points")
+    ]
+    zstandard = ratio(figures.engine_cpu("engines-uncached", "one with Zstandard"))
+    write, update, read = (
+        ratio(figures.strong(each, CPU)) for each in ("rows-write", "lwt-update", "rows-read")
+    )
+    replay = figures.replay_mib_per_s
+    return [
+        Summary(
+            "docs/operations/engines.md",
+            "up to a tenth",
+            round(max(reads), 1) == 1.1,
+            f"a highest ratio of {max(reads):.2f}",
+        ),
+        Summary(
+            "docs/operations/engines.md",
+            "about a quarter more",
+            1.18 <= zstandard <= 1.32,
+            f"a ratio of {zstandard:.2f}",
+        ),
+        Summary(
+            "docs/guide/strong-consistency.md",
+            "A plain write takes more CPU",
+            write > 1 > max(update, read),
+            f"ratios of {write:.2f} for a write, {update:.2f} for a conditional one and {read:.2f}"
+            " for a read",
+        ),
+        Summary(
+            "docs/operations/sizing.md",
+            "about a second for each GB",
+            400 <= replay <= 1000,
+            f"a replay at {replay:.0f} MiB/s",
+        ),
+    ]

@@ -1,0 +1,183 @@
+"""Made-up outputs of all measurements of `benches/performance`.
+
+Those of `benches/versus` come from its own types and parsers, so a renamed field fails the tests.
+"""
+
+import json
+from dataclasses import asdict
+
+from performance import plan
+from versus import options
+from versus.report import Report, single_table
+from versus.results import Comparison, Measurement, Sample
+from versus.scale_out import options as scale_out_options
+from versus.scale_out.clients import KILL
+from versus.scale_out.results import Clients, Grow, Growth, MessinaGrowth, Phase
+from versus.speed import options as speed_options
+from versus.speed.results import Results, Scan
+from versus.vectors import command as vectors_command
+from versus.vectors import measure as vectors
+
+CPUS = [0, 1]
+WORDS = {each.name: each.words(quick=False) for each in plan.MEASUREMENTS}
+
+PROGRAMS = {
+    "disk": """
+| 4 KiB and fdatasync | ms   |
+| ------------------- | ---- |
+| median              | 0.25 |
+""",
+    "startup": """
+| from startup to        | median ms | max ms |
+| ---------------------- | --------- | ------ |
+| a row of system.local  | 30.0      | 35.0   |
+| an acknowledged INSERT | 40.0      | 45.0   |
+| memory             | MiB  |
+| ------------------ | ---- |
+| resident when idle | 10.0 |
+""",
+    "replay": """
+| start        | ms  | replayed MiB | MiB/s | MiB/CPU s | resident MiB |
+| ------------ | --- | ------------ | ----- | --------- | ------------ |
+| empty        | 20  | 0            |       |           |              |
+| after kill 1 | 900 | 500.0        | 900   | 600       | 700          |
+| after kill 2 | 900 | 500.0        | 500   | 600       | 700          |
+| after kill 3 | 900 | 500.0        | 600   | 600       | 700          |
+""",
+    "engines": """
+| engine  | serial share | file reads per flushed row |
+| ------- | ------------ | -------------------------- |
+| sstable | 0.5 %        | 0.000                      |
+| lsm     | 30.0 %       | 1.000                      |
+| workload             | engine  | CPU µs/request | relative to the last |
+| -------------------- | ------- | -------------- | -------------------- |
+| sustained overwrites | sstable | 10.00          | 0.25                 |
+| sustained overwrites | lsm     | 40.00          | 1.00                 |
+| flushed-read         | sstable | 10.00          | 1.00                 |
+| flushed-read         | lsm     | 10.00          | 1.00                 |
+| flushed-mixed        | sstable | 10.00          | 0.50                 |
+| flushed-mixed        | lsm     | 20.00          | 1.00                 |
+| series-append        | sstable | 10.00          | 0.50                 |
+| series-append        | lsm     | 20.00          | 1.00                 |
+| table               | engine  | rows   | data files, MB |
+| ------------------- | ------- | ------ | -------------- |
+| time series         | sstable | 500000 | 3.0            |
+| time series         | lsm     | 500000 | 8.0            |
+| JSON                | sstable | 150000 | 20.0           |
+| JSON                | lsm     | 150000 | 30.0           |
+| JSON with Zstandard | sstable | 150000 | 15.0           |
+| JSON with Zstandard | lsm     | 150000 | 15.0           |
+| engine  | MB before DROP | ms until a tenth is left | when idle | rewritten |
+| ------- | -------------- | ------------------------ | --------- | --------- |
+| sstable | 400.0          | 1000                     | 15.0      | 0.00      |
+| lsm     | 400.0          | 1000                     | 20.0      | 20.00     |
+""",
+    "engines-uncached": """
+| workload           | engine  | CPU µs/request | relative to the last |
+| ------------------ | ------- | -------------- | -------------------- |
+| a JSON order       | sstable | 21.80          | 1.09                 |
+| a JSON order       | lsm     | 20.00          | 1.00                 |
+| one with Zstandard | sstable | 40.00          | 2.00                 |
+| one with Zstandard | lsm     | 20.00          | 1.00                 |
+| a point            | sstable | 30.00          | 1.00                 |
+| a point            | lsm     | 30.00          | 1.00                 |
+| 100 points         | sstable | 90.00          | 1.00                 |
+| 100 points         | lsm     | 90.00          | 1.00                 |
+""",
+    "model": """{
+  "nodes": [
+    {"gib": 64, "shards": 32, "write_amplification": 9.00},
+    {"gib": 64, "shards": 4, "write_amplification": 5.00},
+    {"gib": 10240, "shards": 32, "write_amplification": 8.00}
+  ],
+  "many_files": [
+    {"files": 16000, "groups": 2000, "startup": {"cpu_ms": 50.0}, "step": {"cpu_ms": 0.5}},
+    {"files": 16000, "groups": 8000, "startup": {"cpu_ms": 90.0}, "step": {"cpu_ms": 0.5}}
+  ]
+}""",
+    "sustained": """
+| tenth | writes/s | CPU µs/write | peak resident, MiB | files, MiB | runs |
+| ----- | -------- | ------------ | ------------------ | ---------- | ---- |
+| 2     | 20000    | 50.0         | 300                | 800        | 4    |
+| 10    | 10000    | 60.0         | 400                | 4000       | 8    |
+| restart, s | rows read back | peak resident, MiB |
+| ---------- | -------------- | ------------------ |
+| 0.5        | 4000000        | 200                |
+""",
+}
+
+
+def measurement(cpu_us: float, *, steady: bool = True) -> Measurement:
+    return Measurement(Sample(1e6 / cpu_us, 1, 2, cpu_us, 100, 1, 0.02, 0.5), steady, [])
+
+
+def comparison(name: str, messina_us: float, cassandra_us: float) -> str:
+    """Cassandra is not steady in `rows-write`."""
+    parsed = options.parse(WORDS[name], CPUS)
+    comparisons = [
+        Comparison(
+            each, measurement(messina_us), measurement(cassandra_us, steady=each != "rows-write")
+        )
+        for each in parsed.workloads
+    ]
+    return Report(parsed, "hardware", [], 0, comparisons).to_json()
+
+
+def strong() -> str:
+    workloads = options.parse(WORDS["strong"], CPUS).workloads
+    return single_table(
+        {
+            each: measurement(60 if each == "strong-write" else 20, steady=each != "strong-read")
+            for each in workloads
+        }
+    )
+
+
+def space() -> str:
+    def results(seconds: float, size: int, zstandard_size: int) -> object:
+        scan = Scan(seconds, seconds / 2)
+        scans = dict.fromkeys(["full scan", "count(*)"], scan)
+        sizes = {"small rows": size, "time series": size // 10}
+        return asdict(
+            Results(scans, sizes, {"LZ4": (size, scan), "Zstandard": (zstandard_size, scan)})
+        )
+
+    parsed = speed_options.parse(WORDS["space"][1:], CPUS)
+    servers = {
+        "Messina": results(1, 50_000_000, 30_000_000),
+        "Cassandra": results(20, 100_000_000, 20_000_000),
+    }
+    return json.dumps({"options": asdict(parsed), **servers}, default=str)
+
+
+def searches() -> str:
+    _, rows = vectors_command.parse(WORDS["vectors"][1:], CPUS)
+    points = [
+        vectors.Point("default", 1, 0.97, 700, 1),
+        vectors.Point("default", 0.0007, 1, 400, 1),
+        vectors.Point("search_width 0.5", 1, 0.9, 500, 1),
+    ]
+    return json.dumps({"rows": rows, "results": {"Messina": asdict(vectors.Results(100, points))}})
+
+
+def scale_out() -> str:
+    growth = MessinaGrowth(Growth(3, 5, 0, 2, 4, 0.75), 1000, 250, 250, 100)
+    latencies = {"at rest": 4, "join": 6, "at rest, 4 nodes": 50, KILL: 900, "replace": None}
+    phases = [Phase(name, 1, 1, p99, 7 * (name == KILL), []) for name, p99 in latencies.items()]
+    document = {
+        "options": asdict(scale_out_options.parse(WORDS["scale-out"][1:], CPUS)),
+        "grow": asdict(Grow(growth, None, None)),
+        "clients": asdict(Clients(1, 20, 0.5, phases)),
+    }
+    return json.dumps(document, default=str)
+
+
+OUTPUTS = {
+    **PROGRAMS,
+    "one-node": comparison("one-node", 5, 100),
+    "three-nodes": comparison("three-nodes", 50, 1000),
+    "strong": strong(),
+    "space": space(),
+    "vectors": searches(),
+    "scale-out": scale_out(),
+}

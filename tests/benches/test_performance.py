@@ -1,0 +1,245 @@
+"""`benches/performance`: the page, runs that resume, and the check for an idle machine."""
+
+import os
+import time
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from harness.cargo import ROOT
+from harness.process import BenchmarkError, spawn
+from performance import build, goals, idle, page, references, runner
+from performance.__main__ import measure_all, pending, publish
+from performance.figures import Figures
+from performance.plan import MEASUREMENTS, Measurement
+from performance.store import Identity, Store
+from performance_outputs import OUTPUTS
+
+IDENTITY = Identity(
+    "Messina 9.9", "dist", {"messina": "a"}, "host", "2 CPUs", [0, 1], "ext4", "tools", False
+)
+FIGURES = Figures(OUTPUTS)
+NAMES = [each.name for each in MEASUREMENTS]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "| `rows-read` | 5.00 | 100 | 0.05 | 200,000 | 10,000 |",
+        "| `rows-write` † | 5.00 | 100 | 0.05 | 200,000 | 10,000 |",
+        "| `rows-write` | 60.0 | 50.0 | 1.20 | 16,700 | 20,000 |",
+        "| `rows-read` † | 20.0 | 50.0 | 0.40 | 50,000 | 20,000 |",
+        "| Data files with Zstandard, MB | 30.0 | 20.0 | 1.50 |",
+        "| CPU of a full scan with LZ4, s | 0.500 | 10.0 | 0.05 |",
+        "| Commit log replay with two shards | 600 MiB/s |",
+        "| An append to a time series | 10.0 | 20.0 | 0.50 |",
+        "| Data files of 150,000 JSON orders, MB | 20 | 30 |",
+        "| Write amplification at 64 GB, with 4 shards | 5.00 |",
+        "| Peak resident memory of the load | 400 MiB |",
+        "| No filter | 0.5 | 0.900 | 500 |",
+        "| 0.07 % | 1 | 1.000 | 400 |",
+        "| Client p99 during the worst change | 6.00 ms |",
+        "| Requests that failed during the changes | 0 |",
+    ],
+)
+def test_the_page_has_the_measured_figures(line: str) -> None:
+    assert line in page.render(FIGURES, IDENTITY).splitlines()
+
+
+def test_the_page_names_the_build_once_and_no_goal() -> None:
+    text = page.render(FIGURES, IDENTITY)
+    assert text.count("Messina 9.9") == text.count("2 CPUs") == 1
+    assert "goal" not in text.lower()
+
+
+def test_a_weakness_is_listed_only_if_it_was_measured() -> None:
+    text = page.render(FIGURES, IDENTITY)
+    assert "- JSON with Zstandard takes more disk space" in text
+    assert "JSON with LZ4 takes more" not in text
+
+
+def test_a_missing_figure_is_an_error() -> None:
+    with pytest.raises(BenchmarkError, match="the output of startup has no 'median ms'"):
+        page.render(Figures({**OUTPUTS, "startup": ""}), IDENTITY)
+
+
+def test_only_missed_goals_are_reported() -> None:
+    assert goals.misses(FIGURES) == [
+        "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
+        "startup: ms to the first read is 30.0, and should be at most 20",
+        "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
+    ]
+
+
+def test_the_page_has_every_section_that_the_manual_links_to() -> None:
+    assert [*references.broken_links(ROOT, page.render(FIGURES, IDENTITY))] == []
+
+
+@pytest.fixture
+def manual(tmp_path: Path) -> Path:
+    """Pages that agree with `OUTPUTS`, except on Zstandard."""
+    pages = {
+        "README.md": "Starts in 30 ms and idles at 10 MiB. Uses 5 to 5% of the CPU (a `dist` build; one node)",
+        "docs/operations/engines.md": "up to a tenth, and about a quarter more",
+        "docs/operations/sizing.md": "about a second for each GB; with 4 GB and a `memory`",
+        "docs/guide/strong-consistency.md": "A plain write takes more CPU",
+        references.PAGE: "the old page",
+    }
+    for name, text in pages.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    return tmp_path
+
+
+def test_stale_sentences_and_links_are_named(manual: Path) -> None:
+    readme = manual / "README.md"
+    readme.write_text(readme.read_text().replace("30 ms", "3 ms") + "\n[a](performance.md#gone)")
+    assert [*references.stale_sentences(manual, FIGURES, "dist")] == [
+        'README.md: write "Starts in 30 ms and idles at 10 MiB"',
+        'docs/operations/engines.md: "about a quarter more" disagrees with a ratio of 2.00',
+    ]
+    assert [*references.broken_links(manual, "## Kept")] == [
+        "README.md:2: the page has no section #gone"
+    ]
+
+
+def recorded(measurement: Measurement) -> str:
+    return OUTPUTS[measurement.name]
+
+
+def pending_names(store: Store) -> list[str]:
+    return [each.name for each in pending(MEASUREMENTS, store)]
+
+
+@pytest.mark.parametrize(
+    ("error", "left"),
+    [(idle.BusyError("busy"), NAMES[2:]), (BenchmarkError("broken"), NAMES[2:3])],
+)
+def test_a_run_resumes_and_only_then_writes_the_page(
+    manual: Path, error: BenchmarkError, left: list[str]
+) -> None:
+    def fail_third(measurement: Measurement) -> str:
+        if measurement.name == NAMES[2]:
+            raise error
+        return recorded(measurement)
+
+    store = Store(manual / "target", IDENTITY)
+    with pytest.raises(type(error)):
+        measure_all(MEASUREMENTS, store, fail_third)
+    assert pending_names(store) == left
+    publish(store, manual)
+    assert (manual / references.PAGE).read_text() == "the old page"
+
+    measure_all(pending(MEASUREMENTS, store), store, recorded)
+    assert publish(store, manual) == 1  # The sentence on Zstandard must change.
+    assert (manual / references.PAGE).read_text() == page.render(FIGURES, IDENTITY)
+
+
+def test_a_quick_run_leaves_the_manual_alone(manual: Path) -> None:
+    store = Store(manual / "target", replace(IDENTITY, quick=True))
+    measure_all(MEASUREMENTS, store, recorded)
+    assert publish(store, manual) == 0
+    assert (manual / references.PAGE).read_text() == "the old page"
+    assert page.TRIAL in (store.directory / "performance.md").read_text()
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        replace(IDENTITY, digests={"messina": "b"}),
+        replace(IDENTITY, hardware="4 CPUs"),
+        replace(IDENTITY, quick=True),
+    ],
+)
+def test_results_of_another_build_or_machine_are_not_used(tmp_path: Path, other: Identity) -> None:
+    first, second = Store(tmp_path, IDENTITY), Store(tmp_path, other)
+    measure_all(MEASUREMENTS, first, recorded)
+    assert (pending_names(first), pending_names(second)) == ([], NAMES)
+    first.directory.rename(second.directory)
+    assert pending_names(second) == NAMES
+
+
+def test_a_result_with_other_arguments_is_not_used(tmp_path: Path) -> None:
+    store = Store(tmp_path, IDENTITY)
+    store.save("disk", ["--syncs", "1"], "output", 0)
+    assert store.load("disk", ["--syncs", "1"]) == "output"
+    assert store.load("disk", []) is None
+
+
+def test_a_new_build_does_not_replace_the_one_being_measured(tmp_path: Path) -> None:
+    binary = tmp_path / "messina"
+    binary.write_text("first")
+    copy = build.given(binary, tmp_path).copy_to(tmp_path / "bin")
+    binary.write_text("second")
+    assert copy.files[build.SERVER].read_text() == "first"
+    assert copy.digests() != build.given(binary, tmp_path).digests()
+
+
+def process(cpu_s: float = 0, children_cpu_s: float = 0, parent: int = 1) -> idle.Process:
+    return idle.Process("cc", parent, False, cpu_s, children_cpu_s)
+
+
+def test_the_benchmark_and_the_kernel_are_not_other_programs() -> None:
+    kernel = replace(process(), is_kernel=True)
+    processes = {
+        2: kernel,
+        10: process(),
+        11: process(parent=12),
+        12: process(parent=10),
+        20: process(),
+    }
+    assert [*idle.others(processes, 10)] == [20]
+
+
+def test_a_snapshot_has_the_parent_but_no_child(tmp_path: Path) -> None:
+    with spawn("the child", ["sleep", "60"], tmp_path) as child:
+        found = idle.snapshot().others
+    assert os.getppid() in found
+    assert not {os.getpid(), child.process.pid} & found.keys()
+
+
+@pytest.mark.parametrize(
+    ("after", "is_busy"),
+    [
+        pytest.param({5: process(101), 6: process()}, False, id="a little work"),
+        pytest.param({6: process(0, 100)}, False, id="an idle process ends"),
+        pytest.param({5: process(105), 6: process()}, True, id="a busy process"),
+        pytest.param({5: process(100), 6: process(0, 5)}, True, id="short-lived processes"),
+        pytest.param({6: process(), 7: process(5)}, True, id="one starts and another vanishes"),
+    ],
+)
+def test_other_programs_may_use_little_cpu(after: dict[int, idle.Process], is_busy: bool) -> None:
+    snapshots = idle.Snapshot(0, {5: process(100), 6: process()}, 0), idle.Snapshot(10, after, 0)
+    if is_busy:
+        with pytest.raises(idle.BusyError, match=r"used 0\.50 CPUs.*run the same command again"):
+            idle.check_others(*snapshots)
+    else:
+        assert idle.check_others(*snapshots) is None
+
+
+def test_the_refusal_names_the_busiest_program() -> None:
+    with pytest.raises(idle.BusyError, match=r"The busiest are cc \(pid 7\), cc \(pid 6\)"):
+        idle.check_others(
+            idle.Snapshot(0, {}, 0), idle.Snapshot(10, {6: process(1), 7: process(9)}, 0)
+        )
+
+
+def test_a_busy_hypervisor_is_refused() -> None:
+    with pytest.raises(idle.BusyError, match="gave 30 % of the CPU time to other guests"):
+        idle.check_steal(idle.Snapshot(0, {}, 0), idle.Snapshot(10, {}, 3))
+
+
+def test_a_disturbed_measurement_can_stop_its_servers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    snapshots = iter([idle.Snapshot(0, {}, 0), idle.Snapshot(10, {7: process(9)}, 0)])
+    monkeypatch.setattr(idle, "snapshot", lambda: next(snapshots))
+    monkeypatch.setattr(runner, "CHECK_PERIOD_S", 0)
+    script = "trap 'touch stopped; exit' TERM; echo ready; while :; do sleep 0.1; done"
+    with spawn("the child", ["sh", "-c", script], tmp_path) as child:
+        while "ready" not in child.output():
+            child.check_alive()
+            time.sleep(0.01)
+        with pytest.raises(idle.BusyError):
+            runner.watch(child, needs_idle=True)
+    assert (tmp_path / "stopped").exists()
