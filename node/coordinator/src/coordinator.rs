@@ -168,6 +168,7 @@ impl Coordinator {
             strong,
             Rc::clone(&peers),
             down.clone(),
+            rng.fork("strong backoff"),
         ));
         let strong = Rc::new(StrongWriter { client });
         let remote = Rc::new(RemoteReplicas::new(

@@ -13,10 +13,11 @@
 //! [`SimMachine`] for a simulated one. Timers are tokio's: with a paused runtime they are virtual.
 //! The crate also has what every part of a node needs: task ownership ([`TaskGroup`], [`Deadline`]), shared snapshots
 //! ([`Published`]), [`metrics`](mod@metrics), fault injection ([`Injections`], [`InjectedBugs`]) and stopping on a fatal
-//! error ([`FailStop`]).
+//! error ([`FailStop`]). Retries take their delays from [`Backoff`].
 //! A [`TaskManager`] lists long jobs, and a [`Throttle`] keeps each to the [`BackgroundBudget`].
 //! Nothing here is global: many nodes live in one process when simulated.
 
+mod backoff;
 pub mod clock;
 
 mod deadline;
@@ -43,6 +44,7 @@ pub mod task_manager;
 mod tasks;
 mod throttle;
 
+pub use backoff::Backoff;
 pub use clock::{Clock, SimClock, SystemClock};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use env::{Env, SimMachine};

@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::SystemTableCache;
 use node_config::{Config, Host};
-use node_env::{Deadline, Env, Published};
+use node_env::{Backoff, Deadline, Env, Published};
 use node_group0::{Discovery, DiscoveryOutcome};
 use node_local::{LocalFrame, LocalStore};
 use node_rpc::{CallError, Peer, Peers, verb};
@@ -37,9 +37,8 @@ const WARNING_PERIOD: Duration = Duration::from_secs(10);
 /// How long peers may take to forget the former address of a node that has moved.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Between two searches for members that are down: the first time, and at most.
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(20);
+/// The wait between two searches for members that are down.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(20));
 
 /// Sends discovery requests to seeds and known peers.
 #[derive(Clone)]
@@ -179,11 +178,12 @@ impl DiscoveryClient {
         down: Published<BTreeSet<HostId>>,
     ) {
         self.probe_seeds(&config, &env).await;
-        let (mut down, mut backoff) = (down.subscribe(), BACKOFF_MIN);
+        let (mut down, mut retries) = (down.subscribe(), 0_u32);
+        let mut rng = env.rng("discovery backoff");
         loop {
             while down.load().is_empty() {
                 down.changed().await;
-                backoff = BACKOFF_MIN;
+                retries = 0;
             }
             self.resolve_seeds(&config, &env).await;
             let members = Vec::from_iter(
@@ -205,8 +205,8 @@ impl DiscoveryClient {
                     .addresses()
                     .filter(|(host, _)| down.load().contains(host)),
             );
-            tokio::time::sleep(backoff).await;
-            backoff = BACKOFF_MAX.min(2 * backoff);
+            tokio::time::sleep(BACKOFF.with_jitter(retries, &mut rng)).await;
+            retries = retries.saturating_add(1);
         }
     }
 

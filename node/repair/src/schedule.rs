@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_types::{Seconds, TableId, Token};
 use node_cluster::{ClusterState, RestoreMarker, Tablet, TokenRanges};
-use node_env::{Deadline, Stopwatch};
+use node_env::{Backoff, Deadline, SeededRng, Stopwatch};
 
 use crate::context::RepairContext;
 use crate::job::primary_replica;
@@ -16,28 +16,30 @@ use crate::status::{empty_at, interval_s};
 const LOSS_DELAY_S: u32 = 30;
 /// Periodic repairs wait so long after a start, for hints and for the rest of a rolling restart.
 const START_DELAY_S: u32 = 300;
-/// The wait after an attempt doubles with each failure.
-const BACKOFF_MIN: Duration = Duration::from_secs(5);
-const BACKOFF_MAX: Duration = Duration::from_secs(3_600);
+/// The wait after a failed attempt.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(3_600));
 
 #[derive(Default)]
 struct TableSchedule {
     /// The tokens in which a replica may lack writes, and the time of the last one. A move copies such gaps.
     loss: Option<(TokenRanges, Seconds)>,
-    backoff: Duration,
+    /// The attempts that have failed in a row.
+    failures: u32,
     not_before: Option<Deadline>,
 }
 
 pub(crate) struct Schedule {
     uptime: Stopwatch,
     tables: BTreeMap<TableId, TableSchedule>,
+    rng: SeededRng,
 }
 
 impl Schedule {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(rng: SeededRng) -> Self {
         Self {
             uptime: Stopwatch::start(),
             tables: BTreeMap::new(),
+            rng,
         }
     }
 
@@ -130,11 +132,12 @@ impl Schedule {
 
     pub(crate) fn attempted(&mut self, table: TableId, has_failed: bool) {
         let schedule = self.tables.entry(table).or_default();
-        schedule.backoff = if has_failed {
-            (2 * schedule.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX)
+        if has_failed {
+            let delay = BACKOFF.with_jitter(schedule.failures, &mut self.rng);
+            schedule.failures = schedule.failures.saturating_add(1);
+            schedule.not_before = Some(Deadline::after(delay));
         } else {
-            Duration::ZERO
-        };
-        schedule.not_before = Some(Deadline::after(schedule.backoff));
+            (schedule.failures, schedule.not_before) = (0, None);
+        }
     }
 }

@@ -60,7 +60,8 @@ impl RepairService {
     /// # Cancel safety
     /// Safe: the other nodes close its session.
     pub async fn run(self, may_have_lost_writes: bool) {
-        let (node, mut schedule) = (&self.local.node, Schedule::new());
+        let node = &self.local.node;
+        let mut schedule = Schedule::new(node.env.rng("repair backoff"));
         if may_have_lost_writes {
             let state = node.states.load();
             for (table, map) in state.user_tablets() {

@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
-use node_env::{Deadline, Rng as _, SeededRng};
+use node_env::{Backoff, Deadline, SeededRng};
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Notify, oneshot};
 
@@ -27,11 +27,9 @@ use crate::handshake::{HANDSHAKE_TIMEOUT, Hello, Preamble};
 use crate::peers::Peer;
 use crate::verb::Verb;
 
-/// How long calls fail immediately after a peer could not be reached for the first time; twice as long after each further time.
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-
-/// And at most, so that a node that comes back is soon found.
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// How long calls fail immediately after a peer could not be reached. The longest delay is short,
+/// so that a node that comes back is soon found.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// So many short one-way messages wait for a connection: the first heartbeat and the first vote count.
 const QUEUED_MAX: usize = 8;
@@ -330,12 +328,7 @@ impl OutboundConnection {
         let State::Connecting { failures } = *state else {
             unreachable!("backoff without a connection attempt")
         };
-        let backoff = BACKOFF_MIN
-            .saturating_mul(1 << failures.min(8))
-            .min(BACKOFF_MAX);
-        // After an outage not all nodes come at the same moment.
-        let micros = u64::try_from(backoff.as_micros()).unwrap_or(u64::MAX);
-        let backoff = Duration::from_micros(self.rng.borrow_mut().between(micros / 2, micros));
+        let backoff = BACKOFF.with_jitter(failures, &mut self.rng.borrow_mut());
         if failures == 0 {
             tracing::info!(address = %self.peer.address, why = error.to_string(), "failed to connect to peer");
         }

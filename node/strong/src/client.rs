@@ -11,7 +11,7 @@ use cql_schema::Table;
 use cql_types::{Consistency, HostId, TableId, Token, Uuid, WriteTime, length_u32};
 use futures_util::{TryStreamExt as _, stream};
 use node_cluster::Tablet;
-use node_env::{Deadline, Reader};
+use node_env::{Backoff, Deadline, Reader, SeededRng};
 use node_replica::messages::read;
 use node_replica::messages::response::decode_read;
 use node_replica::{
@@ -25,8 +25,8 @@ use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header};
 use crate::service::{StrongService, lowest_tokens};
 
-/// The pause between attempts doubles from the first to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(2);
+/// The pause between the attempts of a request.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), PAUSE_MAX);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// So many leaders are remembered; then all are forgotten.
@@ -46,25 +46,29 @@ pub struct StrongClient {
     down: RefCell<Reader<BTreeSet<HostId>>>,
     /// By group, where that is not the preferred one.
     leaders: RefCell<BTreeMap<Uuid, HostId>>,
+    /// Draws the jitter of the pauses.
+    rng: RefCell<SeededRng>,
 }
 
 /// The attempts of one request.
-struct Attempts {
+struct Attempts<'c> {
     count: usize,
     /// The leader that the last replica has named.
     hint: Option<HostId>,
     /// The last replica that was asked without a hint.
     unhinted: Option<HostId>,
-    pause: Duration,
+    pauses: u32,
+    rng: &'c RefCell<SeededRng>,
 }
 
-impl Attempts {
-    const fn new() -> Self {
+impl<'c> Attempts<'c> {
+    const fn new(rng: &'c RefCell<SeededRng>) -> Self {
         Self {
             count: 0,
             hint: None,
             unhinted: None,
-            pause: PAUSE_MIN,
+            pauses: 0,
+            rng,
         }
     }
 
@@ -78,12 +82,13 @@ impl Attempts {
         self.count += 1;
         let is_redirect = self.hint.is_some_and(|hint| hint != host);
         // One that is sent at the last moment would end as unknown, where nothing has happened.
-        if deadline.remaining() <= self.pause + PAUSE_MAX {
+        if deadline.remaining() <= BACKOFF.without_jitter(self.pauses) + PAUSE_MAX {
             return false;
         }
         if !is_redirect || self.count > 2 {
-            tokio::time::sleep(self.pause).await;
-            self.pause = (self.pause * 2).min(PAUSE_MAX);
+            let pause = BACKOFF.with_jitter(self.pauses, &mut self.rng.borrow_mut());
+            self.pauses = self.pauses.saturating_add(1);
+            tokio::time::sleep(pause).await;
         }
         true
     }
@@ -127,6 +132,7 @@ impl StrongClient {
         handle: StrongHandle,
         peers: Rc<Peers>,
         down: Reader<BTreeSet<HostId>>,
+        rng: SeededRng,
     ) -> Self {
         let service = Rc::new(StrongService::new(local, handle));
         Self {
@@ -134,6 +140,7 @@ impl StrongClient {
             peers,
             down: RefCell::new(down),
             leaders: RefCell::default(),
+            rng: RefCell::new(rng),
         }
     }
 
@@ -185,7 +192,7 @@ impl StrongClient {
         state: &ShardView,
         table: &Table,
         token: Token,
-        attempts: &Attempts,
+        attempts: &Attempts<'_>,
     ) -> Option<HostId> {
         let map = state.tablets.get(table.id)?;
         let tablet = map.tablet(token)?;
@@ -279,7 +286,7 @@ impl StrongClient {
         let (local, counters, mut attempts) = (
             &self.service.local,
             self.handle().counters(),
-            Attempts::new(),
+            Attempts::new(&self.rng),
         );
         loop {
             let state = local.state();
@@ -346,7 +353,7 @@ impl StrongClient {
         let (local, counters, mut attempts) = (
             &self.service.local,
             self.handle().counters(),
-            Attempts::new(),
+            Attempts::new(&self.rng),
         );
         counters.reads.add(1);
         loop {
@@ -432,7 +439,8 @@ impl StrongClient {
         };
         drop(state);
         let pass = async |token: Token| {
-            let (deadline, mut attempts) = (Deadline::after(CATCH_UP_TIMEOUT), Attempts::new());
+            let (deadline, mut attempts) =
+                (Deadline::after(CATCH_UP_TIMEOUT), Attempts::new(&self.rng));
             loop {
                 let state = self.service.local.state();
                 let Some(route) = state

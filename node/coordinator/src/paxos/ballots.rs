@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{TableId, Token, WriteTime};
-use node_env::{NodeClock, Rng as _, SeededRng};
+use node_env::{Backoff, NodeClock, SeededRng};
 use node_paxos::Ballot;
 
 /// So many hot partitions are remembered.
@@ -60,10 +60,8 @@ impl Ballots {
     ///
     /// The window stops growing early: a request that has lost often must not get ever fewer chances.
     pub(super) fn backoff(&self, attempt: Duration, failures: u32) -> Duration {
-        let window = attempt
-            .saturating_mul(4 << failures.min(2))
-            .clamp(BACKOFF_MIN * (1 << failures.min(2)), BACKOFF_MAX);
-        let micros = u64::try_from(window.as_micros()).unwrap_or(u64::MAX);
-        Duration::from_micros(self.rng.borrow_mut().below(micros))
+        let first = attempt.saturating_mul(4).clamp(BACKOFF_MIN, BACKOFF_MAX);
+        Backoff::new(first, BACKOFF_MAX)
+            .with_full_jitter(failures.min(2), &mut self.rng.borrow_mut())
     }
 }

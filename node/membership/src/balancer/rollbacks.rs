@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cql_types::{TableId, Token, Uuid};
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{Backoff, Deadline};
 use node_topology::{Action, TabletChange, TopologyStep};
 use system_tables::types::NodeRequest;
 
-/// A tablet rests for this long after a rollback, and twice as long after each further one.
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
+/// How long a tablet rests after a rollback. Only the leader plans moves, so it needs no jitter.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), BACKOFF_MAX);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
 
 /// A decommission fails when one of its tablets was rolled back so often.
@@ -40,9 +40,7 @@ impl Rollbacks {
                 continue;
             }
             let count = known.map_or(0, |known| known.count) + 1;
-            let backoff = BACKOFF_MIN
-                .saturating_mul(2_u32.saturating_pow(count - 1))
-                .min(BACKOFF_MAX);
+            let backoff = BACKOFF.without_jitter(count - 1);
             let rollback = Rollback {
                 transition: transition.id,
                 count,

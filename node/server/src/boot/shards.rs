@@ -367,7 +367,11 @@ fn spawn_background_work(
             "requested view checks",
             scheduler().scope(Arc::default(), checks),
         )?;
-        let checks = automatic::run(shared.view_check_context(), Rc::clone(coordinator));
+        let checks = automatic::run(
+            shared.view_check_context(),
+            Rc::clone(coordinator),
+            shared.env.rng("view check backoff"),
+        );
         spawn_until_stopped(
             tasks,
             "automatic view checks",

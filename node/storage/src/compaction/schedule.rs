@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use backend::{CompactionGoal, DiskBudget as _, Engine, Progress};
 use cql_types::{Space, Token};
-use node_env::{LoopPoll, NodeClock};
+use node_env::{Backoff, LoopPoll, NodeClock};
 
 use super::pass::{Pass, Waiter, answer};
 use crate::backpressure::CompactionBacklog;
@@ -18,7 +18,7 @@ use crate::stats::NodeCounters;
 
 /// After a failed step, such as one that met a full disk, the next one waits; the longer the more have failed.
 const RETRY: Duration = Duration::from_secs(5);
-const RETRY_MAX: Duration = Duration::from_secs(80);
+const BACKOFF: Backoff = Backoff::new(RETRY, Duration::from_secs(80));
 
 /// How often a node that is short of space looks for a step that fits: nothing tells when readers or snapshots let go of files.
 const SHORT_TICK: Duration = Duration::from_secs(1);
@@ -61,6 +61,8 @@ pub(super) struct Schedule {
     last_error: LastError,
     /// Steps that fail side by side count once.
     failures: u64,
+    /// The pauses of [`BACKOFF`] in a row. They concern only this disk, so they need no jitter.
+    retries: u32,
     /// After the last failure; none if the last step was done.
     pause: Duration,
     /// On the monotonic clock. Flushes and tombstone GC wake the threads, but a step costs as much as before.
@@ -81,6 +83,7 @@ impl Schedule {
             is_alone: false,
             last_error: LastError::default(),
             failures: 0,
+            retries: 0,
             pause: Duration::ZERO,
             paused_until: Duration::ZERO,
             pass: None,
@@ -172,7 +175,10 @@ impl Schedule {
         // A step that began before the last failure says nothing about its cause.
         let is_news = step.failures == self.failures;
         match &progress {
-            Ok(_) if is_news => (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO),
+            Ok(_) if is_news => {
+                self.retries = 0;
+                (self.pause, self.paused_until) = (Duration::ZERO, Duration::ZERO);
+            }
             Ok(_) => {}
             Err(error) => self.failed(error, is_news),
         }
@@ -213,11 +219,12 @@ impl Schedule {
             return;
         }
         self.failures += 1;
-        self.pause = (self.pause * 2).clamp(RETRY, RETRY_MAX);
+        self.pause = BACKOFF.without_jitter(self.retries);
+        self.retries = self.retries.saturating_add(1);
         let is_busy = matches!(error, backend::Error::IngestInProgress);
         if is_busy && self.node.disk.state() != DiskState::Ok {
             // Writes wait for this, and the engine only for a moment without readers.
-            self.pause = SHORT_TICK;
+            (self.pause, self.retries) = (SHORT_TICK, 0);
         }
         self.paused_until = self.node.clock.monotonic() + self.pause;
     }

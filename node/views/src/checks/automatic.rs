@@ -10,7 +10,7 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_types::{HostId, TableId};
 use node_coordinator::{CheckPosition, Coordinator, RequiredCheck, RequiredChecks, ViewCheckError};
-use node_env::Deadline;
+use node_env::{Backoff, Deadline, SeededRng};
 use tokio::time::sleep;
 
 use super::context::ViewCheckContext;
@@ -22,8 +22,8 @@ use crate::LOGGER;
 /// A check waits so long after its cause, for nodes to find each other and for hints.
 const START_DELAY: Duration = Duration::from_secs(10);
 
-/// The wait between two attempts doubles from [`START_DELAY`] up to this.
-const BACKOFF_MAX: Duration = Duration::from_secs(600);
+/// The wait between two attempts.
+const BACKOFF: Backoff = Backoff::new(START_DELAY, Duration::from_secs(600));
 
 /// The least time between two writes of a check's position.
 const SAVE_PERIOD: Duration = Duration::from_secs(30);
@@ -38,7 +38,7 @@ struct Pending {
     /// Counts the losses. An attempt covers only those before it.
     losses: u64,
     due: Deadline,
-    backoff: Duration,
+    retries: u32,
 }
 
 struct AutomaticChecks<'r> {
@@ -47,16 +47,19 @@ struct AutomaticChecks<'r> {
     store: RequiredChecks,
     /// Changed in the same poll in which the write to the store gets its time, so that the two agree.
     pending: RefCell<BTreeMap<TableId, Pending>>,
+    /// Draws the jitter of [`BACKOFF`].
+    rng: RefCell<SeededRng>,
 }
 
 /// Runs on one shard, which alone writes the table of required checks; never ends.
-pub async fn run(node: ViewCheckContext, coordinator: Rc<Coordinator>) {
+pub async fn run(node: ViewCheckContext, coordinator: Rc<Coordinator>, rng: SeededRng) {
     await_first_view(&node).await;
     let checks = AutomaticChecks {
         node: &node,
         coordinator: &coordinator,
         store: RequiredChecks::new(&coordinator),
         pending: RefCell::default(),
+        rng: RefCell::new(rng),
     };
     loop {
         let Err(error) = checks.serve().await;
@@ -163,7 +166,7 @@ impl AutomaticChecks<'_> {
             check,
             losses: 0,
             due: Deadline::after(START_DELAY),
-            backoff: START_DELAY,
+            retries: 0,
         };
         all.insert(view.id, pending);
     }
@@ -249,8 +252,9 @@ impl AutomaticChecks<'_> {
                     .view_checks
                     .add_automatic(&table, &pending.check.reason);
             }
-            pending.due = Deadline::after(pending.backoff);
-            pending.backoff = BACKOFF_MAX.min(2 * pending.backoff);
+            let delay = BACKOFF.with_jitter(pending.retries, &mut self.rng.borrow_mut());
+            pending.due = Deadline::after(delay);
+            pending.retries = pending.retries.saturating_add(1);
             return Ok(());
         }
         self.pending.borrow_mut().remove(&view);
