@@ -280,6 +280,15 @@ mod tests {
     }
 
     #[test]
+    fn nodes_that_are_down_excluded_or_unknown_are_not_up() {
+        let mut topology = topology("a=dc/r:1 b=dc/r:2 c=dc/r:3");
+        topology.nodes.get_mut(&host('c')).unwrap().is_excluded = true;
+        let down = BTreeSet::from([host('b')]);
+        let are_up = ['a', 'b', 'c', 'd'].map(|name| topology.is_up(host(name), &down));
+        assert_eq!(are_up, [true, false, false, false]);
+    }
+
+    #[test]
     fn drivers_still_see_nodes_that_are_on_their_way_out() {
         let mut topology = topology("a=dc/r:1 b=dc/r:2 c=dc/r:3 d=dc/r:4 e=dc/r:3");
         topology.nodes.get_mut(&host('b')).unwrap().request = Some(NodeRequest::Leave);

@@ -203,6 +203,14 @@ impl Topology {
         self.nodes.get(&host).is_none_or(|node| node.is_excluded)
     }
 
+    /// Whether a node may be asked: the failure detector has not put it into `down`, and it is not
+    /// excluded. The detector alone does not tell, since it stops watching a node that has left.
+    #[must_use]
+    #[inline]
+    pub fn is_up(&self, host: HostId, down: &BTreeSet<HostId>) -> bool {
+        !down.contains(&host) && !self.is_excluded(host)
+    }
+
     /// Whether a node has joined and not left, so that it may coordinate requests.
     #[must_use]
     pub fn is_member(&self, host: HostId) -> bool {

@@ -100,7 +100,7 @@ impl CounterCoordinator {
             }
             _ if state.has_remote_replicas(mutation.table) => self
                 .writer
-                .check_available(&quorum(state, mutation, level)?),
+                .check_available(state, &quorum(state, mutation, level)?),
             _ => check_single_replica(state, table()?, level).map_err(WriteError::Unavailable),
         }
     }
@@ -155,7 +155,7 @@ impl CounterCoordinator {
             check_same_tables(&state, std::slice::from_ref(&mutation), planned)?;
             // A replica may have been excluded since the request was checked.
             self.writer
-                .check_available(&quorum(&state, &mutation, level)?)?;
+                .check_available(&state, &quorum(&state, &mutation, level)?)?;
             let (fence, _version) = (
                 fence_of(&state, [mutation.table]),
                 self.local.replica().hold_version(),
@@ -203,7 +203,7 @@ impl CounterCoordinator {
         };
         let mut hosts: SmallVec<[HostId; 3]> = route
             .read_hosts(mutation.token)
-            .filter(|host| self.remote.is_up(*host))
+            .filter(|host| self.remote.is_up(state, *host))
             .collect();
         let is_far = |host: &HostId| {
             state

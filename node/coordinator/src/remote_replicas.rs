@@ -57,9 +57,14 @@ impl RemoteReplicas {
         }
     }
 
-    /// Whether a node is not marked down.
-    pub(crate) fn is_up(&self, host: HostId) -> bool {
-        !self.down.borrow_mut().load().contains(&host)
+    /// Whether a node is neither marked down nor excluded in `state`.
+    pub(crate) fn is_up(&self, state: &ClusterState, host: HostId) -> bool {
+        state.topology.is_up(host, self.down.borrow_mut().load())
+    }
+
+    /// Whether the failure detector misses a node. It does not miss one that has left.
+    pub(crate) fn is_marked_down(&self, host: HostId) -> bool {
+        self.down.borrow_mut().load().contains(&host)
     }
 
     /// Follows the nodes that are marked down.

@@ -31,7 +31,7 @@ impl SchemaAgreement {
         let (own, change, schema) = (state.local.host_id, id(&state), state.schema.version());
         let others = state.topology.present().map(|(host, _)| host);
         let others: Vec<HostId> = others
-            .filter(|host| *host != own && self.remote.is_up(*host))
+            .filter(|host| *host != own && self.remote.is_up(&state, *host))
             .collect();
         drop(state);
         let deadline = Deadline::after(SCHEMA_TIMEOUT);

@@ -82,7 +82,7 @@ impl TraceStore {
         let (state, deadline) = (self.local.state(), Deadline::after(STORE_TIMEOUT));
         let is_target = |host: &_| {
             *host == state.local.host_id
-                || verb_supported(&state, &verb::TRACED) && self.remote.is_up(*host)
+                || verb_supported(&state, &verb::TRACED) && self.remote.is_up(&state, *host)
         };
         let hosts = state
             .topology

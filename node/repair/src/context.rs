@@ -61,7 +61,7 @@ pub struct RepairContext {
 
 impl RepairContext {
     pub(crate) fn is_up(&self, host: HostId) -> bool {
-        !self.down.load().contains(&host) && !self.states.load().topology.is_excluded(host)
+        self.states.load().topology.is_up(host, &self.down.load())
     }
 
     /// Returns the throttle for this node's part in a session.

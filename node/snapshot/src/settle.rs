@@ -36,7 +36,7 @@ pub(crate) fn tablet_runs(
         let replicas = tablet.replica_sets().write;
         let live = replicas
             .iter()
-            .filter(|one| !down.contains(&one.host) && !state.topology.is_excluded(one.host));
+            .filter(|one| state.topology.is_up(one.host, down));
         let has_majority =
             2 * live.count() > replicas.len() || tablet.storage_on(state.local.host_id).is_none();
         let last = tablet.last_token;

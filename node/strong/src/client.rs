@@ -157,7 +157,7 @@ impl StrongClient {
     }
 
     fn is_up(&self, state: &ShardView, host: HostId) -> bool {
-        !self.down.borrow_mut().load().contains(&host) && !state.topology.is_excluded(host)
+        state.topology.is_up(host, self.down.borrow_mut().load())
     }
 
     /// Refuses at once what has no majority.

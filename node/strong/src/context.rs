@@ -117,7 +117,7 @@ impl Context {
     }
 
     pub(crate) fn is_up(&self, host: HostId) -> bool {
-        !self.down.contains(&host) && !self.state.topology.is_excluded(host)
+        self.state.topology.is_up(host, &self.down)
     }
 
     pub(crate) fn is_member_up(&self, tablet: &Tablet, member: MemberId) -> bool {

@@ -294,9 +294,7 @@ pub(crate) fn check_dead(
         None => Err(OperationError::UnknownNode(host.to_string())),
         Some(NodeState::Left) => Err(OperationError::Left(host.to_string())),
         Some(_) if !topology.is_member(host) => Err(OperationError::Joining(name(topology, host))),
-        Some(_) if !down.contains(&host) && !topology.is_excluded(host) => {
-            Err(OperationError::Alive(name(topology, host)))
-        }
+        Some(_) if topology.is_up(host, down) => Err(OperationError::Alive(name(topology, host))),
         Some(_) => Ok(()),
     }
 }

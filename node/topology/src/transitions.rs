@@ -204,8 +204,7 @@ impl Drained {
                 *host,
             )
         });
-        let is_live =
-            |(_, host): &(i64, HostId)| !view.down.contains(host) && !topology.is_excluded(*host);
+        let is_live = |(_, host): &(i64, HostId)| topology.is_up(*host, &view.down);
         Self {
             slowest: oldest.clone().min(),
             live: oldest
@@ -307,8 +306,7 @@ fn lacking_majority(
     let mut survivors = hosts.filter(|host| !topology.is_excluded(*host) && is_complete(*host));
     if tablet.has_lost_majority(topology) {
         survivors.next().map(Obstacle::Recovery)
-    } else if tablet.lacks_majority(|host| topology.is_excluded(host) || view.down.contains(&host))
-    {
+    } else if tablet.lacks_majority(|host| !topology.is_up(host, &view.down)) {
         let down = survivors.find(|host| view.down.contains(host));
         down.map(Obstacle::Majority)
     } else {

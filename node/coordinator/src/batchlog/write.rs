@@ -312,7 +312,7 @@ impl BatchlogManager {
         if others.is_empty() || !topology.feature_enabled(ClusterFeature::BatchLogCopies) {
             return Ok(vec![local.host_id]);
         }
-        others.retain(|(host, _)| self.remote.is_up(*host));
+        others.retain(|(host, _)| self.remote.is_up(&state, *host));
         let shuffle = u128::from(self.ids.next());
         others.sort_by_key(|(host, node)| {
             (

@@ -162,16 +162,17 @@ impl HintManager {
         queue: Queue,
         after: WriteTime,
     ) -> Result<Option<WriteTime>, ReplayError> {
-        let is_up = self.remote.is_up(queue.target);
+        // A node that has left is never up again, so its hints go to other replicas at once.
+        let is_down = self.remote.is_marked_down(queue.target);
         // For a node that is down, a look at one hint tells which have expired.
         let (rows, stamps) = self
-            .read_hints(queue, after, if is_up { PAGE_HINTS } else { 1 })
+            .read_hints(queue, after, if is_down { 1 } else { PAGE_HINTS })
             .await?;
         let Some(last) = rows.last().map(messina_hints::Row::clustering) else {
             return Ok(None);
         };
         let until = WriteTime(last.written_at);
-        if !is_up {
+        if is_down {
             drop(rows);
             sleep(RETRY_INTERVAL).await;
             return Ok(Some(until.previous()));
@@ -225,7 +226,9 @@ impl HintManager {
             }
         }
         // Another node that is down must not hold up this queue.
-        let down = by_host.extract_if(.., |host, _| *host != target && !self.remote.is_up(*host));
+        let down = by_host.extract_if(.., |host, _| {
+            *host != target && !self.remote.is_up(&state, *host)
+        });
         let mut receipts = Vec::new();
         for (host, hints) in down {
             for hint in hints {

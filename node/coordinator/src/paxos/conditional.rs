@@ -117,9 +117,11 @@ impl Paxos {
         // The acceptors are checked first, as Cassandra does, but only when the commit would fail anyway.
         let quorum = Quorum::for_write(state, table, options.commit, partition.token)
             .ok_or_else(|| WriteError::no_table(table.id))?;
-        self.writer.check_available(&quorum).or_else(|error| {
-            Acceptors::new(self, partition, options.serial, Deadline::never()).and(Err(error))
-        })
+        self.writer
+            .check_available(state, &quorum)
+            .or_else(|error| {
+                Acceptors::new(self, partition, options.serial, Deadline::never()).and(Err(error))
+            })
     }
 
     async fn update_replicas(

@@ -108,7 +108,7 @@ impl Acceptors {
         });
         let quorum = quorum.ok_or_else(|| WriteError::no_table(table.id))?;
         quorum
-            .check_alive(|host| paxos.remote.is_up(host))
+            .check_alive(|host| paxos.remote.is_up(&state, host))
             .map_err(WriteError::Unavailable)?;
         Ok(Self {
             fence: fence_of(&state, [table.id]),
@@ -168,7 +168,7 @@ impl Acceptors {
         let ask = |host| (host, Box::pin(paxos.remote.update(host, call)));
         let mut spare = SmallVec::<[HostId; 3]>::new();
         for host in self.quorum.voters() {
-            if !paxos.remote.is_up(host) {
+            if !paxos.remote.is_up(&self.state, host) {
                 quorum.count(host, false);
             } else if chosen.is_empty() || chosen.contains(&host) {
                 votes.0.push(ask(host));
@@ -233,7 +233,10 @@ impl Acceptors {
             (_, Some(ballot), _) => Err(Failure::Preempted(ballot)),
             (_, None, Some(error)) => Err(Failure::Replicas(quorum.received(), error)),
             // Nodes were marked down since the attempt began.
-            (_, None, None) => match self.quorum.check_alive(|host| paxos.remote.is_up(host)) {
+            (_, None, None) => match self
+                .quorum
+                .check_alive(|host| paxos.remote.is_up(&self.state, host))
+            {
                 Err(unavailable) => Err(WriteError::Unavailable(unavailable).into()),
                 Ok(()) => Err(Failure::Preempted(Ballot::NONE)),
             },

@@ -130,7 +130,7 @@ impl ReplicatedReader {
             quorum = quorum.and(of(pending)?);
         }
         quorum
-            .check_alive(|host| self.remote.is_up(host))
+            .check_alive(|host| self.remote.is_up(&state, host))
             .map_err(ReadError::Unavailable)?;
         if command.filter.is_extended() && !state.feature_enabled(ClusterFeature::ExtendedFilters) {
             return Err(ReadError::Rejected(ReadCause::UnsupportedFilter));

@@ -51,7 +51,7 @@ impl DroppedIndexGuard {
         let (leases, now) = (self.schemas.leases(), self.clock.monotonic());
         members_of(state).all(|host| {
             host == state.local.host_id
-                || !self.remote.is_up(host)
+                || !self.remote.is_up(state, host)
                 || leases.vouches(host, &state.schema.version(), now)
         })
     }
@@ -120,7 +120,7 @@ impl DroppedIndexGuard {
             .hosts()
             .filter_map(|part| Quorum::for_table(state, table, level, part.hosts.iter().copied()));
         quorums
-            .try_for_each(|quorum| quorum.check_alive(|host| self.remote.is_up(host)))
+            .try_for_each(|quorum| quorum.check_alive(|host| self.remote.is_up(state, host)))
             .map_err(ReadError::Unavailable)
     }
 }

@@ -263,7 +263,10 @@ impl ReplicatedReader {
         let state = self.local.state();
         let local = &state.local;
         let mut ranked = SmallVec::<[_; 3]>::new();
-        for host in hosts.iter().filter(|host| self.remote.is_up(**host)) {
+        for host in hosts
+            .iter()
+            .filter(|host| self.remote.is_up(&state, **host))
+        {
             let node = state.topology.nodes.get(host);
             let is_near = node.is_some_and(|node| node.data_center == local.data_center);
             let is_next = is_near && node.is_some_and(|node| node.rack == local.rack);

@@ -200,7 +200,9 @@ impl Replicas {
         let replicas = sets.read.iter().chain(written.filter(|_| with_pending));
         let hosts = replicas.map(|replica| replica.host);
         let hosts = BTreeSet::from_iter(hosts.filter(|host| !state.topology.is_excluded(*host)));
-        let down = hosts.iter().filter(|host| !self.remote.is_up(**host));
+        let down = hosts
+            .iter()
+            .filter(|host| !self.remote.is_up(state, **host));
         match state.topology.format_addresses(down.copied()) {
             Some(down) => Err(ViewCheckError::Down(down)),
             None if hosts.is_empty() => Err(ViewCheckError::NoReplica),

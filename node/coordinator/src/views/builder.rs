@@ -309,7 +309,7 @@ impl ViewBuilder {
         let others =
             hosts.filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host));
         let (up, down): (Vec<_>, Vec<_>) =
-            others.partition(|host| self.delivery.remote.is_up(*host));
+            others.partition(|host| self.delivery.remote.is_up(state, *host));
         if down.len() > up.len() {
             let losses = &self.delivery.local.replica().view_backlog().losses;
             losses.note(Some(view), LossCause::BuiltByMinority);

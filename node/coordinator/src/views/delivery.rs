@@ -100,7 +100,11 @@ impl ViewDelivery {
         let mut quorums = mutations
             .iter()
             .filter_map(|one| quorum(&state, one, Consistency::Quorum));
-        quorums.all(|quorum| quorum.check_alive(|host| self.remote.is_up(host)).is_ok())
+        quorums.all(|quorum| {
+            quorum
+                .check_alive(|host| self.remote.is_up(&state, host))
+                .is_ok()
+        })
     }
 
     pub(super) async fn deliver_with(
@@ -199,8 +203,7 @@ impl ViewDelivery {
             let tablet = route.tablet(token);
             let hosts: SmallVec<[HostId; 4]> =
                 tablet.replicas.iter().map(|replica| replica.host).collect();
-            let is_serving =
-                |host: &HostId| self.remote.is_up(*host) && !state.topology.is_excluded(*host);
+            let is_serving = |host: &HostId| self.remote.is_up(state, *host);
             (tablet.transition.is_none() && hosts.iter().all(is_serving)).then_some(hosts)
         };
         let base = settled_hosts(state.route(base)?, token)?;
@@ -244,7 +247,7 @@ impl ViewDelivery {
                     .write_in_frames(mutations.clone(), fence.into(), deadline)
                     .await;
             }
-            if !self.remote.is_up(host) {
+            if !self.remote.is_up(state, host) {
                 return Err(WriteError::Unreachable(WriteCause::NodeDown(host)));
             }
             let request = request.get_or_init(|| WriteRequest::new(fence, mutations));

@@ -178,7 +178,7 @@ impl InFlightWrites {
                     deadline,
                 );
             } else if hint_policy == HintPolicy::Hint
-                && !self.remote.is_up(host)
+                && !self.remote.is_up(state, host)
                 && self.hints.should_hint(state, host)
             {
                 // Without a hint it would be tried all the same: a node that is not heard may still hear.
@@ -385,21 +385,22 @@ impl InFlightWrites {
         mut errors: Vec<(HostId, WriteError)>,
         may_be_applied: bool,
     ) -> WriteError {
+        let state = self.local.state();
         // The failures of nodes that are known to be down say nothing new.
         errors.sort_by_key(|(host, error)| {
             (
                 error.is_rejection(),
-                self.remote.is_up(*host),
+                self.remote.is_up(&state, *host),
                 !matches!(error, WriteError::Unreachable { .. }),
             )
         });
         let failed = errors
             .iter()
-            .filter(|(host, error)| self.remote.is_up(*host) && error.is_failure());
+            .filter(|(host, error)| self.remote.is_up(&state, *host) && error.is_failure());
         let responses = ResponseCounts {
             required: quorum.required(),
             received: quorum.received(),
-            failed: addresses(&self.local.state(), failed.map(|(host, _)| *host)),
+            failed: addresses(&state, failed.map(|(host, _)| *host)),
         };
         match errors.pop() {
             Some((_, WriteError::Unknown(cause) | WriteError::Unreachable(cause))) => {

@@ -112,7 +112,7 @@ impl ReplicatedWriter {
         for ReplicaGroup { quorum, .. } in &groups {
             // At ANY a hint is as good as a replica.
             let is_available = |host| {
-                self.remote.is_up(host)
+                self.remote.is_up(state, host)
                     || level == Consistency::Any && self.hints.should_hint(state, host)
             };
             quorum
@@ -193,9 +193,13 @@ impl ReplicatedWriter {
     }
 
     /// Rejects a write that too few live replicas could take, or whose hints would find no memory.
-    pub(crate) fn check_available(&self, quorum: &Quorum) -> Result<(), WriteError> {
+    pub(crate) fn check_available(
+        &self,
+        state: &ShardView,
+        quorum: &Quorum,
+    ) -> Result<(), WriteError> {
         quorum
-            .check_alive(|host| self.remote.is_up(host))
+            .check_alive(|host| self.remote.is_up(state, host))
             .map_err(WriteError::Unavailable)?;
         self.hints.check_memory(quorum.hosts())
     }
@@ -246,7 +250,7 @@ impl ReplicatedWriter {
                 return Ok(());
             };
             writer
-                .check_available(&quorum)
+                .check_available(&state, &quorum)
                 .map_err(WriteError::into_partial)?;
             let again =
                 writer.write_derived(&state, quorum, mutation, Derived::default(), deadline);

@@ -16,7 +16,7 @@ const PARTS_MAX: u64 = 64;
 
 /// A Raft group without its majority cannot apply a split, so the new tablets would have no groups.
 fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
-    let is_absent = |host| planner.input.down.contains(&host) || planner.topology.is_excluded(host);
+    let is_absent = |host| !planner.topology.is_up(host, planner.input.down);
     planner.is_free(view)
         && (!view.tablet.lacks_majority(is_absent)
             || injected_bug!(planner.input.state.local.bugs, RecoverChildOnAnySurvivor))

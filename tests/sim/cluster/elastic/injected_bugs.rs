@@ -328,8 +328,14 @@ fn nothing_is_sent_to_a_node_that_has_left() {
         }
         cluster.start(4, machine).await;
         sleep(5 * SECOND).await;
-        let refusal = cluster.node(1).request(All, UPDATE).await.unwrap_err();
+        let first = cluster.node(1);
+        let refusal = first.request(All, UPDATE).await.unwrap_err();
+        let hints = first.counters().hints_written.get();
+        let written = first.request(Quorum, UPDATE).await;
+        sleep(SECOND).await;
         refusal.code() == Some(ErrorCode::Unavailable)
+            && written.is_ok()
+            && first.counters().hints_written.get() == hints
     });
 }
 
