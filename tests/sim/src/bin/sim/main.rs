@@ -431,27 +431,22 @@ mod tests {
         }
     }
 
-    /// Seeds that found a bug, in order: a former replica refused a write and did not call it stale; a counter update was
-    /// retried with too few replicas; a late counter total was added to a folded one; a sole replica took the addition of a
-    /// learner for a recovery; a read of two moving tablets was routed again for ever; a member that was behind rejected a
-    /// replacement; a node served without tables after a crash during a snapshot install; a snapshot
-    /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
-    /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster;
-    /// a node that had missed a DROP INDEX read from that index.
+    /// Seeds that once found the named bugs. A seed stops reaching its bug when the schedule
+    /// changes, so replace it with a test that fails without the fix.
     #[rstest]
-    #[case("cas", 456)]
-    #[case("churn-counter", 7)]
-    #[case("churn-counter", 95)]
-    #[case("churn-strong-cas", 133)]
-    #[case("churn-strong-truncate", 91)]
-    #[case("churn-list", 66)]
-    #[case("churn-view", 406)]
-    #[case("ddl", 55)]
-    #[case("ddl", 67)]
-    #[case("ddl", 658)]
-    #[case("hints", 1114)]
-    #[case("join", 161)]
-    #[case("join", 1063)]
+    #[case::update_at_former_replica("cas", 456)]
+    #[case::counter_retry_without_replicas("churn-counter", 7)]
+    #[case::late_counter_total("churn-counter", 95)]
+    #[case::learner_starts_recovery("churn-strong-cas", 133)]
+    #[case::read_of_two_moving_tablets("churn-strong-truncate", 91)]
+    #[case::replacement_at_lagging_member("churn-list", 66)]
+    #[case::read_from_dropped_index("churn-view", 406)]
+    #[case::crash_during_snapshot_install("ddl", 55)]
+    #[case::snapshot_chunk_exceeds_frame("ddl", 67)]
+    #[case::snapshot_moves_clock("ddl", 658)]
+    #[case::stalled_disk_drops_hints("hints", 1114)]
+    #[case::lost_snapshot_response("join", 161)]
+    #[case::starting_member_denies_cluster("join", 1063)]
     fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
         let config = ScenarioConfig {
             engines: Engines::All(backend_memory::EngineKind::Memory),
