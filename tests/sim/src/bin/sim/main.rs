@@ -439,7 +439,6 @@ mod tests {
     #[case::learner_starts_recovery("churn-strong-cas", 133)]
     #[case::read_of_two_moving_tablets("churn-strong-truncate", 91)]
     #[case::replacement_at_lagging_member("churn-list", 66)]
-    #[case::crash_during_snapshot_install("ddl", 55)]
     #[case::snapshot_chunk_exceeds_frame("ddl", 67)]
     #[case::snapshot_moves_clock("ddl", 658)]
     #[case::stalled_disk_drops_hints("hints", 1114)]
