@@ -5,7 +5,9 @@
 use cql_types::Token;
 use node_cluster::Tablet;
 use node_env::injected_bug;
-use node_raft::{GroupId, GroupState, HardState, InvalidState, LogEntry, Members, Payload};
+use node_raft::{
+    GroupId, GroupState, HardState, InvalidState, LogEntry, MemberId, Members, Payload,
+};
 use system_tables::types::TabletStage;
 
 use crate::apply::Child;
@@ -22,10 +24,13 @@ pub(crate) fn is_due(group: &Group, tablet: &Tablet, cx: &Context) -> bool {
             TabletStage::UseNew | TabletStage::Cleanup | TabletStage::EndMigration
         )
     });
-    // Being in a joint configuration says nothing: adding or removing a learner passes through one too.
-    let has_other_voters =
-        |members: &Members| members.all_voters() != [group.identity.member].into();
-    is_last && !changes_voters && cx.driver.members(group.id).is_some_and(has_other_voters)
+    let has_others = |members| has_other_voters(members, group.identity.member);
+    is_last && !changes_voters && cx.driver.members(group.id).is_some_and(has_others)
+}
+
+/// A joint configuration says nothing: adding or removing a learner passes through one too.
+fn has_other_voters(members: &Members, own: MemberId) -> bool {
+    members.all_voters() != [own].into()
 }
 
 /// Starts the group again. It commits its whole log, since the lost majority may have acknowledged any of it.
@@ -188,4 +193,26 @@ pub(crate) fn bequeath(
         },
     );
     children.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sole_voter_that_adds_a_learner_has_no_other_voters() {
+        let [own, other] = [1, 2].map(|id| MemberId::new(id).unwrap());
+        let adding_learner = Members {
+            learners: [other].into(),
+            outgoing: [own].into(),
+            ..Members::of_voters([own])
+        };
+        assert!(!has_other_voters(&adding_learner, own));
+        let removing_voter = Members {
+            outgoing: [own, other].into(),
+            ..Members::of_voters([own])
+        };
+        assert!(has_other_voters(&removing_voter, own));
+        assert!(has_other_voters(&Members::of_voters([own, other]), own));
+    }
 }
