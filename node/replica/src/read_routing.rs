@@ -269,3 +269,106 @@ pub fn read_owner(
     let first = owners.next()??;
     owners.all(|owner| owner == Some(first)).then_some(first)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::{IpAddr, Ipv4Addr};
+    use std::rc::Rc;
+    use std::sync::Arc;
+
+    use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema};
+    use cql_types::{CqlType, PartitionKey, Seconds, Uuid, WriteTime};
+    use node_cluster::{ClusterState, LocalNode, RaftGroup, Tablet, TabletMap, Transition};
+    use system_tables::types::{TabletStage, TabletTransition};
+
+    use super::*;
+
+    const fn host(number: u128) -> HostId {
+        HostId(Uuid::from_u128(number))
+    }
+
+    /// A tablet that moves from node 1 to node 2.
+    fn moving(last_token: Token, stage: TabletStage, is_strong: bool) -> Tablet {
+        let on = |number| {
+            vec![TabletReplica {
+                host: host(number),
+                shard: ShardId(0),
+            }]
+        };
+        let transition = Transition {
+            stage,
+            new_replicas: on(2),
+            kind: TabletTransition::Migration,
+            id: Uuid::nil(),
+            version: 1,
+            started: WriteTime(1),
+            reason: "move".into(),
+        };
+        let group = RaftGroup {
+            id: Uuid::nil(),
+            members: [(host(1), 1), (host(2), 2)].into(),
+            founding: None,
+        };
+        Tablet {
+            last_token,
+            replicas: on(1),
+            transition: Some(Box::new(transition)),
+            raft_group: is_strong.then(|| Arc::new(group)),
+        }
+    }
+
+    /// What node 3 knows of a table with these tablets.
+    fn view(table: &Arc<Table>, tablets: Vec<Tablet>) -> ShardView {
+        let replication = [("class", "SimpleStrategy"), ("replication_factor", "1")];
+        let replication = Replication::from_map(replication).unwrap();
+        let keyspace = Keyspace::new("k", KeyspaceKind::User, replication);
+        let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
+        let state = ClusterState {
+            access: Default::default(),
+            version: 1,
+            schema: Schema::from_parts(vec![keyspace.with_table(Arc::clone(table))], Uuid::nil()),
+            local: Arc::new(LocalNode {
+                bugs: Default::default(),
+                join: Default::default(),
+                host_id: host(3),
+                cluster_name: "test".to_owned(),
+                data_center: "dc1".to_owned(),
+                rack: "rack1".to_owned(),
+                listen_address: address,
+                storage_port: 7000,
+                rpc_address: address,
+                native_port: 9042,
+                shards: 1,
+                ignore_msb: 12,
+            }),
+            topology: Arc::default(),
+            tablets: FromIterator::from_iter([(table.id, TabletMap::new(tablets).unwrap())]),
+            spaces: Default::default(),
+            system_cache: Arc::default(),
+        };
+        ShardView::new(Arc::new(state), Rc::default())
+    }
+
+    /// One replica serves a strongly consistent part. It rejects tablets that are read from
+    /// different replicas as stale, so routing them together would repeat until a stage ends.
+    #[test]
+    fn a_strong_read_of_two_moving_tablets_is_split_by_the_replicas_that_are_read() {
+        let table = Table::builder("k", "t").partition_key("p", CqlType::Int);
+        let table = Arc::new(table.build().unwrap());
+        let key = |p: i32| PartitionKey::from_components(&[&p.to_be_bytes()]).unwrap();
+        let mut keys = [key(0), key(1)];
+        keys.sort_by_key(|key| table.token(key));
+        let boundary = table.token(&keys[0]);
+        let command = ReadCommand::all_of(&table, Partitions::Keys(keys.into()), Seconds(0));
+        let hosts_of_parts = |is_strong| {
+            let tablets = vec![
+                moving(boundary, TabletStage::WriteBothReadOld, is_strong),
+                moving(Token::MAX, TabletStage::WriteBothReadNew, is_strong),
+            ];
+            let parts = route_read(&view(&table, tablets), &table, &command, Scope::Several);
+            Vec::from_iter(parts.unwrap().hosts().map(|part| part.hosts.to_vec()))
+        };
+        assert_eq!(hosts_of_parts(true), [[host(1)], [host(2)]]);
+        assert_eq!(hosts_of_parts(false), [[host(1)]]);
+    }
+}

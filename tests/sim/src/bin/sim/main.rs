@@ -436,7 +436,6 @@ mod tests {
     #[rstest]
     #[case::update_at_former_replica("cas", 456)]
     #[case::counter_retry_without_replicas("churn-counter", 7)]
-    #[case::read_of_two_moving_tablets("churn-strong-truncate", 91)]
     #[case::replacement_at_lagging_member("churn-list", 66)]
     #[case::snapshot_chunk_exceeds_frame("ddl", 67)]
     #[case::snapshot_moves_clock("ddl", 658)]
