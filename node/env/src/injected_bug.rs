@@ -101,6 +101,8 @@ pub enum InjectedBug {
     ReuseCounterWriterId,
     /// A replica serves a read that was routed by a topology before the fence.
     SkipReadFence,
+    /// A former replica fails an update from an older topology, and does not call it stale.
+    RejectUpdateAtFormerReplica,
     /// A tablet enters its next stage without a barrier.
     SkipTabletBarrier,
     /// A tablet's Paxos state is not streamed.

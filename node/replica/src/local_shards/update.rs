@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 
 use super::LocalShards;
 use crate::FencingToken;
@@ -31,7 +31,10 @@ impl LocalShards {
             let Some(owner) = route.owner(update.token) else {
                 // A coordinator that has missed the tablet's move can try again with the new replica.
                 return Err(match update.fencing_token {
-                    FencingToken::Fenced(fence) if fence.version < state.topology.version => {
+                    FencingToken::Fenced(fence)
+                        if fence.version < state.topology.version
+                            && !injected_bug!(state.local.bugs, RejectUpdateAtFormerReplica) =>
+                    {
                         WriteError::Stale
                     }
                     _ => WriteError::Failed(WriteCause::NotReplica),

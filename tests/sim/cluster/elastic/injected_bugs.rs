@@ -1,11 +1,17 @@
 //! Each safety rule of a transition, in a scenario that ends well with it and badly without it.
 
+use std::sync::Arc;
+
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{All, Any, One, Quorum, Serial};
+use cql_types::PartitionKey;
 use messina_sim::tablets::token;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::{Deadline, InjectedBug, InjectedBugs};
 use node_group0::NodeOperation;
+use node_paxos::ProposerId;
+use node_replica::truncation::fence_of;
+use node_replica::{FencingToken, Operation, Update, WriteError};
 use node_topology::TabletChange;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
@@ -106,6 +112,38 @@ fn a_coordinator_that_has_fallen_behind_does_not_read_the_old_replica() {
             .request(One, &format!("SELECT p FROM k.t WHERE p = {key}"))
             .await;
         read.unwrap_or_default().is_empty()
+    });
+}
+
+/// Only a stale update is tried again. A coordinator gives its own replica an update directly, so
+/// no check of the fence comes first.
+#[test]
+fn a_former_replica_calls_an_update_stale() {
+    assert_needed(InjectedBug::RejectUpdateAtFormerReplica, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let from = old[0];
+        let local = from.node.shards[0]
+            .service
+            .executor
+            .coordinator()
+            .local_shards();
+        let table = Arc::clone(from.state().schema.table("k", "t").unwrap());
+        let key = PartitionKey::from_components(&[&0_i32.to_be_bytes()]).unwrap();
+        let prepare = Arc::new(Update {
+            token: table.token(&key),
+            fencing_token: FencingToken::Fenced(fence_of(&local.state(), [table.id])),
+            table,
+            key,
+            operation: Operation::Prepare {
+                ballot: None,
+                proposer: ProposerId(0),
+                read: None,
+            },
+        });
+        move_tablet(0, from, others[0]).await;
+        let response = local.update(&prepare, Deadline::after(SECOND)).await;
+        matches!(response, Err(WriteError::Stale))
     });
 }
 
