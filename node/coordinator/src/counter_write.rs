@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cql_mutation::{CounterUpdate, Mutation, MutationsByPartition};
 use cql_types::{Consistency, HostId, WriteTime};
-use node_env::{Deadline, Setting};
+use node_env::{Deadline, Setting, injected_bug};
 use node_replica::truncation::{check_same_tables, fence_of};
 use node_replica::{
     FencingToken, LocalShards, LogPosition, Operation, ShardView, Update, Updated, WriteCause,
@@ -154,8 +154,10 @@ impl CounterCoordinator {
             let state = self.local.state();
             check_same_tables(&state, std::slice::from_ref(&mutation), planned)?;
             // A replica may have been excluded since the request was checked.
-            self.writer
-                .check_available(&state, &quorum(&state, &mutation, level)?)?;
+            if !injected_bug!(state.local.bugs, RetryCounterWithoutReplicas) {
+                self.writer
+                    .check_available(&state, &quorum(&state, &mutation, level)?)?;
+            }
             let (fence, _version) = (
                 fence_of(&state, [mutation.table]),
                 self.local.replica().hold_version(),

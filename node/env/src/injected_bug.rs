@@ -99,6 +99,8 @@ pub enum InjectedBug {
     UnlockBeforeAppend,
     /// A counter's writer id is used again after a restart.
     ReuseCounterWriterId,
+    /// A counter update is retried although too few of its new replicas are up.
+    RetryCounterWithoutReplicas,
     /// A replica serves a read that was routed by a topology before the fence.
     SkipReadFence,
     /// A former replica fails an update from an older topology, and does not call it stale.

@@ -16,7 +16,7 @@ use node_topology::TabletChange;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
 
-use super::super::{Member, isolate};
+use super::super::{Member, address, isolate};
 use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
     until,
@@ -208,6 +208,39 @@ fn the_old_replicas_vote_until_the_new_ones_have_their_rows() {
         begin_move(0, old[0], others[0]).await;
         others[0].hit("stream_before_fetch").await;
         others[0].run(Serial, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_counter_update_is_not_retried_with_too_few_replicas() {
+    assert_needed(InjectedBug::RetryCounterWithoutReplicas, async |bugs| {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter)";
+        let cluster = unbalanced(bugs, 5, 2, table).await;
+        let leader = cluster.leader().await;
+        let (old, mut others) = cluster.replicas(0);
+        others.retain(|member| member.number != leader);
+        let (to, behind) = (others[0], others[1]);
+        // It may need a snapshot to catch up.
+        behind.set_options(|options| options.counter_timeout = 60 * SECOND);
+        behind.inject("rpc_receive_group0", Action::Fail);
+        behind.inject("rpc_send_group0", Action::Fail);
+        move_tablet(0, old[0], to).await;
+        // All replicas are up for the first attempt, and the new one is down for the retry.
+        cluster
+            .network
+            .set_cut(address(behind.number), address(to.number), true);
+        let down = &behind.node.shared.down;
+        until("the new replica is down", || {
+            down.load().contains(&to.host())
+        })
+        .await;
+        let increment = behind.request(All, "UPDATE k.t SET n = n + 1 WHERE p = 0");
+        let (response, ()) = tokio::join!(increment, async {
+            sleep(SECOND / 10).await;
+            behind.end_injections();
+        });
+        let rows = old[1].run(One, "SELECT p FROM k.t WHERE p = 0").await;
+        response.unwrap_err().code() == Some(ErrorCode::Unavailable) && rows.is_empty()
     });
 }
 
