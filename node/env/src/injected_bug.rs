@@ -51,6 +51,8 @@ pub enum InjectedBug {
     SkipWriteFence,
     /// A hint from before a truncation is applied.
     ReplayTruncatedHints,
+    /// Hints wait for the disk no longer than a client would.
+    DropHintsWhileDiskStalls,
     /// Requests are authorized with the permissions at login, not with the current ones.
     KeepStalePermissions,
     /// The version of the role tables is switched before the last row is copied.

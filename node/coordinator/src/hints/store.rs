@@ -7,7 +7,7 @@ use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::{WriteCause, WriteError};
 use node_rpc::verb;
 use system_tables::Stamp;
@@ -245,6 +245,9 @@ impl HintManager {
         let rows = frame
             .iter()
             .map(|hint| messina_hints::insert(&hint.queue.key(), &hint.row, hint.stamp));
+        if injected_bug!(self.replica_service.bugs, DropHintsWhileDiskStalls) {
+            return self.tables.write(rows).await;
+        }
         let deadline = Deadline::after(DISK_TIMEOUT);
         loop {
             match self.tables.write(rows.clone()).await {

@@ -411,6 +411,23 @@ fn nothing_is_sent_to_a_node_that_has_left() {
 }
 
 #[test]
+fn hints_wait_for_a_stalled_disk() {
+    assert_needed(InjectedBug::DropHintsWhileDiskStalls, async |bugs| {
+        let mut cluster = unbalanced(bugs, 3, 2, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (lost, number) = (old[0].number, others[0].number);
+        cluster.lose(lost).await;
+        let coordinator = cluster.node(number);
+        // The hint is the first write of its shard, so it has to wait for a commit log segment.
+        coordinator.machine.stall.hold(10 * SECOND);
+        coordinator.run(One, UPDATE).await;
+        sleep(15 * SECOND).await;
+        let counters = coordinator.counters();
+        counters.hints_written.get() > 0 && counters.hints_dropped.get() == 0
+    });
+}
+
+#[test]
 fn a_removed_node_changes_nothing() {
     assert_needed(InjectedBug::SkipWriteFence, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 4, 3, TABLE).await;
