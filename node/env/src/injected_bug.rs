@@ -25,6 +25,8 @@ pub enum InjectedBug {
     KeepRowsMissingInSnapshot,
     /// A partly installed snapshot is not marked as such.
     SkipPartialSnapshotMark,
+    /// A leader waits for the response to a snapshot although the member reports progress.
+    AwaitLostSnapshotResponse,
     /// The time of another node's change moves this node's clock.
     AdoptRemoteClock,
     /// A node that has lost entries of its Raft log takes part in group 0.

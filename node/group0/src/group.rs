@@ -595,7 +595,9 @@ impl Group0 {
             }
             return false;
         }
-        if self.peers.has_advanced(from, start, applied) {
+        if self.peers.has_advanced(from, start, applied)
+            && !injected_bug!(self.machine.bugs, AwaitLostSnapshotResponse)
+        {
             // Its response to an offered snapshot may be lost: a leader would then send it nothing for ten seconds.
             self.raft.on_snapshot_delivered(from);
         }

@@ -336,11 +336,42 @@ fn restore(seed: u64, bugs: InjectedBugs) {
     );
 }
 
+/// A member installs a snapshot, and its response is lost. It must get the next change long
+/// before the leader would offer a snapshot again.
+fn lose_snapshot_response(seed: u64, bugs: InjectedBugs) {
+    let mut world = FaultRun::of(3, 4, seed, bugs).world;
+    let status = world.nodes[&1].group0.as_ref().unwrap().status().unwrap();
+    let leader = status.leader.unwrap().get();
+    let laggard = 1 + leader % 3;
+    world.crash(laggard, u64::MAX / 2);
+    for number in 0..8 {
+        world.change(leader, create_keyspace(&format!("k{number}")), 20);
+        world.run(10 * TICK);
+    }
+    world.start(laggard);
+    let has = |world: &World, keyspace: &str| {
+        let state = world.nodes[&laggard].state.as_ref();
+        state.is_some_and(|state| state.schema.keyspace(keyspace).is_some())
+    };
+    let has_caught_up = (0..300 * TICK).any(|_| {
+        world.step();
+        has(&world, "k7")
+    });
+    assert!(has_caught_up, "seed {seed}: it gets no snapshot");
+    world.cut.insert((laggard, leader));
+    world.run(5 * TICK);
+    world.cut.clear();
+    world.change(leader, create_keyspace("next"), 20);
+    world.run(40 * TICK);
+    assert!(has(&world, "next"), "seed {seed}: it gets no entries");
+}
+
 /// The other rules are broken in whole nodes, by the program `sim`.
 #[rstest]
 #[case(InjectedBug::ForgetVote, elect)]
 #[case(InjectedBug::ForgetCommitIndex, replace_voter)]
 #[case(InjectedBug::AcceptStaleDataDirectory, restore)]
+#[case(InjectedBug::AwaitLostSnapshotResponse, lose_snapshot_response)]
 fn an_injected_bug_is_detected(#[case] bug: InjectedBug, #[case] scenario: fn(u64, InjectedBugs)) {
     let found = (0..1_000).find(|seed| {
         scenario(*seed, InjectedBugs::NONE);

@@ -10,7 +10,8 @@ use node_env::{InjectedBug, InjectedBugs};
 use crate::scenario::ScenarioConfig;
 use crate::{OPERATIONS, STORAGE, config_of, run, seeds_of};
 
-/// Rules, each with the workload that misses it and the seed at which its search begins. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
+/// Rules, each with the workload that misses it and the seed at which its search begins.
+/// Others have scenarios in `node/group0/src/tests/random_faults.rs`.
 const RULES: [(InjectedBug, &str, u64); 23] = [
     (InjectedBug::ForgetMembers, "ddl", 0),
     (InjectedBug::ForgetCommitIndex, "voters", 3),
