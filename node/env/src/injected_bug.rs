@@ -133,6 +133,8 @@ pub enum InjectedBug {
     ReuseOldSpace,
     /// A node that has left is an unknown one for the tablets that still name it.
     ForgetLeftNode,
+    /// A member tells new nodes that it has no cluster until it has loaded its tables.
+    DenyClusterWhileStarting,
     /// A new node serves clients before it has the tables of group 0.
     ServeBeforeJoin,
     /// A tablet is split during its transition.

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cql_types::{HostId, ShardId, length_usize};
 use node_cluster::{ClusterState, LocalNode};
 use node_config::{InternodeCompression, ServerEncryption};
-use node_env::{Env, Published, Rng as _, TaskGroup};
+use node_env::{Env, Published, Rng as _, TaskGroup, injected_bug};
 use node_group0::{Discovery, Outbox, PeerTransport, Versions};
 use node_liveness::Phase;
 use node_membership::address_book::AddressBook;
@@ -248,7 +248,9 @@ impl ControlRpc {
     /// Takes up the membership of a node that had a cluster before this start, unless its peers refuse it.
     pub(super) async fn resume(&self, env: &Env, opened: &Opened) -> Result<(), BootError> {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
-        self.discovery.borrow_mut().mark_member();
+        if !injected_bug!(env.bugs, DenyClusterWhileStarting) {
+            self.discovery.borrow_mut().mark_member();
+        }
         let discovery = self.discovery_client();
         let members = discovery.stored_members(&opened.system_cache);
         let members = members.context("discover the cluster")?;

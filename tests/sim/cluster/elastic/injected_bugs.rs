@@ -8,7 +8,7 @@ use cql_types::PartitionKey;
 use messina_sim::tablets::token;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Deadline, InjectedBug, InjectedBugs};
-use node_group0::NodeOperation;
+use node_group0::{NodeOperation, new_host_id};
 use node_paxos::ProposerId;
 use node_replica::truncation::fence_of;
 use node_replica::{FencingToken, Operation, Update, WriteError};
@@ -21,7 +21,7 @@ use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
     until,
 };
-use crate::machine::run;
+use crate::machine::{Machine, run};
 
 const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
 const UPDATE: &str = "UPDATE k.t SET v = 7 WHERE p = 0";
@@ -460,6 +460,30 @@ fn a_new_node_knows_the_schema_when_it_serves() {
         cluster.bugs = bugs;
         cluster.join(2).await;
         cluster.node(2).request(One, SELECT).await.is_ok()
+    });
+}
+
+#[test]
+fn a_new_node_founds_no_cluster_beside_a_seed_that_is_starting() {
+    assert_needed(InjectedBug::DenyClusterWhileStarting, async |bugs| {
+        let mut cluster = Cluster::with_bugs(bugs, 1, 1, TABLE).await;
+        let founder = cluster.node(1).host();
+        // Only the node with the smallest host id founds a cluster. A twin shows which id it draws.
+        let new = (0..10_000).find_map(|_| {
+            let machine = cluster.machine(2);
+            let mut twin = Machine::in_network(&cluster.network, 2, cluster.seed);
+            (new_host_id(&mut twin.sim.boot().rng("host id")) < founder).then_some(machine)
+        });
+        let seed = cluster.kill(1).await;
+        let (point, delay) = ("group0_keep_after", Action::Delay(5 * SECOND));
+        seed.injections
+            .enable_early(point, delay, Times::Once { skip: 0 }, Parameters::new());
+        let (seed, new) = tokio::join!(Member::start(1, seed), async {
+            sleep(SECOND).await;
+            Member::start(2, new.unwrap()).await
+        });
+        assert!(new.host() < founder, "the twin has drawn another id");
+        seed.state().topology.nodes.contains_key(&new.host())
     });
 }
 

@@ -437,7 +437,6 @@ mod tests {
     #[case::replacement_at_lagging_member("churn-list", 66)]
     #[case::snapshot_chunk_exceeds_frame("ddl", 67)]
     #[case::snapshot_moves_clock("ddl", 658)]
-    #[case::starting_member_denies_cluster("join", 1063)]
     fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
         let config = ScenarioConfig {
             engines: Engines::All(backend_memory::EngineKind::Memory),
