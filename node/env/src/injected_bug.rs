@@ -139,6 +139,8 @@ pub enum InjectedBug {
     ServeBeforeJoin,
     /// A tablet is split during its transition.
     SplitInTransition,
+    /// A member that is behind rejects the replacement of a node that it does not know yet.
+    RejectReplacementBeforeBarrier,
     /// While a replication factor changes, consistency levels count from the new one.
     CountFromNewFactor,
     /// The repair time advances although hints or logged batches were not flushed.

@@ -313,7 +313,10 @@ pub(crate) fn handle_join_request(
         }
         JoinStatus::Pending => return Some("its request is recorded, and waits for the leader"),
         JoinStatus::Admitted => cx.out.send(host, Body::Admitted),
-        JoinStatus::Rejected(rejection) if !rejection.is_unknown_node() => {
+        JoinStatus::Rejected(rejection)
+            if !rejection.is_unknown_node()
+                || injected_bug!(cx.machine.bugs, RejectReplacementBeforeBarrier) =>
+        {
             cx.out.send(host, Body::rejected(&rejection));
         }
         // This member may be behind, so an unknown node is looked up again after the barrier of the change.

@@ -434,7 +434,6 @@ mod tests {
     /// Seeds that once found the named bugs. A seed stops reaching its bug when the schedule
     /// changes, so replace it with a test that fails without the fix.
     #[rstest]
-    #[case::replacement_at_lagging_member("churn-list", 66)]
     #[case::snapshot_chunk_exceeds_frame("ddl", 67)]
     #[case::snapshot_moves_clock("ddl", 658)]
     fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
