@@ -167,6 +167,8 @@ pub enum InjectedBug {
     BuildForgetsRange,
     /// A build does not compare its base rows with those of the other replicas.
     BuildFromOwnRows,
+    /// A build leaves the base replicas as different as it has found them.
+    BuildWithoutRepair,
     /// Streamed rows derive no view updates where they meet the rows of their pending replica.
     StreamWithoutViewUpdates,
     /// A member of a tablet's Raft group does not store its vote.

@@ -7,7 +7,7 @@ use cql_mutation::{Mutation, PageLimit, ReadCommand, ReplicaRows, reconcile_narr
 use cql_schema::Table;
 use cql_types::HostId;
 use futures_util::future::join_all;
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::truncation::fence_of;
 use node_replica::{Fence, LossCause, ShardView, WriteError};
 
@@ -24,7 +24,9 @@ pub(super) async fn repair_base<'p>(
     pages: impl Iterator<Item = (HostId, &'p ReplicaRows)>,
 ) -> Result<(), WriteError> {
     let (hosts, pages): (Vec<HostId>, Vec<&ReplicaRows>) = pages.unzip();
-    if pages.windows(2).all(|pair| pair[0] == pair[1]) {
+    if pages.windows(2).all(|pair| pair[0] == pair[1])
+        || injected_bug!(state.local.bugs, BuildWithoutRepair)
+    {
         return Ok(());
     }
     // Together the pages may have more rows than the limit, and the build passes all of them.

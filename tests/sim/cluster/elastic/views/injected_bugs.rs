@@ -118,7 +118,7 @@ fn a_late_hint_of_a_value_that_was_overwritten_before_the_build_asserts_nothing(
     )]
     missed: &str,
 ) {
-    assert_needed(InjectedBug::BuildFromOwnRows, async |bugs| {
+    assert_needed(InjectedBug::BuildWithoutRepair, async |bugs| {
         let mut cluster = Cluster::with_views(bugs, 3, 3, &[]).await;
         cluster.stop_hints();
         let (_, machine) = cluster.lose(3).await;
