@@ -55,6 +55,7 @@ pub use collections::{
 };
 pub use compare::compare;
 pub use consistency::{Consistency, SerialConsistency};
+pub use cql_spec::reserved::RESERVED_WORDS;
 pub use custom::parse_custom;
 pub use decimal::{DIGITS_MAX, Decimal, can_calculate, product};
 pub use duration::CqlDuration;
@@ -63,7 +64,7 @@ pub use id::{
     HostId, TableId, Uuid, compare_timeuuid, compare_uuid, table_id_for, timeuuid_from,
     timeuuid_max, timeuuid_micros, timeuuid_min,
 };
-pub use identifier::{RESERVED_WORDS, quoted};
+pub use identifier::quoted;
 pub use key::{
     BoundKind, ClusteringDecoder, bound_bytes, canonical, decode_bound, decode_clustering,
     decode_partition_key, decode_partition_key_into, decode_value, encode_clustering,

@@ -1,78 +1,12 @@
 //! Names: what CQL accepts, how CQL quotes them, and what they are called in Rust.
 
+use cql_spec::reserved::{RESERVED_BY_CASSANDRA, RESERVED_WORDS};
+
 /// The longest name of a keyspace or table.
 pub const NAME_BYTES_MAX: usize = 48;
 
 /// The longest name of a table, view, index or type in an application's keyspace.
 pub const APPLICATION_NAME_BYTES_MAX: usize = 222;
-
-/// Words that CQL takes for its own unless they are quoted, sorted.
-const CQL_RESERVED: [&str; 64] = [
-    "add",
-    "allow",
-    "alter",
-    "and",
-    "apply",
-    "asc",
-    "authorize",
-    "batch",
-    "begin",
-    "by",
-    "columnfamily",
-    "create",
-    "default",
-    "delete",
-    "desc",
-    "describe",
-    "drop",
-    "entries",
-    "execute",
-    "false",
-    "from",
-    "full",
-    "grant",
-    "if",
-    "in",
-    "index",
-    "infinity",
-    "insert",
-    "into",
-    "is",
-    "keyspace",
-    "limit",
-    "materialized",
-    "mbean",
-    "mbeans",
-    "modify",
-    "nan",
-    "norecursive",
-    "not",
-    "null",
-    "of",
-    "on",
-    "or",
-    "order",
-    "primary",
-    "rename",
-    "replace",
-    "revoke",
-    "schema",
-    "select",
-    "set",
-    "table",
-    "to",
-    "token",
-    "true",
-    "truncate",
-    "unlogged",
-    "unset",
-    "update",
-    "use",
-    "using",
-    "view",
-    "where",
-    "with",
-];
 
 /// Words that Rust takes for its own and that may be written `r#word`, sorted.
 const RUST_KEYWORDS: [&str; 47] = [
@@ -92,7 +26,9 @@ pub fn is_plain(name: &str) -> bool {
 
 /// The name as CQL text: quoted if it must be.
 pub fn cql(name: &str) -> String {
-    if is_plain(name) && CQL_RESERVED.binary_search(&name).is_err() {
+    // Quoting ScyllaDB's words too would change the statements in generated code.
+    let is_reserved = RESERVED_WORDS.contains(&name) || RESERVED_BY_CASSANDRA.contains(&name);
+    if is_plain(name) && !is_reserved {
         name.to_owned()
     } else {
         format!("\"{}\"", name.replace('"', "\"\""))
@@ -216,7 +152,6 @@ mod tests {
 
     #[test]
     fn the_lists_are_sorted() {
-        assert!(CQL_RESERVED.is_sorted());
         assert!(RUST_KEYWORDS.is_sorted());
     }
 

@@ -2,21 +2,13 @@
 
 use std::borrow::Cow;
 
+use cql_spec::reserved::{RESERVED_BY_CASSANDRA, RESERVED_BY_SCYLLADB};
+
 /// A name as it must stand in a statement: in double quotes unless it is a plain lower-case word.
 #[must_use]
 pub fn quote_identifier(name: &str) -> Cow<'_, str> {
-    // Reserved by ScyllaDB or older versions of Cassandra only.
-    const RESERVED_ELSEWHERE: [&str; 8] = [
-        "cast",
-        "default",
-        "mbean",
-        "mbeans",
-        "prune",
-        "replace",
-        "scylla_clustering_bound",
-        "unset",
-    ];
-    if RESERVED_ELSEWHERE.contains(&name) {
+    // The client tools also connect to other servers.
+    if RESERVED_BY_CASSANDRA.contains(&name) || RESERVED_BY_SCYLLADB.contains(&name) {
         return Cow::Owned(format!("\"{name}\""));
     }
     cql_types::quoted(name)
