@@ -14,6 +14,9 @@ mod tablets;
 mod tombstone_gc;
 mod with;
 
+use cql_spec::options::{self as spec, defaults};
+
+pub use cql_spec::options::MAX_TTL_SECONDS;
 pub use map::OptionMap;
 pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
@@ -67,41 +70,44 @@ pub struct TableOptions {
     pub tablets: TabletOptions,
 }
 
-/// Longest TTL: 20 years in seconds, of tables and of statements.
-pub const MAX_TTL_SECONDS: u32 = 20 * 365 * 24 * 60 * 60;
-
 impl Default for TableOptions {
     fn default() -> Self {
         Self {
             comment: String::new(),
-            default_time_to_live: 0,
-            gc_grace_seconds: 864_000,
+            default_time_to_live: defaults::DEFAULT_TIME_TO_LIVE,
+            gc_grace_seconds: defaults::GC_GRACE_SECONDS,
             tombstone_gc: TombstoneGc::default(),
-            bloom_filter_fp_chance: 0.01,
-            caching: map([("keys", "ALL"), ("rows_per_partition", "NONE")]),
+            bloom_filter_fp_chance: defaults::BLOOM_FILTER_FP_CHANCE,
+            caching: map(defaults::CACHING),
             compaction: map([
                 (
                     "class",
-                    "org.apache.cassandra.db.compaction.SizeTieredCompactionStrategy",
+                    &[spec::compaction::PACKAGE, defaults::COMPACTION_CLASS].concat(),
                 ),
-                ("max_threshold", "32"),
-                ("min_threshold", "4"),
+                ("max_threshold", &defaults::MAX_THRESHOLD.to_string()),
+                ("min_threshold", &defaults::MIN_THRESHOLD.to_string()),
             ]),
             compression: map([
-                ("chunk_length_in_kb", "16"),
-                ("class", "org.apache.cassandra.io.compress.LZ4Compressor"),
+                (
+                    "chunk_length_in_kb",
+                    &defaults::CHUNK_LENGTH_IN_KB.to_string(),
+                ),
+                (
+                    "class",
+                    &[spec::compression::PACKAGE, defaults::COMPRESSION_CLASS].concat(),
+                ),
             ]),
-            crc_check_chance: 1.0,
-            speculative_retry: "99p".to_owned(),
-            additional_write_policy: "99p".to_owned(),
-            read_repair: "BLOCKING".to_owned(),
-            allow_auto_snapshot: true,
-            incremental_backups: true,
-            memtable_flush_period_in_ms: 0,
-            min_index_interval: 128,
-            max_index_interval: 2048,
+            crc_check_chance: defaults::CRC_CHECK_CHANCE,
+            speculative_retry: defaults::SPECULATIVE_RETRY.to_owned(),
+            additional_write_policy: defaults::ADDITIONAL_WRITE_POLICY.to_owned(),
+            read_repair: defaults::READ_REPAIR.to_owned(),
+            allow_auto_snapshot: defaults::ALLOW_AUTO_SNAPSHOT,
+            incremental_backups: defaults::INCREMENTAL_BACKUPS,
+            memtable_flush_period_in_ms: defaults::MEMTABLE_FLUSH_PERIOD_IN_MS,
+            min_index_interval: defaults::MIN_INDEX_INTERVAL,
+            max_index_interval: defaults::MAX_INDEX_INTERVAL,
             rate_limit: RateLimit::default(),
-            large_data_guardrails_enabled: false,
+            large_data_guardrails_enabled: defaults::LARGE_DATA_GUARDRAILS_ENABLED,
             tablets: TabletOptions::default(),
         }
     }

@@ -2,7 +2,7 @@
 
 mod normal;
 mod rules;
-mod spec;
+mod values;
 
 use cql_suggest::did_you_mean;
 
@@ -10,10 +10,11 @@ use crate::ast::{Setting, Value};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
 
+pub use cql_spec::options::{OPTIONS, OptionKind, OptionSpec};
 #[doc(hidden)]
 pub use normal::{effective, is_same, without_defaults};
 pub(crate) use rules::{BOOLEAN, Rule, check_entry, for_clusters_only};
-pub use spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
+pub use values::{OptionValue, Options};
 
 /// What an `options` block belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

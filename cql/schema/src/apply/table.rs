@@ -61,7 +61,8 @@ pub(super) fn create(
         && !names_chance
         && class.is_some_and(|class| class.ends_with("LeveledCompactionStrategy"))
     {
-        altered.options.bloom_filter_fp_chance = 0.1;
+        altered.options.bloom_filter_fp_chance =
+            cql_spec::options::defaults::LEVELED_BLOOM_FILTER_FP_CHANCE;
     }
     altered
         .warnings

@@ -3,118 +3,13 @@
 //! The options set the parameters of an engine's one strategy, if it takes any. All are checked and shown again, so that a slip
 //! is found here and not where the schema is used next.
 
+use cql_spec::options::compaction::{COMMON, MIB, PACKAGE, STRATEGIES, THRESHOLDS};
+use cql_spec::options::defaults;
+
 use crate::error::SchemaError;
 use crate::options::property::Reader;
-use crate::options::rule::{Rule, SubOption, check_all, number, size};
+use crate::options::rule::{check_all, number, size};
 use crate::options::{OptionMap, TableOptions};
-
-const PACKAGE: &str = "org.apache.cassandra.db.compaction.";
-
-/// A strategy and the options that only it has.
-struct Strategy {
-    class: &'static str,
-    has_thresholds: bool,
-    options: &'static [&'static [SubOption]],
-}
-
-/// Options that every strategy has.
-const COMMON: &[SubOption] = &[
-    ("enabled", Rule::Boolean),
-    ("log_all", Rule::Boolean),
-    ("only_purge_repaired_tombstones", Rule::Any),
-    (
-        "provide_overlapping_tombstones",
-        Rule::AnyCase(&["NONE", "ROW", "CELL"]),
-    ),
-    ("tombstone_compaction_interval", Rule::Whole(0)),
-    ("tombstone_threshold", Rule::Number(0.0, f64::MAX)),
-    ("unchecked_tombstone_compaction", Rule::Boolean),
-];
-
-/// [`thresholds`] looks at their values.
-const THRESHOLDS: &[SubOption] = &[("max_threshold", Rule::Any), ("min_threshold", Rule::Any)];
-
-const SIZE_TIERED: &[SubOption] = &[
-    ("bucket_high", Rule::Number(f64::MIN, f64::MAX)),
-    ("bucket_low", Rule::Number(f64::MIN, f64::MAX)),
-    ("min_sstable_size", Rule::Whole(0)),
-];
-
-const LEVELED: &[SubOption] = &[
-    ("fanout_size", Rule::Whole(1)),
-    ("single_sstable_uplevel", Rule::Any),
-    ("sstable_size_in_mb", Rule::Whole(1)),
-];
-
-const TIME_WINDOW: &[SubOption] = &[
-    ("compaction_window_size", Rule::Whole(1)),
-    (
-        "compaction_window_unit",
-        Rule::Word(&["MINUTES", "HOURS", "DAYS"]),
-    ),
-    ("enable_optimized_twcs_queries", Rule::Boolean),
-    ("expired_sstable_check_frequency_seconds", Rule::Whole(0)),
-    (
-        "timestamp_resolution",
-        Rule::Word(&["SECONDS", "MILLISECONDS", "MICROSECONDS", "NANOSECONDS"]),
-    ),
-    // What is written late would come back to life.
-    (
-        "unsafe_aggressive_sstable_expiration",
-        Rule::AnyCase(&["false"]),
-    ),
-];
-
-const MIB: f64 = 1_048_576.0;
-
-const UNIFIED: &[SubOption] = &[
-    ("base_shard_count", Rule::Whole(1)),
-    ("expired_sstable_check_frequency_seconds", Rule::Whole(1)),
-    ("flush_size_override", Rule::Size(MIB)),
-    ("max_sstables_to_compact", Rule::Whole(i32::MIN)),
-    ("min_sstable_size", Rule::Size(0.0)),
-    (
-        "overlap_inclusion_method",
-        Rule::AnyCase(&["NONE", "SINGLE", "TRANSITIVE"]),
-    ),
-    ("scaling_parameters", Rule::Scaling),
-    ("sstable_growth", Rule::Share),
-    ("target_sstable_size", Rule::Size(MIB)),
-    ("unsafe_aggressive_sstable_expiration", Rule::Boolean),
-];
-
-const INCREMENTAL: &[SubOption] = &[
-    ("space_amplification_goal", Rule::Number(1.0, 2.0)),
-    ("sstable_size_in_mb", Rule::Whole(1)),
-];
-
-const STRATEGIES: [Strategy; 5] = [
-    Strategy {
-        class: "SizeTieredCompactionStrategy",
-        has_thresholds: true,
-        options: &[SIZE_TIERED],
-    },
-    Strategy {
-        class: "LeveledCompactionStrategy",
-        has_thresholds: true,
-        options: &[LEVELED, SIZE_TIERED],
-    },
-    Strategy {
-        class: "TimeWindowCompactionStrategy",
-        has_thresholds: true,
-        options: &[TIME_WINDOW, SIZE_TIERED],
-    },
-    Strategy {
-        class: "UnifiedCompactionStrategy",
-        has_thresholds: false,
-        options: &[UNIFIED],
-    },
-    Strategy {
-        class: "IncrementalCompactionStrategy",
-        has_thresholds: true,
-        options: &[INCREMENTAL, SIZE_TIERED],
-    },
-];
 
 const FANOUT_DEFAULT: u8 = 4;
 
@@ -190,12 +85,14 @@ impl TableOptions {
         let fanout = self.compaction_fanout();
         let is_followed = match key {
             "class" | "enabled" | "compaction_window_size" | "compaction_window_unit" => true,
-            "min_threshold" => value == "4" || value == fanout.to_string(),
+            "min_threshold" => {
+                value == defaults::MIN_THRESHOLD.to_string() || value == fanout.to_string()
+            }
             "scaling_parameters" => {
                 let mut levels = value.trim_end_matches(',').split(',');
                 levels.all(|level| scaled_fanout(level) == i64::from(fanout))
             }
-            "max_threshold" => value == "32",
+            "max_threshold" => value == defaults::MAX_THRESHOLD.to_string(),
             "timestamp_resolution" => value == "MICROSECONDS",
             _ => false,
         };
@@ -261,8 +158,8 @@ fn thresholds(property: Reader<'_>, map: &mut OptionMap) -> Result<(), SchemaErr
             .map_err(|_| property.config(format!("{key} must be an integer, found '{text}'"))),
     };
     let (min, max) = (
-        threshold("min_threshold", 4)?,
-        threshold("max_threshold", 32)?,
+        threshold("min_threshold", defaults::MIN_THRESHOLD)?,
+        threshold("max_threshold", defaults::MAX_THRESHOLD)?,
     );
     if min < 2 {
         return Err(property.config(format!(

@@ -1,37 +1,12 @@
 //! `compression`: the compressor, and what each of its options may be.
 
+use cql_spec::options::compression::{COMMON, COMPRESSORS, PACKAGE};
+use cql_spec::options::defaults;
+
 use crate::error::SchemaError;
 use crate::options::property::Reader;
-use crate::options::rule::{Rule, SubOption, check_all};
+use crate::options::rule::check_all;
 use crate::options::{OptionMap, TableOptions};
-
-const PACKAGE: &str = "org.apache.cassandra.io.compress.";
-
-/// Options that every compressor has; the last ones are those of older versions.
-const COMMON: &[SubOption] = &[
-    ("chunk_length_in_kb", Rule::Any),
-    ("min_compress_ratio", Rule::Any),
-    ("crc_check_chance", Rule::Number(0.0, 1.0)),
-];
-
-const LZ4: &[SubOption] = &[
-    ("lz4_compressor_type", Rule::Word(&["fast", "high"])),
-    ("lz4_high_compressor_level", Rule::Number(1.0, 17.0)),
-];
-
-const ZSTD: &[SubOption] = &[("compression_level", Rule::Number(-131_072.0, 22.0))];
-
-const COMPRESSORS: [(&str, &[SubOption]); 7] = [
-    ("DeflateCompressor", &[]),
-    ("LZ4Compressor", LZ4),
-    ("LZ4WithDictsCompressor", LZ4),
-    ("NoopCompressor", &[]),
-    ("SnappyCompressor", &[]),
-    ("ZstdCompressor", ZSTD),
-    ("ZstdWithDictsCompressor", ZSTD),
-];
-
-const CHUNK_KIB_DEFAULT: u32 = 16;
 
 /// A read of one row decompresses its whole block, and the block cache holds no much larger ones.
 const CHUNK_KIB_MAX: u32 = 256;
@@ -53,7 +28,7 @@ impl TableOptions {
             .trim()
             .parse()
             .ok()?;
-        (kib != CHUNK_KIB_DEFAULT).then(|| kib.min(CHUNK_KIB_MAX) << 10)
+        (kib != defaults::CHUNK_LENGTH_IN_KB).then(|| kib.min(CHUNK_KIB_MAX) << 10)
     }
 
     /// Why a sub-option changes nothing even with an engine that follows `compression`, unless it has its default.
@@ -148,7 +123,7 @@ pub(crate) fn compression(property: Reader<'_>) -> Result<OptionMap, SchemaError
         map.entry("chunk_length_in_kb".to_owned()).or_insert(length);
     }
     map.entry("chunk_length_in_kb".to_owned())
-        .or_insert_with(|| "16".to_owned());
+        .or_insert_with(|| defaults::CHUNK_LENGTH_IN_KB.to_string());
     check_all(property, &map, short, &[COMMON, own])?;
     check_numbers(property, &map)?;
     map.insert("class".to_owned(), format!("{PACKAGE}{short}"));

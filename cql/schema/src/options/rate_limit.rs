@@ -2,9 +2,9 @@
 
 use std::num::NonZeroU32;
 
-use super::OptionMap;
+use cql_spec::options::RATE_LIMIT_KEYS;
 
-pub(super) const KEYS: [&str; 2] = ["max_reads_per_second", "max_writes_per_second"];
+use super::OptionMap;
 
 /// The most requests of each kind for one partition and second; `None` is any number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -20,7 +20,8 @@ impl RateLimit {
     pub const NAME: &str = "per_partition_rate_limit";
 
     pub(crate) fn to_map(self) -> OptionMap {
-        KEYS.into_iter()
+        RATE_LIMIT_KEYS
+            .into_iter()
             .zip([self.reads, self.writes])
             .filter_map(|(key, most)| Some((key.to_owned(), most?.to_string())))
             .collect()

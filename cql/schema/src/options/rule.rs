@@ -1,78 +1,51 @@
-//! The allowed values of a sub-option: `{'class': ..., 'min_threshold': 4}`.
+//! Checks the values of sub-options: `{'class': ..., 'min_threshold': 4}`.
+
+use cql_spec::options::{Rule, SubOption};
 
 use crate::error::SchemaError;
 use crate::options::OptionMap;
 use crate::options::property::Reader;
 
-/// A sub-option and its values.
-pub(crate) type SubOption = (&'static str, Rule);
-
-/// The values of a sub-option, which are texts.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Rule {
-    /// Whatever stands there.
-    Any,
-    /// `true` or `false`, in any case.
-    Boolean,
-    /// A whole number of 32 bits, at least this.
-    Whole(i32),
-    /// A number in a range.
-    Number(f64, f64),
-    /// One of these words, in this spelling.
-    Word(&'static [&'static str]),
-    /// One of these words, in any case.
-    AnyCase(&'static [&'static str]),
-    /// A size such as `1GiB`, at least this many bytes.
-    Size(f64),
-    /// A list such as `T4, N, L10, -2`.
-    Scaling,
-    /// From 0 to 1, or a percentage.
-    Share,
-}
-
-impl Rule {
-    /// Checks a value and says what is expected if it is wrong.
-    fn check(self, value: &str) -> Result<(), String> {
-        let is_in = |words: &[&str]| words.iter().any(|word| value.eq_ignore_ascii_case(word));
-        let (good, expected) = match self {
-            Self::Any => return Ok(()),
-            Self::Boolean => (is_in(&["true", "false"]), "true or false".to_owned()),
-            Self::Whole(min) => (
-                value.parse::<i32>().is_ok_and(|number| number >= min),
-                match min {
-                    i32::MIN => "an integer".to_owned(),
-                    min => format!("an integer of at least {min}"),
-                },
-            ),
-            Self::Number(min, max) => (
-                number(value).is_some_and(|number| (min..=max).contains(&number)),
-                match (min, max) {
-                    (f64::MIN, _) => "a number".to_owned(),
-                    (min, f64::MAX) => format!("a number of at least {min}"),
-                    (min, max) => format!("a number from {min} to {max}"),
-                },
-            ),
-            Self::Word(words) => (words.contains(&value), words.join(", ")),
-            Self::AnyCase(words) => (is_in(words), words.join(", ")),
-            Self::Size(min) => (
-                size(value).is_some_and(|bytes| bytes >= min),
-                match min {
-                    0.0 => "a size such as 100MiB".to_owned(),
-                    _ => "a size such as 100MiB, at least 1MiB".to_owned(),
-                },
-            ),
-            Self::Scaling => (
-                is_scaling(value),
-                "N, L or T with a number of at least 2, or a number, such as T4, L10, -2"
-                    .to_owned(),
-            ),
-            Self::Share => (
-                share(value).is_some_and(|share| (0.0..=1.0).contains(&share)),
-                "a number from 0 to 1".to_owned(),
-            ),
-        };
-        if good { Ok(()) } else { Err(expected) }
-    }
+/// Checks a value and says what is expected if it is wrong.
+fn check(rule: Rule, value: &str) -> Result<(), String> {
+    let is_in = |words: &[&str]| words.iter().any(|word| value.eq_ignore_ascii_case(word));
+    let (good, expected) = match rule {
+        Rule::Any => return Ok(()),
+        Rule::Boolean => (is_in(&["true", "false"]), "true or false".to_owned()),
+        Rule::Whole(min) => (
+            value.parse::<i32>().is_ok_and(|number| number >= min),
+            match min {
+                i32::MIN => "an integer".to_owned(),
+                min => format!("an integer of at least {min}"),
+            },
+        ),
+        Rule::Number(min, max) => (
+            number(value).is_some_and(|number| (min..=max).contains(&number)),
+            match (min, max) {
+                (f64::MIN, _) => "a number".to_owned(),
+                (min, f64::MAX) => format!("a number of at least {min}"),
+                (min, max) => format!("a number from {min} to {max}"),
+            },
+        ),
+        Rule::Word(words) => (words.contains(&value), words.join(", ")),
+        Rule::AnyCase(words) => (is_in(words), words.join(", ")),
+        Rule::Size(min) => (
+            size(value).is_some_and(|bytes| bytes >= min),
+            match min {
+                0.0 => "a size such as 100MiB".to_owned(),
+                _ => "a size such as 100MiB, at least 1MiB".to_owned(),
+            },
+        ),
+        Rule::Scaling => (
+            is_scaling(value),
+            "N, L or T with a number of at least 2, or a number, such as T4, L10, -2".to_owned(),
+        ),
+        Rule::Share => (
+            share(value).is_some_and(|share| (0.0..=1.0).contains(&share)),
+            "a number from 0 to 1".to_owned(),
+        ),
+    };
+    if good { Ok(()) } else { Err(expected) }
 }
 
 /// Checks every sub-option but `class` against those that `class` knows.
@@ -91,7 +64,7 @@ pub(crate) fn check_all(
                 ))
                 .did_you_mean(key, known().map(|(name, _)| *name)));
         };
-        rule.check(value).map_err(|expected| {
+        check(*rule, value).map_err(|expected| {
             property
                 .config(format!(
                     "Invalid value '{value}' for '{key}' of {}",

@@ -1,10 +1,8 @@
 //! `tablets`: how many tablets a table has at least.
 
-use super::OptionMap;
+use cql_spec::options::tablets::{COUNT, EXPECTED_SIZE, PER_SHARD};
 
-const COUNT: &str = "min_tablet_count";
-const PER_SHARD: &str = "min_per_shard_tablet_count";
-const EXPECTED_SIZE: &str = "expected_data_size_in_gb";
+use super::OptionMap;
 
 /// Lower bounds for the tablet count of a table; the largest one counts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]

@@ -1,21 +1,20 @@
 //! `tombstone_gc`: when the tombstones of a table may be purged.
 
+use cql_spec::options::tombstone_gc::{DELAY, MODE, MODE_NAMES};
+use cql_spec::options::{Rule, defaults};
+
 use super::OptionMap;
 use super::property::Reader;
-use super::rule::{Rule, check_all};
+use super::rule::check_all;
 use crate::error::SchemaError;
 
-const MODE: &str = "mode";
-const DELAY: &str = "propagation_delay_in_seconds";
-
-/// The modes that have names. A stored mode is its position here, from 1.
+/// The modes of [`MODE_NAMES`]. A stored mode is its position here, from 1.
 const MODES: [TombstoneGcMode; 4] = [
     TombstoneGcMode::Timeout,
     TombstoneGcMode::Repair,
     TombstoneGcMode::Immediate,
     TombstoneGcMode::Disabled,
 ];
-const NAMES: [&str; 4] = ["timeout", "repair", "immediate", "disabled"];
 
 /// What a tombstone waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +44,7 @@ impl Default for TombstoneGc {
     fn default() -> Self {
         Self {
             mode: TombstoneGcMode::TimeoutAndRepair,
-            propagation_delay_s: 3_600,
+            propagation_delay_s: defaults::PROPAGATION_DELAY_IN_SECONDS,
         }
     }
 }
@@ -61,14 +60,14 @@ impl TombstoneGc {
         let (map, default) = (property.map()?, Self::default());
         let named = MODES
             .into_iter()
-            .zip(NAMES)
+            .zip(MODE_NAMES)
             .find(|(_, name)| map.get(MODE).is_some_and(|given| given == name));
         let mode = named.map_or(default.mode, |(mode, _)| mode);
         match check_all(
             property,
             &map,
             Self::NAME,
-            &[&[(MODE, Rule::Word(&NAMES)), (DELAY, Rule::Whole(0))]],
+            &[&[(MODE, Rule::Word(&MODE_NAMES)), (DELAY, Rule::Whole(0))]],
         ) {
             // Released versions accept anything beside this mode.
             Err(error) if mode == TombstoneGcMode::Timeout => {
@@ -105,7 +104,7 @@ impl TombstoneGc {
     pub(crate) fn to_map(self) -> OptionMap {
         let named = MODES
             .into_iter()
-            .zip(NAMES)
+            .zip(MODE_NAMES)
             .filter(|(mode, _)| *mode == self.mode);
         let mode = named.map(|(_, name)| (MODE.to_owned(), name.to_owned()));
         mode.chain([(DELAY.to_owned(), self.propagation_delay_s.to_string())])

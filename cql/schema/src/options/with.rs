@@ -1,5 +1,8 @@
 //! Options of a table from the properties of a statement.
 
+use std::collections::BTreeSet;
+
+use cql_spec::options::{CQL_ONLY, OPTIONS, RATE_LIMIT_KEYS, READ_REPAIR_MODES, Rule, defaults};
 use cql_types::{TableId, Uuid};
 
 use crate::change::PropertyValue;
@@ -8,8 +11,8 @@ use crate::options::caching::caching;
 use crate::options::compaction::compaction;
 use crate::options::compression::compression;
 use crate::options::property::{Reader, parse_boolean};
-use crate::options::rate_limit::{KEYS, RateLimit};
-use crate::options::rule::{Rule, check_all};
+use crate::options::rate_limit::RateLimit;
+use crate::options::rule::check_all;
 use crate::options::{
     MAX_TTL_SECONDS, TableOptions, TabletOptions, TombstoneGc, ignored, speculative,
 };
@@ -23,38 +26,14 @@ pub(crate) struct AlteredOptions {
     pub(crate) warnings: Vec<String>,
 }
 
-/// Every property that a table statement may name, for suggestions.
-const KNOWN: [&str; 29] = [
-    "additional_write_policy",
-    "allow_auto_snapshot",
-    "bloom_filter_fp_chance",
-    "caching",
-    "cdc",
-    "comment",
-    "compaction",
-    "compression",
-    "crc_check_chance",
-    "dclocal_read_repair_chance",
-    "default_time_to_live",
-    "extensions",
-    "gc_grace_seconds",
-    "id",
-    "in_memory",
-    "incremental_backups",
-    "large_data_guardrails_enabled",
-    "max_index_interval",
-    "memtable",
-    "memtable_flush_period_in_ms",
-    "min_index_interval",
-    "paxos_grace_seconds",
-    "per_partition_rate_limit",
-    "read_repair",
-    "read_repair_chance",
-    "speculative_retry",
-    "synchronous_updates",
-    "tablets",
-    "tombstone_gc",
-];
+/// Every property that a table statement may name, sorted, for suggestions.
+fn known() -> BTreeSet<&'static str> {
+    OPTIONS
+        .iter()
+        .map(|spec| spec.cql)
+        .chain(CQL_ONLY)
+        .collect()
+}
 
 /// The false positive rate of the largest filter.
 const FALSE_POSITIVES_MIN: f64 = 6.71e-5;
@@ -185,7 +164,7 @@ fn speculative_retry(property: Reader<'_>) -> Result<String, SchemaError> {
 
 fn read_repair(property: Reader<'_>) -> Result<String, SchemaError> {
     let text = property.text()?;
-    ["BLOCKING", "NONE"]
+    READ_REPAIR_MODES
         .into_iter()
         .find(|word| text.eq_ignore_ascii_case(word))
         .map(str::to_owned)
@@ -203,7 +182,7 @@ fn read_repair(property: Reader<'_>) -> Result<String, SchemaError> {
 fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaError> {
     let is_default = match property.name {
         "memtable" => match property.text()? {
-            "default" => true,
+            defaults::MEMTABLE => true,
             other => {
                 return Err(property
                     .config(format!("Memtable configuration \"{other}\" not found"))
@@ -218,7 +197,7 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         unknown => {
             return Err(property
                 .syntax(format!("Unknown property '{unknown}'"))
-                .did_you_mean(unknown, KNOWN));
+                .did_you_mean(unknown, known()));
         }
     };
     Ok((!is_default).then(|| {
@@ -245,8 +224,11 @@ fn reject_unless_off(property: Reader<'_>, message: &str) -> Result<Option<Strin
 }
 
 fn rate_limit(property: Reader<'_>) -> Result<RateLimit, SchemaError> {
-    let (map, rules) = (property.map()?, KEYS.map(|key| (key, Rule::Whole(1))));
+    let (map, rules) = (
+        property.map()?,
+        RATE_LIMIT_KEYS.map(|key| (key, Rule::Whole(1))),
+    );
     check_all(property, &map, RateLimit::NAME, &[&rules])?;
-    let [reads, writes] = KEYS.map(|key| map.get(key)?.parse().ok());
+    let [reads, writes] = RATE_LIMIT_KEYS.map(|key| map.get(key)?.parse().ok());
     Ok(RateLimit { reads, writes })
 }

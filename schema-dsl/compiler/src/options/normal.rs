@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::spec::{OPTIONS, OptionKind, OptionSpec, OptionValue, Options};
+use cql_spec::options::{DefaultValue, OPTIONS, OptionSpec, defaults, tablets, tombstone_gc};
+
+use super::values::{OptionValue, Options};
 use crate::names::short_class;
 
 type Map = BTreeMap<String, String>;
@@ -36,18 +38,18 @@ fn default(options: &Options, spec: &OptionSpec) -> OptionValue {
     };
     let is_leveled = matches!(options.get("compaction"), Some(OptionValue::Map(entries))
         if entries.iter().any(|(_, value)| short_class(value) == "LeveledCompactionStrategy"));
-    match spec.kind {
-        OptionKind::Number if spec.name == "bloom_filter_fp_chance" && is_leveled => {
-            OptionValue::Number("0.1".to_owned())
+    // `Debug` keeps the point of `1.0`, as DESCRIBE does.
+    let chance = |chance: f64| OptionValue::Number(format!("{chance:?}"));
+    match spec.default {
+        DefaultValue::Chance(_) if spec.name == "bloom_filter_fp_chance" && is_leveled => {
+            chance(defaults::LEVELED_BLOOM_FILTER_FP_CHANCE)
         }
-        OptionKind::Seconds | OptionKind::Milliseconds | OptionKind::Number => {
-            OptionValue::Number(spec.default.to_owned())
-        }
-        OptionKind::Boolean => OptionValue::Boolean(spec.default == "true"),
-        OptionKind::Text => OptionValue::Text(spec.default.to_owned()),
-        OptionKind::Caching => map(&[("keys", "ALL"), ("rows_per_partition", "NONE")]),
-        OptionKind::Map if spec.default.is_empty() => map(&[]),
-        OptionKind::Map => map(&[("class", spec.default)]),
+        DefaultValue::Chance(default) => chance(default),
+        DefaultValue::Whole(number) => OptionValue::Number(number.to_string()),
+        DefaultValue::Boolean(on) => OptionValue::Boolean(on),
+        DefaultValue::Text(text) => OptionValue::Text(text.to_owned()),
+        DefaultValue::Class(class) => map(&[("class", class)]),
+        DefaultValue::Map(entries) => map(entries),
     }
 }
 
@@ -77,10 +79,15 @@ fn number(text: &str) -> String {
 }
 
 fn map(option: &str, mut map: Map) -> Map {
-    let mut defaults: &[(&str, &str)] = &[];
+    let mut implied: &[(&str, u32)] = &[];
     match option {
         "caching" => return caching(&map),
-        "compaction" => defaults = &[("min_threshold", "4"), ("max_threshold", "32")],
+        "compaction" => {
+            implied = &[
+                ("min_threshold", defaults::MIN_THRESHOLD),
+                ("max_threshold", defaults::MAX_THRESHOLD),
+            ]
+        }
         "compression" => {
             for (old, new) in [
                 ("sstable_compression", "class"),
@@ -96,20 +103,26 @@ fn map(option: &str, mut map: Map) -> Map {
             if is_off || map.get("class").is_none_or(String::is_empty) {
                 return Map::from([("enabled".to_owned(), "false".to_owned())]);
             }
-            defaults = &[("chunk_length_in_kb", "16")];
+            implied = &[("chunk_length_in_kb", defaults::CHUNK_LENGTH_IN_KB)];
         }
-        "tombstone_gc" => defaults = &[("propagation_delay_in_seconds", "3600")],
+        "tombstone_gc" => {
+            implied = &[(tombstone_gc::DELAY, defaults::PROPAGATION_DELAY_IN_SECONDS)]
+        }
         "tablets" => map.retain(|_, value| number(value) != "0"),
         _ => {}
     }
     for (key, value) in &mut map {
         match key.as_str() {
             "class" => *value = short_class(value).to_owned(),
-            "min_per_shard_tablet_count" => *value = number(value),
+            tablets::PER_SHARD => *value = number(value),
             _ => {}
         }
     }
-    map.retain(|key, value| !defaults.contains(&(key, value)));
+    map.retain(|key, value| {
+        !implied
+            .iter()
+            .any(|(name, default)| name == key && default.to_string() == *value)
+    });
     map
 }
 

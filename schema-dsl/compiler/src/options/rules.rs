@@ -1,34 +1,18 @@
 //! Values of options that a cluster would refuse or ignore, found before anything is applied.
 
+use cql_spec::options::compaction::STRATEGIES;
+use cql_spec::options::compression::COMPRESSORS;
+use cql_spec::options::{
+    MAX_TTL_SECONDS, RATE_LIMIT_KEYS, READ_REPAIR_MODES, tablets, tombstone_gc,
+};
 use cql_suggest::did_you_mean;
 
 use super::normal::speculation;
-use super::spec::OptionValue;
+use super::values::OptionValue;
 use crate::ast::{Setting, Value};
 use crate::codes;
 use crate::diagnostic::{Diagnostic, Severity};
 use crate::names::short_class;
-
-/// Twenty years.
-const TTL_SECONDS_MAX: f64 = 630_720_000.0;
-
-const STRATEGIES: &[&str] = &[
-    "SizeTieredCompactionStrategy",
-    "LeveledCompactionStrategy",
-    "TimeWindowCompactionStrategy",
-    "UnifiedCompactionStrategy",
-    "IncrementalCompactionStrategy",
-];
-
-const COMPRESSORS: &[&str] = &[
-    "DeflateCompressor",
-    "LZ4Compressor",
-    "LZ4WithDictsCompressor",
-    "NoopCompressor",
-    "SnappyCompressor",
-    "ZstdCompressor",
-    "ZstdWithDictsCompressor",
-];
 
 /// The values that a key of a map takes.
 #[derive(Clone, Copy)]
@@ -71,7 +55,9 @@ pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Ve
         {
             "a number from 0 to 1"
         }
-        ("default_ttl", OptionValue::Number(text)) if !within(text, 0.0, TTL_SECONDS_MAX) => {
+        ("default_ttl", OptionValue::Number(text))
+            if !within(text, 0.0, MAX_TTL_SECONDS.into()) =>
+        {
             "at most 20 years, `7300d`"
         }
         ("min_index_interval" | "max_index_interval", OptionValue::Number(text))
@@ -85,7 +71,7 @@ pub(super) fn check(setting: &Setting, value: &OptionValue, diagnostics: &mut Ve
             "`ALWAYS`, `NEVER`, a percentile such as `99p`, or a time such as `50ms`"
         }
         ("read_repair", OptionValue::Text(text))
-            if !["BLOCKING", "NONE"].contains(&text.to_uppercase().as_str()) =>
+            if !READ_REPAIR_MODES.contains(&text.to_uppercase().as_str()) =>
         {
             "`BLOCKING` or `NONE`"
         }
@@ -113,27 +99,21 @@ fn map(name: &str, value: &Value, diagnostics: &mut Vec<Diagnostic>) {
             ("rows_per_partition", Rule::Any),
             ("enabled", BOOLEAN),
         ],
-        "per_partition_rate_limit" => &[
-            ("max_reads_per_second", Rule::Whole),
-            ("max_writes_per_second", Rule::Whole),
-        ],
+        "per_partition_rate_limit" => &RATE_LIMIT_KEYS.map(|key| (key, Rule::Whole)),
         "tablets" => &[
-            ("min_tablet_count", Rule::Whole),
-            ("min_per_shard_tablet_count", Rule::Number),
-            ("expected_data_size_in_gb", Rule::Whole),
+            (tablets::COUNT, Rule::Whole),
+            (tablets::PER_SHARD, Rule::Number),
+            (tablets::EXPECTED_SIZE, Rule::Whole),
         ],
         "tombstone_gc" => &[
-            (
-                "mode",
-                Rule::Word(&["timeout", "repair", "immediate", "disabled"]),
-            ),
-            ("propagation_delay_in_seconds", Rule::Whole),
+            (tombstone_gc::MODE, Rule::Word(&tombstone_gc::MODE_NAMES)),
+            (tombstone_gc::DELAY, Rule::Whole),
         ],
         _ => {
-            let classes = if name == "compaction" {
-                STRATEGIES
+            let classes: &[&str] = if name == "compaction" {
+                &STRATEGIES.map(|strategy| strategy.class)
             } else {
-                COMPRESSORS
+                &COMPRESSORS.map(|(class, _)| class)
             };
             let class = entries.iter().find(|(key, _)| key.text == "class");
             return diagnostics.extend(class.and_then(|(_, class)| unknown_class(class, classes)));

@@ -1,0 +1,49 @@
+//! The values that a table gives its options.
+
+use cql_spec::options::OptionSpec;
+
+/// The value of an option.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OptionValue {
+    /// A number as written, without unit.
+    Number(String),
+    /// A text.
+    Text(String),
+    /// `true` or `false`.
+    Boolean(bool),
+    /// Keys and values, in the order written.
+    Map(Vec<(String, String)>),
+}
+
+/// The options that a table sets.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// With their values, in the order of [`OPTIONS`](super::OPTIONS).
+    pub set: Vec<(&'static OptionSpec, OptionValue)>,
+}
+
+impl Options {
+    /// The value of an option by its name in the language.
+    pub fn get(&self, name: &str) -> Option<&OptionValue> {
+        self.set
+            .iter()
+            .find(|(spec, _)| spec.name == name)
+            .map(|(_, value)| value)
+    }
+
+    /// A time in its unit.
+    pub fn number(&self, name: &str) -> Option<u64> {
+        match self.get(name)? {
+            OptionValue::Number(number) => number.parse().ok(),
+            OptionValue::Text(_) | OptionValue::Boolean(_) | OptionValue::Map(_) => None,
+        }
+    }
+
+    /// A text.
+    pub fn text(&self, name: &str) -> Option<&str> {
+        match self.get(name)? {
+            OptionValue::Text(text) => Some(text),
+            OptionValue::Number(_) | OptionValue::Boolean(_) | OptionValue::Map(_) => None,
+        }
+    }
+}
