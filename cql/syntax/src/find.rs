@@ -1,8 +1,9 @@
 //! Finding a name again in the text that it came from.
 
+use cql_lexer::content;
+
 use crate::Span;
 use crate::lexer::lex;
-use crate::parse::content;
 use crate::secret::is_password;
 
 /// Where a name stands in a statement, as a word, in quotes or as a string; the last place, as that is where a new or

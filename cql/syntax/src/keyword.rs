@@ -5,6 +5,7 @@
 //!
 //! A word is looked up once, by the lexer, in a hash table made at compile time.
 
+use cql_lexer::Keywords;
 use cql_spec::reserved::RESERVED_WORDS;
 
 macro_rules! keywords {
@@ -264,9 +265,8 @@ const fn slot(hash: u32) -> usize {
     ((hash ^ (hash >> 15)) as usize) % SLOTS
 }
 
-impl Keyword {
-    /// The keyword that `word` spells, in any case.
-    pub(crate) fn lookup(word: &[u8]) -> Option<Self> {
+impl Keywords for Keyword {
+    fn lookup(word: &[u8]) -> Option<Self> {
         if word.len() > LENGTH_MAX {
             return None;
         }
@@ -282,7 +282,9 @@ impl Keyword {
             slot = (slot + 1) % SLOTS;
         }
     }
+}
 
+impl Keyword {
     /// The word in capitals.
     pub(crate) fn word(self) -> &'static str {
         KEYWORDS.get(self as usize).map_or("", |entry| entry.1)

@@ -34,10 +34,10 @@ mod normalize;
 mod parse;
 mod print;
 mod secret;
-mod span;
 mod token;
 
 pub use ast::*;
+pub use cql_lexer::{Position, Span, Spanned};
 pub use error::{SyntaxError, SyntaxErrorKind, render};
 pub use find::find_name;
 pub use keyword::{is_plain_name, reserved_words};
@@ -45,4 +45,3 @@ pub use normalize::normalized;
 pub use parse::{DEPTH_MAX, parse_statement, parse_statements, parse_type, parse_with_digest};
 pub use print::{print_name, print_string};
 pub use secret::without_passwords;
-pub use span::{Position, Span, Spanned};

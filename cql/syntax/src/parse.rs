@@ -21,7 +21,6 @@ mod tokens;
 mod types;
 
 pub use tokens::DEPTH_MAX;
-pub(crate) use tokens::content;
 
 use crate::ast::{Statement, TypeName};
 use crate::error::SyntaxError;

@@ -1,5 +1,6 @@
 //! Roles, users, permissions and service levels.
 
+use cql_lexer::string_content;
 use nom::Parser as _;
 use nom::branch::alt;
 use nom::combinator::opt;
@@ -8,8 +9,7 @@ use super::ddl::{keyspace_word, literal_map, properties, table_word};
 use super::objects::signature;
 use super::tokens::{
     Expected, Parsed, Tokens, after, after_one, and_list, comma_list, given, if_exists,
-    if_not_exists, keyword, name, phrase, qualified, reject_unsupported, string, string_content,
-    symbol,
+    if_not_exists, keyword, name, phrase, qualified, reject_unsupported, string, symbol,
 };
 use crate::ast::{
     AddIdentity, AlterRole, AlterServiceLevel, AlterUser, AttachServiceLevel, CreateRole,

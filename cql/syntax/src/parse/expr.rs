@@ -3,9 +3,11 @@
 //! A value starts with a token that says what it is, so rules are chosen by looking, not by trying.
 //! The one exception is `(t) x`, a type hint: its type is tried out.
 
+use cql_lexer::string_content;
+
 use super::tokens::{
     Expected, Parsed, Tokens, VALUE, comma_list, in_parens, is_name, keyword, name, qualified,
-    string_content, symbol,
+    symbol,
 };
 use super::types::type_name;
 use crate::ast::{

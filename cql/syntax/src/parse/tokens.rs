@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::iter::{Copied, Enumerate};
 use std::slice;
 
+use cql_lexer::{content, string_content};
 use nom::combinator::opt;
 use nom::error::{ErrorKind, ParseError};
 use nom::{Input, Parser as _};
@@ -513,18 +514,6 @@ fn name_here(input: Tokens<'_>) -> Option<Name> {
     })
 }
 
-/// A word, quoted name or string without its quotes.
-pub(crate) fn content(token: Token, written: &str) -> Option<Box<str>> {
-    match token.kind {
-        TokenKind::Word(_) => Some(written.to_ascii_lowercase().into()),
-        TokenKind::QuotedName => {
-            let inside = written.strip_prefix('"')?.strip_suffix('"')?;
-            Some(undouble(inside, '"'))
-        }
-        _ => string_content(token, written),
-    }
-}
-
 /// Whether the next token can be a name.
 pub(super) fn is_name(input: Tokens<'_>) -> bool {
     match input.first().kind {
@@ -564,34 +553,6 @@ pub(super) fn string(input: Tokens<'_>) -> Parsed<'_, crate::Spanned<Box<str>>> 
         Some(text) => Ok((input.advance(), crate::Spanned::new(text, token.span))),
         None => input.expect(Expected::Kind("a string")),
     }
-}
-
-/// A string token without its quotes.
-pub(super) fn string_content(token: Token, written: &str) -> Option<Box<str>> {
-    match token.kind {
-        TokenKind::String => {
-            let inside = written.strip_prefix('\'')?.strip_suffix('\'')?;
-            Some(undouble(inside, '\''))
-        }
-        TokenKind::DollarString => Some(written.strip_prefix("$$")?.strip_suffix("$$")?.into()),
-        _ => None,
-    }
-}
-
-/// Turns doubled quotes into single ones.
-fn undouble(inside: &str, quote: char) -> Box<str> {
-    if !inside.contains(quote) {
-        return inside.into();
-    }
-    let mut text = String::with_capacity(inside.len());
-    let mut characters = inside.chars();
-    while let Some(character) = characters.next() {
-        text.push(character);
-        if character == quote {
-            characters.next();
-        }
-    }
-    text.into()
 }
 
 /// Reads with `rule` behind `words`, if they are there.

@@ -1,6 +1,8 @@
 //! Names of types.
 
-use super::tokens::{Expected, Parsed, Tokens, comma_list, qualified, string_content, symbol};
+use cql_lexer::string_content;
+
+use super::tokens::{Expected, Parsed, Tokens, comma_list, qualified, symbol};
 use crate::Spanned;
 use crate::ast::{TypeName, TypeNameKind};
 use crate::error::SyntaxErrorKind;

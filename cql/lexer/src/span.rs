@@ -19,12 +19,14 @@ pub struct Span {
 impl Span {
     /// The bytes from `start` up to, not including, `end`.
     #[must_use]
+    #[inline]
     pub const fn new(start: u32, end: u32) -> Self {
         Self { start, end }
     }
 
     /// The smallest span that covers both.
     #[must_use]
+    #[inline]
     pub fn to(self, other: Self) -> Self {
         Self {
             start: self.start.min(other.start),
@@ -34,6 +36,7 @@ impl Span {
 
     /// The text of the span, or an empty text when `source` is not the text it was read from.
     #[must_use]
+    #[inline]
     pub fn text(self, source: &str) -> &str {
         source
             .get(self.start as usize..self.end as usize)
