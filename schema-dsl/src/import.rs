@@ -2,13 +2,17 @@
 //!
 //! Reads CREATE KEYSPACE, TYPE, TABLE, INDEX and MATERIALIZED VIEW with their properties, and ALTER TABLE ... ADD and
 //! DROP, which DESCRIBE prints for columns that were dropped.
+//! `cql-syntax` parses them in its lenient mode, and this module converts the trees.
 //! Other statements are reported and left out.
 //! What CQL does not say must be added by hand: the home of tables (`distributed` is assumed), enums, and which
 //! columns can be absent (all are assumed to).
 
+mod derived;
+mod properties;
 mod reader;
 mod script;
 mod statements;
+mod tables;
 
 use schema_compiler::clause::tokens;
 
@@ -28,7 +32,7 @@ pub fn import(file: FileId, text: &str) -> (String, Vec<Diagnostic>) {
 /// The schema that a script of CREATE statements makes.
 pub fn read(file: FileId, text: &str) -> (Schema, Vec<Diagnostic>) {
     let (tokens, mut diagnostics) = tokens::lex(file, text);
-    let (schema, found) = statements::read(&tokens);
+    let (schema, found) = statements::read(file, text, &tokens);
     diagnostics.extend(found);
     diagnostic::sort(&mut diagnostics);
     (schema, diagnostics)

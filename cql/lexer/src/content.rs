@@ -1,5 +1,6 @@
 //! What names and strings say, without their quotes.
 
+use crate::scan::{starts_number, uuid_prefix};
 use crate::token::{Token, TokenKind};
 
 /// A word, quoted name or string without its quotes.
@@ -10,7 +11,17 @@ pub fn content<K>(token: Token<K>, written: &str) -> Option<Box<str>> {
             let inside = written.strip_prefix('"')?.strip_suffix('"')?;
             Some(undouble(inside, '"'))
         }
+        TokenKind::Bare => Some(bare_content(written)),
         _ => string_content(token, written),
+    }
+}
+
+/// A number stays as it is written; words and uuids are folded to lower case.
+fn bare_content(written: &str) -> Box<str> {
+    if starts_number(written) && uuid_prefix(written.as_bytes()).is_none() {
+        written.into()
+    } else {
+        written.to_lowercase().into()
     }
 }
 

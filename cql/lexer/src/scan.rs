@@ -2,6 +2,8 @@
 //!
 //! Written by hand, in one pass over the bytes. Comments and white space vanish.
 
+mod lenient;
+
 use std::marker::PhantomData;
 
 use crate::Span;
@@ -208,6 +210,11 @@ impl<'a, K: Keywords> Lexer<'a, K> {
     }
 }
 
+/// Whether lenient lexing takes the text for a number.
+pub(crate) fn starts_number(text: &str) -> bool {
+    text.starts_with(|c: char| c.is_ascii_digit() || c == '-')
+}
+
 #[inline]
 fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     haystack
@@ -246,6 +253,14 @@ fn word_length(bytes: &[u8]) -> usize {
 /// `Some(36)` if the bytes start with a uuid.
 #[inline]
 fn uuid_length(bytes: &[u8]) -> Option<usize> {
+    let length = uuid_prefix(bytes)?;
+    let ends = bytes.get(length).is_none_or(|b| !b.is_ascii_alphanumeric());
+    ends.then_some(length)
+}
+
+/// As [`uuid_length`], whatever follows.
+#[inline]
+pub(crate) fn uuid_prefix(bytes: &[u8]) -> Option<usize> {
     const LENGTH: usize = 36;
     if bytes.get(8) != Some(&b'-') {
         return None;
@@ -255,8 +270,7 @@ fn uuid_length(bytes: &[u8]) -> Option<usize> {
         8 | 13 | 18 | 23 => *byte == b'-',
         _ => byte.is_ascii_hexdigit(),
     });
-    let ends = bytes.get(LENGTH).is_none_or(|b| !b.is_ascii_alphanumeric());
-    (well_formed && ends).then_some(LENGTH)
+    well_formed.then_some(LENGTH)
 }
 
 /// The length of `1y2mo3w4d5h6m7s8ms9us10ns`, if the bytes start with one and no letter follows it.

@@ -40,6 +40,12 @@ pub enum TokenKind<K> {
     Duration,
     /// Punctuation or an operator.
     Symbol(Symbol),
+    /// Only from [`Lexer::next_lenient`](crate::Lexer::next_lenient): unquoted text other than an
+    /// ASCII word, such as `-1.5`, `99p`, a uuid or `größe`.
+    Bare,
+    /// Only from [`Lexer::next_lenient`](crate::Lexer::next_lenient): a character that starts no
+    /// token, such as a quote that is never closed.
+    Stray,
     /// Behind the last token.
     End,
 }

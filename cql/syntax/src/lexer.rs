@@ -38,6 +38,18 @@ pub(crate) fn lex(text: &str) -> Result<Vec<Token>, SyntaxError> {
     }
 }
 
+/// The tokens of any text, as [`Lexer::next_lenient`] finds them.
+pub(crate) fn lex_leniently(text: &str) -> Result<Vec<Token>, SyntaxError> {
+    let (mut lexer, mut tokens) = (lexer(text)?, Vec::new());
+    loop {
+        let token = lexer.next_lenient();
+        tokens.push(token);
+        if token.kind == TokenKind::End {
+            return Ok(tokens);
+        }
+    }
+}
+
 fn lexer(text: &str) -> Result<Lexer<'_, Keyword>, SyntaxError> {
     Lexer::new(text)
         .ok_or_else(|| SyntaxError::new(SyntaxErrorKind::TooLong, Span::default(), text))

@@ -42,6 +42,8 @@ pub use error::{SyntaxError, SyntaxErrorKind, render};
 pub use find::find_name;
 pub use keyword::{is_plain_name, reserved_words};
 pub use normalize::normalized;
-pub use parse::{DEPTH_MAX, parse_statement, parse_statements, parse_type, parse_with_digest};
+pub use parse::{
+    DEPTH_MAX, parse_leniently, parse_statement, parse_statements, parse_type, parse_with_digest,
+};
 pub use print::{print_name, print_string};
 pub use secret::without_passwords;

@@ -17,7 +17,12 @@ fn is_value(kind: TokenKind) -> bool {
         | TokenKind::Duration
         | TokenKind::Symbol(Symbol::Question)
         | TokenKind::Word(Some(True | False | Nan | Infinity)) => true,
-        TokenKind::Word(_) | TokenKind::QuotedName | TokenKind::Symbol(_) | TokenKind::End => false,
+        TokenKind::Word(_)
+        | TokenKind::QuotedName
+        | TokenKind::Symbol(_)
+        | TokenKind::Bare
+        | TokenKind::Stray
+        | TokenKind::End => false,
     }
 }
 

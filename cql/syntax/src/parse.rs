@@ -14,6 +14,7 @@ mod describe;
 mod dml;
 mod expr;
 mod help;
+mod lenient;
 mod objects;
 mod select;
 mod statement;
@@ -24,7 +25,7 @@ pub use tokens::DEPTH_MAX;
 
 use crate::ast::{Statement, TypeName};
 use crate::error::SyntaxError;
-use crate::lexer::lex;
+use crate::lexer::{lex, lex_leniently};
 use crate::normalize::digest;
 use crate::token::{Symbol, Token};
 use tokens::{Context, Parsed, Tokens, end, symbol};
@@ -48,6 +49,29 @@ pub fn parse_with_digest(text: &str) -> Result<(Statement, u64), SyntaxError> {
         whole_of(text, &tokens, only_statement)?,
         digest(text, &tokens),
     ))
+}
+
+/// Parses one schema statement for a tool that converts it, and so accepts more than the server.
+///
+/// It is meant for `USE`, `ALTER TABLE`, and `CREATE` of a keyspace, type, table, index or view.
+///
+/// * Any word or number is a name, even a reserved one.
+/// * A list may be empty or end in a comma, and `WITH` and `AND` stand for each other.
+/// * A constant in an option is a [`Literal::String`](crate::Literal::String), quoted or not.
+/// * A type with arguments is [`TypeNameKind::Unchecked`](crate::TypeNameKind::Unchecked).
+/// * Expressions are not parsed. The argument of a mask is a string with its text, and a view has
+///   no relations: its `WHERE` clause is the text between its table and its primary key.
+/// * `ALTER TABLE ... DROP` ends with its first column. An action other than `ADD` and `DROP` is
+///   not parsed, and becomes a `WITH` without options.
+///
+/// # Errors
+/// As [`parse_statement`].
+pub fn parse_leniently(text: &str) -> Result<Statement, SyntaxError> {
+    let (tokens, context) = (lex_leniently(text)?, Context::lenient(text));
+    match only_statement(Tokens::new(&tokens, &context)) {
+        Ok((_, statement)) => Ok(statement),
+        Err(_) => Err(context.into_error(&tokens)),
+    }
 }
 
 fn only_statement(input: Tokens<'_>) -> Parsed<'_, Statement> {

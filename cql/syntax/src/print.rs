@@ -238,6 +238,11 @@ impl Display for TypeName {
             } => write!(f, "vector<{element}, {}>", dimensions.node),
             TypeNameKind::Frozen(inner) => write!(f, "frozen<{inner}>"),
             TypeNameKind::Custom(class) => print_string(class, f),
+            TypeNameKind::Unchecked(name, arguments) => {
+                write!(f, "{name}<")?;
+                commas(f, arguments)?;
+                f.write_char('>')
+            }
         }
     }
 }

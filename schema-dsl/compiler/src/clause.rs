@@ -16,11 +16,7 @@ const KEYWORDS: [&str; 8] = [
 /// The tokens of a piece, or none if its quotes or brackets do not match or it has a semicolon.
 pub(crate) fn tokens(file: FileId, text: &str) -> Option<Vec<Kind>> {
     let (tokens, diagnostics) = lex(file, text);
-    let kinds: Vec<Kind> = tokens
-        .into_iter()
-        .map(|token| token.kind)
-        .filter(|kind| *kind != Kind::End)
-        .collect();
+    let kinds: Vec<Kind> = tokens.into_iter().map(|token| token.kind).collect();
     let depth = kinds.iter().try_fold(0_usize, |depth, kind| {
         depth.checked_add_signed(nesting(kind))
     });
@@ -29,11 +25,11 @@ pub(crate) fn tokens(file: FileId, text: &str) -> Option<Vec<Kind>> {
 }
 
 /// By how much a token changes the depth of brackets.
-pub fn nesting(kind: &Kind) -> isize {
+fn nesting(kind: &Kind) -> isize {
     match kind {
         Kind::Punct('(' | '[' | '{') => 1,
         Kind::Punct(')' | ']' | '}') => -1,
-        Kind::Punct(_) | Kind::Word(_) | Kind::Name(_) | Kind::Text(_) | Kind::End => 0,
+        Kind::Punct(_) | Kind::Word(_) | Kind::Name(_) | Kind::Text(_) => 0,
     }
 }
 
@@ -60,7 +56,6 @@ pub fn text(kinds: &[Kind]) -> String {
             Kind::Name(name) => out.push_str(&names::cql(name)),
             Kind::Text(text) => out.push_str(&names::cql_text(text)),
             Kind::Punct(punct) => out.push(*punct),
-            Kind::End => {}
         }
         before = kind;
     }
@@ -85,14 +80,14 @@ fn condition(kinds: &[Kind]) -> Option<Condition> {
     let operator = kinds.iter().position(|kind| match kind {
         Kind::Punct(punct) => matches!(punct, '=' | '<' | '>' | '!'),
         Kind::Word(word) => KEYWORDS.contains(&word.as_str()),
-        Kind::Name(_) | Kind::Text(_) | Kind::End => false,
+        Kind::Name(_) | Kind::Text(_) => false,
     })?;
     let (left, right) = kinds.split_at_checked(operator)?;
     let columns: Vec<String> = left
         .iter()
         .filter_map(|kind| match kind {
             Kind::Word(name) | Kind::Name(name) => Some(name.clone()),
-            Kind::Text(_) | Kind::Punct(_) | Kind::End => None,
+            Kind::Text(_) | Kind::Punct(_) => None,
         })
         .collect();
     (!columns.is_empty() && right.len() > 1).then(|| Condition {

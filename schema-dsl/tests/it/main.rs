@@ -6,6 +6,7 @@ mod driver;
 #[cfg(feature = "cli")]
 mod git;
 mod golden;
+mod import;
 #[cfg(feature = "cli")]
 mod lsp;
 mod plan;

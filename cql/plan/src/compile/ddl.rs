@@ -361,7 +361,7 @@ fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
         Kind::Named(_) | Kind::Custom(_) => &[],
         Kind::List(part) | Kind::Set(part) | Kind::Frozen(part) => &[part],
         Kind::Map(key, value) => &[key, value],
-        Kind::Tuple(parts) => &parts.iter().collect::<Vec<_>>(),
+        Kind::Tuple(parts) | Kind::Unchecked(_, parts) => &parts.iter().collect::<Vec<_>>(),
         Kind::Vector {
             element,
             dimensions,

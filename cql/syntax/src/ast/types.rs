@@ -44,4 +44,7 @@ pub enum TypeNameKind {
     Frozen(Box<TypeName>),
     /// `'org.example.SomeType'`: a type by the name of its class.
     Custom(Box<str>),
+    /// `name<a, b>` with any name and any arguments, only from
+    /// [`parse_leniently`](crate::parse_leniently). A number among them is a `Named` type.
+    Unchecked(QualifiedName, Vec<TypeName>),
 }

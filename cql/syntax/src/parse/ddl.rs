@@ -5,6 +5,7 @@ use nom::branch::alt;
 use nom::combinator::opt;
 
 use super::expr::{literal, term};
+use super::lenient;
 use super::tokens::{
     Expected, Parsed, Tokens, VALUE, after, after_one, and_list, comma_list, given, if_exists,
     if_not_exists, in_parens, is_name, keyword, loose_list, name, phrase, qualified, symbol,
@@ -67,7 +68,47 @@ pub(super) fn drop_keyspace(input: Tokens<'_>) -> Parsed<'_, DropKeyspace> {
 
 /// `WITH a = 1 AND ...`, perhaps.
 pub(super) fn properties(input: Tokens<'_>) -> Parsed<'_, Vec<Property>> {
-    after([Keyword::With], and_list(property))(input)
+    with_clause(input, property)
+}
+
+fn with_clause<'a, T>(
+    input: Tokens<'a>,
+    item: impl Fn(Tokens<'a>) -> Parsed<'a, T>,
+) -> Parsed<'a, Vec<T>> {
+    if input.is_lenient() {
+        return lenient::with_clause(input, item);
+    }
+    after([Keyword::With], and_list(item))(input)
+}
+
+/// `(a, b)`
+pub(super) fn list_in_parens<'a, T>(
+    input: Tokens<'a>,
+    item: impl Fn(Tokens<'a>) -> Parsed<'a, T>,
+) -> Parsed<'a, Vec<T>> {
+    if input.is_lenient() {
+        return lenient::list(input, lenient::PARENS, item);
+    }
+    in_parens(comma_list(item))(input)
+}
+
+/// The columns of a table or the fields of a type, between which commas may repeat.
+fn definitions<'a, T>(
+    input: Tokens<'a>,
+    item: impl Fn(Tokens<'a>) -> Parsed<'a, T>,
+) -> Parsed<'a, Vec<T>> {
+    if input.is_lenient() && input.is_symbol(1, Symbol::RightParen) {
+        return list_in_parens(input, item);
+    }
+    in_parens(loose_list(item))(input)
+}
+
+fn constant(input: Tokens<'_>) -> Parsed<'_, Spanned<Literal>> {
+    if input.is_lenient() {
+        let (rest, Spanned { node, span }) = lenient::string(input)?;
+        return Ok((rest, Spanned::new(Literal::String(node), span)));
+    }
+    literal(input)
 }
 
 fn property(input: Tokens<'_>) -> Parsed<'_, Property> {
@@ -84,7 +125,7 @@ fn property_value(input: Tokens<'_>) -> Parsed<'_, Spanned<PropertyValue>> {
             name(VALUE).map(PropertyValue::Word).parse(input)?
         }
         _ => {
-            let (rest, literal) = literal(input)?;
+            let (rest, literal) = constant(input)?;
             (rest, PropertyValue::Literal(literal.node))
         }
     };
@@ -95,16 +136,20 @@ type LiteralMap = Vec<(Spanned<Literal>, Spanned<Literal>)>;
 
 /// `{a: 1, ...}` of constants, perhaps empty.
 pub(super) fn literal_map(input: Tokens<'_>) -> Parsed<'_, LiteralMap> {
+    let entry = |input| {
+        let (input, key) = constant(input)?;
+        let (input, _) = symbol(Symbol::Colon)(input)?;
+        let (input, value) = constant(input)?;
+        Ok((input, (key, value)))
+    };
+    if input.is_lenient() {
+        return lenient::list(input, [Symbol::LeftBrace, Symbol::RightBrace], entry);
+    }
     let (input, _) = symbol(Symbol::LeftBrace)(input)?;
     if let Ok((input, _)) = symbol(Symbol::RightBrace)(input) {
         return Ok((input, Vec::new()));
     }
-    let (input, entries) = comma_list(|input| {
-        let (input, key) = literal(input)?;
-        let (input, _) = symbol(Symbol::Colon)(input)?;
-        let (input, value) = literal(input)?;
-        Ok((input, (key, value)))
-    })(input)?;
+    let (input, entries) = comma_list(entry)(input)?;
     let (input, _) = symbol(Symbol::RightBrace)(input)?;
     Ok((input, entries))
 }
@@ -118,9 +163,7 @@ pub(super) fn create_table(input: Tokens<'_>) -> Parsed<'_, CreateTable> {
         Some(Keyword::Like) => qualified("a table")
             .map(|model| (Some(model), Vec::new()))
             .parse(input.advance())?,
-        _ => in_parens(loose_list(declaration))
-            .map(|declared| (None, declared))
-            .parse(input)?,
+        _ => definitions(input, declaration).map(|(rest, declared)| (rest, (None, declared)))?,
     };
     let (input, options) = table_options(input)?;
     let (mut columns, mut primary_keys) = (Vec::new(), Vec::new());
@@ -148,7 +191,8 @@ enum Declaration {
 }
 
 fn declaration(input: Tokens<'_>) -> Parsed<'_, Declaration> {
-    if input.keyword_at(0) == Some(Keyword::Primary) {
+    let is_column = input.is_lenient() && input.keyword_at(1) != Some(Keyword::Key);
+    if input.keyword_at(0) == Some(Keyword::Primary) && !is_column {
         return primary_key.map(Declaration::PrimaryKey).parse(input);
     }
     input.note(Expected::Keyword(Keyword::Primary));
@@ -176,7 +220,9 @@ fn column_mask(input: Tokens<'_>) -> Parsed<'_, ColumnMask> {
         return Ok((rest, ColumnMask::Default));
     }
     let (input, function) = qualified("a masking function")(input)?;
-    let (input, arguments) = if input.is_symbol(1, Symbol::RightParen) {
+    let (input, arguments) = if input.is_lenient() {
+        list_in_parens(input, lenient::argument)?
+    } else if input.is_symbol(1, Symbol::RightParen) {
         in_parens(|input| Ok((input, Vec::new())))(input)?
     } else {
         in_parens(comma_list(term))(input)?
@@ -211,12 +257,16 @@ pub(super) fn primary_key(input: Tokens<'_>) -> Parsed<'_, PrimaryKey> {
     let (rest, _) = phrase([Keyword::Primary, Keyword::Key])(input)?;
     let (rest, _) = symbol(Symbol::LeftParen)(rest)?;
     let (rest, partition) = if rest.is_symbol(0, Symbol::LeftParen) {
-        in_parens(comma_list(name("a column")))(rest)?
+        list_in_parens(rest, name("a column"))?
     } else {
         rest.note(Expected::Symbol(Symbol::LeftParen));
         name("a column").map(|column| vec![column]).parse(rest)?
     };
     let (rest, clustering) = match symbol(Symbol::Comma)(rest) {
+        after_comma if rest.is_lenient() => {
+            let rest = after_comma.map_or(rest, |(rest, _)| rest);
+            lenient::items(rest, Symbol::RightParen, name("a column"))?
+        }
         Ok((rest, _)) => comma_list(name("a column"))(rest)?,
         Err(_) => (rest, Vec::new()),
     };
@@ -231,7 +281,7 @@ pub(super) fn primary_key(input: Tokens<'_>) -> Parsed<'_, PrimaryKey> {
 
 /// `WITH ...` of a table or view, perhaps.
 pub(super) fn table_options(input: Tokens<'_>) -> Parsed<'_, Vec<TableOption>> {
-    after([Keyword::With], and_list(table_option))(input)
+    with_clause(input, table_option)
 }
 
 fn table_option(input: Tokens<'_>) -> Parsed<'_, TableOption> {
@@ -245,15 +295,18 @@ fn table_option(input: Tokens<'_>) -> Parsed<'_, TableOption> {
 
 fn clustering_order(input: Tokens<'_>) -> Parsed<'_, TableOption> {
     let (rest, _) = phrase([Keyword::Clustering, Keyword::Order, Keyword::By])(input)?;
-    let (rest, columns) = in_parens(comma_list(|input| {
+    let (rest, columns) = list_in_parens(rest, |input| {
         let (input, column) = name("a column")(input)?;
+        if input.is_lenient() {
+            return lenient::direction(input).map(|(rest, direction)| (rest, (column, direction)));
+        }
         let (input, direction) = alt((
             keyword(Keyword::Asc).map(|_| Direction::Ascending),
             keyword(Keyword::Desc).map(|_| Direction::Descending),
         ))
         .parse(input)?;
         Ok((input, (column, direction)))
-    }))(rest)?;
+    })?;
     let span = input.span_to(rest);
     Ok((rest, TableOption::ClusteringOrder(columns, span)))
 }
@@ -263,7 +316,21 @@ pub(super) fn alter_table(input: Tokens<'_>) -> Parsed<'_, AlterTable> {
     let (input, _) = table_word(input)?;
     let (input, if_exists) = if_exists(input)?;
     let (input, name) = qualified("a table")(input)?;
-    let (input, action) = alt((
+    let (input, action) = if input.is_lenient() && input.keyword_at(0) != Some(Keyword::Add) {
+        lenient::drop_or_skip(input)?
+    } else {
+        alter_table_action(input)?
+    };
+    let alter = AlterTable {
+        if_exists,
+        name,
+        action,
+    };
+    Ok((input, alter))
+}
+
+fn alter_table_action(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
+    alt((
         add_columns,
         drop_columns,
         rename.map(|(if_exists, names)| AlterTableAction::Rename { if_exists, names }),
@@ -276,13 +343,7 @@ pub(super) fn alter_table(input: Tokens<'_>) -> Parsed<'_, AlterTable> {
                 .parse(input)
         },
     ))
-    .parse(input)?;
-    let alter = AlterTable {
-        if_exists,
-        name,
-        action,
-    };
-    Ok((input, alter))
+    .parse(input)
 }
 
 /// Items in parentheses, or bare with commas between them.
@@ -291,7 +352,7 @@ fn bare_or_in_parens<'a, T>(
 ) -> impl Fn(Tokens<'a>) -> Parsed<'a, Vec<T>> {
     move |input| {
         if input.is_symbol(0, Symbol::LeftParen) {
-            return in_parens(comma_list(item))(input);
+            return list_in_parens(input, item);
         }
         input.note(Expected::Symbol(Symbol::LeftParen));
         comma_list(item)(input)
@@ -372,7 +433,7 @@ pub(super) fn create_type(input: Tokens<'_>) -> Parsed<'_, CreateType> {
     let (input, _) = keyword(Keyword::Type)(input)?;
     let (input, if_not_exists) = if_not_exists(input)?;
     let (input, name) = qualified("a type")(input)?;
-    let (input, fields) = in_parens(loose_list(field))(input)?;
+    let (input, fields) = definitions(input, field)?;
     let create = CreateType {
         if_not_exists,
         name,

@@ -357,7 +357,7 @@ fn starts_hinted_value(input: Tokens<'_>, names: Names, ty: &TypeName) -> bool {
                     && input.keyword_at(0) != Some(Keyword::As)
             }
         }
-        TokenKind::End => false,
+        TokenKind::Bare | TokenKind::Stray | TokenKind::End => false,
         TokenKind::QuotedName
         | TokenKind::String
         | TokenKind::DollarString
@@ -503,7 +503,11 @@ pub(super) fn literal(input: Tokens<'_>) -> Parsed<'_, Spanned<Literal>> {
             Some(literal) => literal,
             None => return input.expect(Expected::Kind(VALUE)),
         },
-        TokenKind::QuotedName | TokenKind::Symbol(_) | TokenKind::End => {
+        TokenKind::QuotedName
+        | TokenKind::Symbol(_)
+        | TokenKind::Bare
+        | TokenKind::Stray
+        | TokenKind::End => {
             return input.expect(Expected::Kind(VALUE));
         }
     };

@@ -4,8 +4,9 @@ use nom::Parser as _;
 use nom::branch::alt;
 
 use super::clauses::where_clause;
-use super::ddl::{field, primary_key, properties, table_options, table_word};
+use super::ddl::{field, list_in_parens, primary_key, properties, table_options, table_word};
 use super::expr::term;
+use super::lenient;
 use super::select::selectors;
 use super::tokens::{
     Expected, Parsed, Tokens, after_one, comma_list, given, if_exists, if_not_exists, in_parens,
@@ -39,7 +40,12 @@ pub(super) fn create_index(input: Tokens<'_>) -> Parsed<'_, CreateIndex> {
         comma_list(index_target)(input)?
     };
     let (input, _) = symbol(Symbol::RightParen)(input)?;
-    let (input, using) = after_one([Keyword::Using], string)(input)?;
+    let class = if input.is_lenient() {
+        lenient::string
+    } else {
+        string
+    };
+    let (input, using) = after_one([Keyword::Using], class)(input)?;
     let (input, options) = properties(input)?;
     let create = CreateIndex {
         custom,
@@ -55,11 +61,13 @@ pub(super) fn create_index(input: Tokens<'_>) -> Parsed<'_, CreateIndex> {
 
 fn index_target(input: Tokens<'_>) -> Parsed<'_, IndexTarget> {
     if input.is_symbol(0, Symbol::LeftParen) {
-        return in_parens(comma_list(name("a column")))
-            .map(IndexTarget::Columns)
-            .parse(input);
+        let (rest, columns) = list_in_parens(input, name("a column"))?;
+        return Ok((rest, IndexTarget::Columns(columns)));
     }
-    let of: Option<fn(_) -> _> = match input.keyword_at(0) {
+    let of: Option<fn(_) -> _> = match input
+        .keyword_at(0)
+        .or_else(|| lenient::quoted_keyword(input))
+    {
         Some(Keyword::Keys) => Some(IndexTarget::Keys),
         Some(Keyword::Values) => Some(IndexTarget::Values),
         Some(Keyword::Entries) => Some(IndexTarget::Entries),
@@ -84,10 +92,18 @@ pub(super) fn create_view(input: Tokens<'_>) -> Parsed<'_, CreateView> {
     let (input, if_not_exists) = if_not_exists(input)?;
     let (input, name) = qualified("a view")(input)?;
     let (input, _) = phrase([Keyword::As, Keyword::Select])(input)?;
-    let (input, selectors) = selectors(input)?;
+    let (input, selectors) = if input.is_lenient() && !input.is_symbol(0, Symbol::Star) {
+        lenient::selected_columns(input)?
+    } else {
+        selectors(input)?
+    };
     let (input, _) = keyword(Keyword::From)(input)?;
     let (input, from) = qualified("a table")(input)?;
-    let (input, relations) = where_clause(input)?;
+    let (input, relations) = if input.is_lenient() {
+        lenient::skip_where_clause(input)?
+    } else {
+        where_clause(input)?
+    };
     let (input, primary_key) = primary_key(input)?;
     let (input, options) = table_options(input)?;
     let create = CreateView {

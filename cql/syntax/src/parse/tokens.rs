@@ -58,6 +58,7 @@ pub(super) struct Context<'a> {
     text: &'a str,
     markers: RefCell<Vec<Marker>>,
     notes: Option<RefCell<Diagnostics>>,
+    is_lenient: bool,
 }
 
 /// Why the furthest failure happened.
@@ -76,6 +77,7 @@ impl<'a> Context<'a> {
             text,
             markers: RefCell::default(),
             notes: None,
+            is_lenient: false,
         }
     }
 
@@ -84,6 +86,14 @@ impl<'a> Context<'a> {
         Self {
             notes: Some(RefCell::default()),
             ..Self::quick(text)
+        }
+    }
+
+    /// For the only pass of [`parse_leniently`](super::parse_leniently).
+    pub(super) fn lenient(text: &'a str) -> Self {
+        Self {
+            is_lenient: true,
+            ..Self::with_diagnostics(text)
         }
     }
 
@@ -181,6 +191,11 @@ impl<'a> Tokens<'a> {
     /// Whether the token `n` behind the next is this symbol.
     pub(super) fn is_symbol(self, n: usize, symbol: Symbol) -> bool {
         self.ahead(n).kind == TokenKind::Symbol(symbol)
+    }
+
+    /// Whether this is a pass of [`parse_leniently`](super::parse_leniently).
+    pub(super) fn is_lenient(self) -> bool {
+        self.context.is_lenient
     }
 
     pub(super) fn at_end(self) -> bool {
@@ -497,6 +512,29 @@ pub(super) fn in_parens<'a, T>(
 pub(super) fn name<'a>(what: &'static str) -> impl Fn(Tokens<'a>) -> Parsed<'a, Name> + Copy {
     move |input| match name_here(input) {
         Some(name) => Ok((input.advance(), name)),
+        None if input.is_lenient() => lenient_name(input, what),
+        None => input.expect(Expected::Name(what)),
+    }
+}
+
+/// Any word or number. `IF NOT EXISTS` before it is ignored, even where it has no meaning.
+#[cold]
+fn lenient_name<'a>(input: Tokens<'a>, what: &'static str) -> Parsed<'a, Name> {
+    let input = input
+        .speculate(if_not_exists)
+        .map_or(input, |(rest, _)| rest);
+    let token = input.first();
+    let quoted = token.kind == TokenKind::QuotedName;
+    let is_name = quoted || matches!(token.kind, TokenKind::Word(_) | TokenKind::Bare);
+    match content(token, input.text_of(token.span)).filter(|_| is_name) {
+        Some(text) => Ok((
+            input.advance(),
+            Name {
+                text,
+                quoted,
+                span: token.span,
+            },
+        )),
         None => input.expect(Expected::Name(what)),
     }
 }

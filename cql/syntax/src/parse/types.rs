@@ -2,6 +2,7 @@
 
 use cql_lexer::string_content;
 
+use super::lenient;
 use super::tokens::{Expected, Parsed, Tokens, comma_list, qualified, symbol};
 use crate::Spanned;
 use crate::ast::{TypeName, TypeNameKind};
@@ -20,6 +21,9 @@ fn type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
     let token = input.first();
     if let Some(class) = string_content(token, input.text_of(token.span)) {
         return Ok((input.advance(), TypeNameKind::Custom(class)));
+    }
+    if input.is_lenient() {
+        return lenient_type_kind(input);
     }
     let one = |input| in_angles(input, type_name);
     let boxed = |(input, ty): (_, TypeName)| (input, Box::new(ty));
@@ -65,6 +69,16 @@ fn type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
             Ok((input, TypeNameKind::Named(name)))
         }
     }
+}
+
+/// A name, perhaps with arguments.
+fn lenient_type_kind(input: Tokens<'_>) -> Parsed<'_, TypeNameKind> {
+    let (input, name) = qualified("a type")(input)?;
+    if !input.is_symbol(0, Symbol::Less) {
+        return Ok((input, TypeNameKind::Named(name)));
+    }
+    let (input, arguments) = lenient::list(input, [Symbol::Less, Symbol::Greater], type_name)?;
+    Ok((input, TypeNameKind::Unchecked(name, arguments)))
 }
 
 fn in_angles<'a, T>(
