@@ -18,6 +18,10 @@ pub struct Lexer<'a, K> {
     keywords: PhantomData<K>,
 }
 
+#[expect(
+    clippy::inline_always,
+    reason = "the lenient mode is a second caller, which would cost the server calls for each token"
+)]
 impl<'a, K: Keywords> Lexer<'a, K> {
     /// Starts at the beginning; `None` for a text of 4 GiB or more, which spans cannot address.
     pub fn new(text: &'a str) -> Option<Self> {
@@ -41,7 +45,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
     ///
     /// # Errors
     /// The next characters are no token of CQL.
-    #[inline]
+    #[inline(always)]
     pub fn next_token(&mut self) -> Result<Token<K>, LexError> {
         self.skip_blanks()?;
         let start = self.at;
@@ -89,6 +93,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
         }
     }
 
+    #[inline(always)]
     fn skip_blanks(&mut self) -> Result<(), LexError> {
         loop {
             match (self.peek(0), self.peek(1)) {
@@ -123,6 +128,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
         }
     }
 
+    #[inline(always)]
     fn word(&self) -> (TokenKind<K>, usize) {
         let rest = self.rest(0);
         if let Some(length) = uuid_length(rest) {
@@ -142,6 +148,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
         (TokenKind::Word(K::lookup(word)), length)
     }
 
+    #[inline(always)]
     fn number(&self) -> (TokenKind<K>, usize) {
         let rest = self.rest(0);
         if let Some(length) = uuid_length(rest) {
@@ -172,6 +179,7 @@ impl<'a, K: Keywords> Lexer<'a, K> {
         (kind, length)
     }
 
+    #[inline(always)]
     fn symbol(&self, byte: u8) -> Result<(TokenKind<K>, usize), LexError> {
         let (symbol, length) = match (byte, self.peek(1)) {
             (b'(', _) => (Symbol::LeftParen, 1),

@@ -1,7 +1,7 @@
 //! The rules in which [`parse_leniently`](super::parse_leniently) differs from the server.
 //!
-//! `schema import` has always accepted these forms. The rules of schema statements turn to them if
-//! [`Tokens::is_lenient`]; those of queries and writes never do.
+//! `schema import` has always accepted these forms. The rules turn to them if
+//! [`Tokens::is_lenient`]. Only schema statements are parsed so.
 
 use cql_lexer::{Keywords, content};
 
