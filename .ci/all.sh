@@ -82,7 +82,7 @@ mapfile -t fuzzed < <(git grep -lE '(fn|mod) fuzz' -- '*/src/*.rs')
 slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src} node/{auth,config,rpc,tls}/src \
   node/api-types/src/{credentials,reports}.rs node/cluster/src/restore_marker.rs 'node/*/src/'{compression,format,fuzz,message}'*'
 slow_check console tests/console node/{api,api-types} node/server/packaging/{monitoring,python} \
-  node/monitor 'node/server/src/admin*' docs/reference/metrics.md
+  node/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
 slow_check s3 tests/s3 Cargo.lock node/backup node/snapshot node/cluster/src/{hex_id,restore_marker}.rs \
   node/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
