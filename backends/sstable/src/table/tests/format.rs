@@ -136,7 +136,10 @@ fn an_sstable_with_a_trained_dictionary_is_read() {
         let disk = Disk::default();
         let chosen = options(|it| it.compression = Compression::Zstd { level: 3 });
         assert!(disk.write(&rows, &chosen, true).dictionaries.is_some());
-        std::fs::write(path, &disk.0.lock().bytes).unwrap();
+        let mut mint = goldenfile::Mint::new("tests/golden");
+        let differ = Box::new(goldenfile::differs::binary_diff);
+        let file = mint.new_goldenfile_with_differ("zstd-trained.sst", differ);
+        file.unwrap().write_all(&disk.0.lock().bytes).unwrap();
     }
     check_by_footer(&std::fs::read(path).unwrap(), &rows);
 }
