@@ -24,7 +24,7 @@ pub(super) async fn repair_base<'p>(
     pages: impl Iterator<Item = (HostId, &'p ReplicaRows)>,
 ) -> Result<(), WriteError> {
     let (hosts, pages): (Vec<HostId>, Vec<&ReplicaRows>) = pages.unzip();
-    if pages.windows(2).all(|pair| pair[0] == pair[1])
+    if pages.iter().skip(1).all(|page| Some(page) == pages.first())
         || injected_bug!(state.local.bugs, BuildWithoutRepair)
     {
         return Ok(());
@@ -52,7 +52,7 @@ pub(super) async fn repair_base<'p>(
             written => written,
         };
         match written {
-            // The view is not built until that node has space and has repaired itself.
+            // As with a node that is down, its own build repairs it, unless that has passed these rows.
             Err(error) if error.is_full_disk() && *host != state.local.host_id => Ok(()),
             written => written,
         }
