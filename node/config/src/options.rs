@@ -487,7 +487,7 @@ options! {
         target_tablet_size_in_bytes: u64 = 5 << 30, Yes, in 1_024..=(1 << 50);
         /// Interval at which this node reports its disk usage and table sizes to the balancer.
         tablet_load_stats_refresh_interval_in_seconds: u32 = 60, Yes, in 1..=86_400;
-        /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, until a restart.
+        /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, or 256 builds, until a restart.
         task_ttl_in_seconds: u32 = 86_400, Yes, in 0..=2_592_000;
         /// How long the task manager lists its other finished tasks, such as topology requests, of which it keeps at most the last 100.
         user_task_ttl_in_seconds: u32 = 2_592_000, Yes, in 0..=2_592_000;

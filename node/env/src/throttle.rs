@@ -216,14 +216,21 @@ impl Throttle {
     /// Accounts for a step that took `work`, and returns how long the job must now pause.
     #[must_use]
     pub fn charge(&self, work: Duration) -> Duration {
+        self.charge_weighted(work, work)
+    }
+
+    /// As [`Self::charge`], for one of several parts of a job that run at once and share the
+    /// throttle. The part pauses as if it had taken `weighted`, the work of all.
+    #[must_use]
+    pub fn charge_weighted(&self, work: Duration, weighted: Duration) -> Duration {
         let (shared, now) = (&self.budget.0, Instant::now());
         let mut state = shared.state.lock();
         state.remove_ended(now);
         let limit = state.clients.as_mut().and_then(|one| one.limit(now));
         let share_max = limit.and_then(|limit| state.share_max(limit));
-        let usual = pause_for(work, self.wanted);
+        let usual = pause_for(weighted, self.wanted);
         let pause = share_max.map_or(usual, |share| {
-            usual.max(pause_for(work, share).min(PAUSE_MAX))
+            usual.max(pause_for(weighted, share).min(PAUSE_MAX))
         });
         state.job(self.id).paused_until = now + pause.min(PAUSE_MAX);
         drop(state);

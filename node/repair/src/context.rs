@@ -64,14 +64,19 @@ impl RepairContext {
         self.states.load().topology.is_up(host, &self.down.load())
     }
 
-    /// Returns the throttle for this node's part in a session.
-    pub(crate) fn throttle(&self, session: &Open) -> Throttle {
-        let percent = if session.is_automatic {
-            AUTOMATIC_PERCENT
+    /// Returns the throttle that all sessions of this kind share on this node.
+    pub(crate) fn throttle(&self, session: &Open) -> Arc<Throttle> {
+        let (shared, percent) = if session.is_automatic {
+            (&self.repairs.automatic_throttle, AUTOMATIC_PERCENT)
         } else {
-            100
+            (&self.repairs.requested_throttle, 100)
         };
-        self.env.background.throttle(percent)
+        let mut shared = shared.lock();
+        shared.upgrade().unwrap_or_else(|| {
+            let throttle = Arc::new(self.env.background.throttle(percent));
+            *shared = Arc::downgrade(&throttle);
+            throttle
+        })
     }
 
     /// The address of a node, for a message.

@@ -84,7 +84,9 @@ pub(crate) struct LocalSession {
     pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
     holds: Vec<TombstoneHold>,
     /// The coordinator knows only its own clients, so every other replica throttles its reads too.
-    throttle: Option<Throttle>,
+    throttle: Option<Arc<Throttle>>,
+    /// The time that writes have taken since the last read, which pays for them.
+    pub(crate) applying: Cell<Duration>,
     next_read: Cell<Option<Deadline>>,
 }
 
@@ -105,6 +107,7 @@ impl LocalSession {
         let is_remote = coordinator != node.states.load().local.host_id;
         let mut session = Self {
             throttle: is_remote.then(|| node.throttle(&open)),
+            applying: Cell::default(),
             next_read: Cell::new(None),
             node: Rc::clone(node),
             id,
@@ -402,7 +405,10 @@ impl LocalSession {
             chunk: Arc::new(chunk),
         }));
         if let Some(throttle) = &self.throttle {
-            let pause = throttle.charge(watch.elapsed()).min(READ_DELAY_MAX);
+            let work = watch.elapsed() + self.applying.take();
+            let pause = throttle
+                .charge_weighted(work, work * sessions)
+                .min(READ_DELAY_MAX);
             self.next_read.set(Some(Deadline::after(pause)));
         }
         Ok(Summary {

@@ -107,7 +107,12 @@ impl Participant {
             }
             Step::Fetch(hashes) => respond(session()?.fetch(hashes).await?),
             Step::FetchCounters(fold) => respond(session()?.fetch_counters(fold).await?),
-            Step::Apply(mutations) => session()?.apply(&mutations).await.map(respond)?,
+            Step::Apply(mutations) => {
+                let (session, watch) = (session()?, Stopwatch::start());
+                let applied = session.apply(&mutations).await;
+                session.applying.update(|time| time + watch.elapsed());
+                applied.map(respond)?
+            }
             Step::Close(repaired) => {
                 let closed = session()?.close(repaired).await;
                 self.close_if(|host, session| (host, session.id) == (from, id));

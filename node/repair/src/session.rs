@@ -12,7 +12,7 @@ use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds, Token, WriteTime};
 use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState, RepairRecord, RepairTimes};
-use node_env::{Deadline, InjectionPoint, Throttle, injected_bug};
+use node_env::{Deadline, InjectionPoint, Stopwatch, Throttle, injected_bug};
 use tokio::time::sleep;
 
 use crate::client::SessionClient;
@@ -311,7 +311,7 @@ impl<'s> Session<'s> {
     ) -> Result<WriteTime, RepairError> {
         let (mut oldest, mut from) = (WriteTime::MAX, Cursor::before(tokens.0));
         loop {
-            let watch = node_env::Stopwatch::start();
+            let watch = Stopwatch::start();
             let page: PaxosPage = self
                 .client
                 .call(host, Step::ScanPaxos(tokens, from.clone()))
@@ -324,7 +324,7 @@ impl<'s> Session<'s> {
                 Some(next) if next > from => from = next,
                 Some(_) => return Err(RepairError::BadResponse("its cursor makes no progress")),
             }
-            self.pause(throttle, watch.elapsed()).await?;
+            self.pause(throttle.charge(watch.elapsed())).await?;
         }
     }
 
@@ -358,6 +358,7 @@ impl<'s> Session<'s> {
                 gc_before: gc_before.0,
                 now: now.before(EXPIRY_MARGIN_S).0,
             };
+            let watch = Stopwatch::start();
             let outcome = comparison.repair_chunk(read).await?;
             // `repair_chunk` rejects a response that would break this.
             assert!(
@@ -367,14 +368,16 @@ impl<'s> Session<'s> {
             self.task
                 .job
                 .update(|progress| progress.rows_written += outcome.written);
-            self.pause(throttle, outcome.busy).await?;
+            let work = outcome.busy.min(watch.elapsed());
+            self.pause(throttle.charge_weighted(work, outcome.busy))
+                .await?;
             next = outcome.next;
         }
         Ok(())
     }
 
     /// Keeps to the throttles, and ends a repair that is no longer wanted.
-    async fn pause(&self, throttle: &Throttle, busy: Duration) -> Result<(), RepairError> {
+    async fn pause(&self, for_budget: Duration) -> Result<(), RepairError> {
         let (options, bytes) = ((self.node.options)(), self.client.network_bytes.take());
         self.task
             .job
@@ -392,7 +395,7 @@ impl<'s> Session<'s> {
         if self.task.has_ended() {
             return Err(RepairError::Aborted);
         }
-        let pause = throttle.charge(busy).max(for_traffic);
+        let pause = for_budget.max(for_traffic);
         if !pause.is_zero() {
             sleep(pause.min(PAUSE_MAX)).await;
         }

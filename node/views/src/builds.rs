@@ -104,9 +104,8 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
                 .view_backlog()
                 .builds
                 .update(|shown| shown.max(in_progress));
-            let throttle = throttle.get_or_insert_with(|| node.background.throttle(100));
             let turn = local
-                .take_turn(view, &build, &node, &coordinator, throttle)
+                .take_turn(view, &build, &node, &coordinator, &mut throttle)
                 .await;
             if let Err(error) = &turn
                 && !local.is_failing
@@ -151,7 +150,7 @@ impl LocalBuild {
         build: &ViewBuild,
         node: &ViewBuildContext,
         coordinator: &Coordinator,
-        throttle: &Throttle,
+        throttle: &mut Option<Throttle>,
     ) -> Result<Turn, Box<dyn std::error::Error>> {
         let host = node.published.load().local.host_id;
         // A range that has left and comes back has another replica's rows.
@@ -173,6 +172,7 @@ impl LocalBuild {
             let cursor = self
                 .cursor
                 .insert(known.unwrap_or_else(|| BuildCursor::new(first, last)));
+            let throttle = throttle.get_or_insert_with(|| node.background.throttle(100));
             let outcome = coordinator
                 .view_builder()
                 .build(view, cursor, PAGES_PER_TURN, throttle)
@@ -191,6 +191,8 @@ impl LocalBuild {
         let has_news = self.built != build.reported_by(host) || build.is_complete();
         if has_news && (is_done || self.next_report.has_passed()) {
             self.next_report = Deadline::after(REPORT_INTERVAL);
+            // Without a majority the report takes long, and other jobs can use the share meanwhile.
+            *throttle = None;
             node.group0
                 .report_view_build(view, self.built.clone())
                 .await?;

@@ -33,6 +33,8 @@ const PAGE_ROWS: u64 = 512;
 const TURN_ROWS: usize = 16;
 /// The turns of a page that may wait for replicas at once.
 const WRITES_IN_FLIGHT: usize = 32;
+/// About what the flush of a page takes. In this time it needs no CPU that requests want.
+const FLUSH_PAUSE: Duration = Duration::from_millis(3);
 const PAGE_BYTES: u64 = 256 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a longer row, only the columns that the view needs are read.
@@ -168,8 +170,10 @@ impl ViewBuilder {
             *cursor = page.next;
             if self.delivery.local.replica().store().is_flush_urgent() {
                 throttle.report_cpu_shortage();
+                tokio::time::sleep(throttle.charge(watch.elapsed()).max(FLUSH_PAUSE)).await;
+            } else {
+                throttle.pause(watch.elapsed()).await;
             }
-            throttle.pause(watch.elapsed()).await;
             if cursor.is_done {
                 break;
             }
