@@ -54,6 +54,8 @@ def test_a_dead_node_keeps_its_graphs_and_events(console):
         console.follow("Events")
         console.page.get_by_label("Filter by kind or text").fill("schema")
         expect(console.rows("Cluster events")).to_have_text([re.compile("CREATE KEYSPACE shop")])
+        # The page would keep asking a node that has stopped, which logs an error.
+        console.page.close()
 
 
 def test_a_keyspace_shows_its_replication_and_its_unflushed_tables(cluster, session, console):
