@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use backend::{Error, MAX_PROPERTIES_BYTES, PropertyCollector, RangeOptions};
+use backend::{Compression, Error, MAX_PROPERTIES_BYTES, PropertyCollector, RangeOptions};
 use bytes::Bytes;
 
 use crate::sizes::INGEST_REMOVALS;
 use crate::state::State;
 use crate::table::{Descriptor, Kind, Purpose, Table, TableFile, TableWriter};
 use crate::version::{DataFile, PhysicalSstable, VirtualSstable};
+
+/// A shorter SSTable does not end for the sake of a dictionary, which bounds the share of trainings.
+const SPLIT_BYTES_MIN: u64 = 1 << 20;
 
 /// Writes SSTables with their range options and properties. The caller says where to cut them.
 ///
@@ -57,6 +60,18 @@ impl Output {
     /// Adds an entry, and begins a file and an SSTable as needed. Keys ascend within an SSTable.
     #[inline]
     pub(crate) fn add(&mut self, key: &[u8], kind: Kind, value: &[u8]) -> Result<(), Error> {
+        let is_in_range = |end: &Option<Vec<u8>>| end.as_deref().is_none_or(|end| key < end);
+        let is_known = self
+            .options
+            .as_ref()
+            .is_some_and(|(_, end)| is_in_range(end));
+        let next = (!is_known).then(|| self.state.hooks.options(key));
+        if next
+            .as_ref()
+            .is_some_and(|(options, _)| self.needs_own_sstable(options))
+        {
+            self.end_sstable()?;
+        }
         let open = match &mut self.open {
             Some(open) => open,
             None => {
@@ -64,13 +79,8 @@ impl Output {
                 self.open.insert(open)
             }
         };
-        let is_in_range = |end: &Option<Vec<u8>>| end.as_deref().is_none_or(|end| key < end);
-        if !self
-            .options
-            .as_ref()
-            .is_some_and(|(_, end)| is_in_range(end))
-        {
-            let (options, _) = self.options.insert(self.state.hooks.options(key));
+        if let Some(next) = next {
+            let (options, _) = self.options.insert(next);
             open.writer.set_options(options);
         }
         open.writer.add(key, kind, value)?;
@@ -79,6 +89,15 @@ impl Output {
             collector.add(key, (kind != Kind::DELETE).then_some(value));
         }
         Ok(())
+    }
+
+    /// Whether a range should begin an SSTable, which lets it train a dictionary for Zstandard.
+    /// The open one may have a dictionary for LZ4, with which its blocks would decode slowly.
+    fn needs_own_sstable(&self, options: &RangeOptions) -> bool {
+        let is_long = |open: &OpenFile| open.writer.table_bytes() >= SPLIT_BYTES_MIN;
+        self.purpose == Purpose::Compaction
+            && matches!(options.compression, Compression::Zstd { .. })
+            && self.open.as_ref().is_some_and(is_long)
     }
 
     /// The last key of the open SSTable, if one is open.

@@ -218,6 +218,11 @@ impl TableWriter {
                 .map_or(0, |_| self.block.builder.len() as u64)
     }
 
+    /// The stored bytes of the open SSTable's finished blocks; 0 if none is open.
+    pub(crate) fn table_bytes(&self) -> u64 {
+        self.last_key().map_or(0, |_| self.output.table_end())
+    }
+
     /// Ends the open SSTable; `None` if none is open. Its bytes may still be buffered.
     pub(crate) fn finish_table(&mut self) -> Result<Option<Descriptor>, Error> {
         if self.last_key.is_empty() {

@@ -212,3 +212,24 @@ fn disabled_compaction_only_keeps_writes_from_being_delayed() {
     rig.settle();
     assert_eq!(rig.engine.stats().runs, 1);
 }
+
+#[test]
+fn a_table_with_zstandard_begins_an_sstable_unless_the_open_one_is_short() {
+    for (rows_before, expected) in [(12_000, 2), (1_000, 1)] {
+        let mut rig = Rig::new();
+        rig.database = Database::with_sizes(Sizes::default());
+        rig.reopen();
+        let mut zstd = RangeOptions::default();
+        zstd.compression = Compression::Zstd { level: 3 };
+        rig.hooks.0.options.lock().insert(2, zstd);
+        let keys = [rows(1, 0, 0..rows_before), rows(2, 0, 0..100)].concat();
+        rig.write(Write::Put, &keys);
+        rig.write(Write::Put, &keys);
+        rig.engine.compact(CompactionGoal::Everything).unwrap();
+        let mut sstables = 0;
+        let snapshot = rig.engine.snapshot();
+        assert!(snapshot.visit_sstables(&[0], &[3], &mut |_, _| sstables += 1));
+        assert_eq!(sstables, expected);
+        rig.check();
+    }
+}
