@@ -111,6 +111,6 @@ SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_kept'
 DROP KEYSPACE $KS_kept;
 -- dropped keyspace $KS_kept
 ALTER KEYSPACE system_auth WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};
--- differs from Cassandra: `ALTER KEYSPACE` on `system_auth`, `system_traces` and `system_distributed` only warns: every node stores all roles and traces.
+-- differs from Cassandra: You need not raise the replication of `system_auth`, `system_traces` or `system_distributed`, because every node stores all roles and traces.
 -- ok
 -- warning: system_auth needs no replication settings: every node stores all roles and traces. Nothing was changed

@@ -366,10 +366,10 @@ ALTER TABLE t ALTER IF EXISTS nosuch MASKED WITH DEFAULT;
 ALTER TABLE t ALTER IF EXISTS nosuch DROP MASKED;
 -- ok
 ALTER TABLE t ALTER b MASKED WITH mask_inner(1, 1, '##');
--- differs from Cassandra: A mask whose arguments its function rejects is refused when it is defined.
+-- differs from Cassandra: Otherwise the statement that defines the mask fails, because every read of the column would.
 -- error INVALID: The padding argument for a mask should be single-character, but '##' has 2 characters. (line 1:34 'mask_inner') [errors#definition]
 ALTER TABLE t ALTER h MASKED WITH mask_hash('nosuch');
--- differs from Cassandra: A mask whose arguments its function rejects is refused when it is defined.
+-- differs from Cassandra: Otherwise the statement that defines the mask fails, because every read of the column would.
 -- error INVALID: Hash algorithm not found: nosuch (line 1:34 'mask_hash') [errors#definition]
 ALTER TABLE t ADD (x text MASKED WITH mask_replace(null), y int STATIC MASKED WITH DEFAULT);
 -- updated table $KS.t
