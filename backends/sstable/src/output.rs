@@ -26,6 +26,7 @@ pub(crate) struct Output {
     open: Option<OpenFile>,
     created: Vec<Arc<TableFile>>,
     sstables: Vec<VirtualSstable>,
+    ended_files_bytes: u64,
 }
 
 struct OpenFile {
@@ -46,6 +47,7 @@ impl Output {
             open: None,
             created: Vec::new(),
             sstables: Vec::new(),
+            ended_files_bytes: 0,
         }
     }
 
@@ -70,7 +72,8 @@ impl Output {
             .as_ref()
             .is_some_and(|(options, _)| self.needs_own_sstable(options))
         {
-            self.end_sstable()?;
+            // The planner relies on a compaction's file being free once its one SSTable is rewritten.
+            self.end_file()?;
         }
         let open = match &mut self.open {
             Some(open) => open,
@@ -112,6 +115,11 @@ impl Output {
             .map_or(0, |open| open.writer.file_bytes())
     }
 
+    /// About how long all its files are.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.ended_files_bytes + self.file_bytes()
+    }
+
     /// Ends the open SSTable, if there is one. The next goes into the same file.
     pub(crate) fn end_sstable(&mut self) -> Result<(), Error> {
         self.options = None;
@@ -139,6 +147,7 @@ impl Output {
             bytes: open.finished.iter().map(|(it, _)| it.length).sum(),
             handle: open.handle,
         });
+        self.ended_files_bytes += file.bytes;
         for (descriptor, properties) in open.finished {
             let physical = PhysicalSstable {
                 table: Table::new(Arc::clone(&file.handle), descriptor),

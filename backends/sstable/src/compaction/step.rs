@@ -179,7 +179,7 @@ fn merge(
     let mut hooks = state.hooks.gc.run(is_last);
     let mut surroundings = Surroundings::new(state, area.runs.clone());
     while let Some((key, kind, value)) = inputs.next()? {
-        if output.file_bytes() > bytes_max || claim.is_cancelled() {
+        if output.total_bytes() > bytes_max || claim.is_cancelled() {
             return Ok(Some(Bytes::copy_from_slice(key)));
         }
         let hides_older = kind != Kind::OPERAND;

@@ -229,7 +229,7 @@ fn a_table_with_zstandard_begins_an_sstable_unless_the_open_one_is_short() {
         let mut sstables = 0;
         let snapshot = rig.engine.snapshot();
         assert!(snapshot.visit_sstables(&[0], &[3], &mut |_, _| sstables += 1));
-        assert_eq!(sstables, expected);
+        assert_eq!((sstables, rig.engine.stats().files), (expected, expected));
         rig.check();
     }
 }
