@@ -359,7 +359,7 @@ impl LocalSession {
         Ok(PaxosPage { undecided, next })
     }
 
-    /// `sessions` is how many the node has open.
+    /// `sessions` is how many of its kind the node has open.
     pub(crate) async fn read(
         &self,
         Read {

@@ -70,7 +70,6 @@ impl Participant {
                 .inspect(|session| session.idle.set(Stopwatch::start()))
                 .ok_or(NodeError::SessionClosed)
         };
-        let count = length_u32(self.sessions.borrow().len());
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
             Step::OnlyCopies => respond(self.own_only_copies()),
@@ -88,7 +87,11 @@ impl Participant {
                 session.take_snapshot().await.map(respond)?
             }
             Step::ScanPaxos(tokens, from) => respond(session()?.scan_paxos(tokens, from).await?),
-            Step::Read(read) => respond(session()?.read(read, count).await?),
+            Step::Read(read) => {
+                let session = session()?;
+                let count = self.count_sessions(session.open.is_automatic);
+                respond(session.read(read, count).await?)
+            }
             Step::Shorten(end) => respond(session()?.shorten(end)?),
             Step::Sketch(first, behind) => {
                 session()?
@@ -119,6 +122,15 @@ impl Participant {
                 respond(closed?)
             }
         })
+    }
+
+    /// Counts the open sessions of one kind, which share a throttle.
+    fn count_sessions(&self, is_automatic: bool) -> u32 {
+        let sessions = self.sessions.borrow();
+        let alike = sessions
+            .values()
+            .filter(|one| one.open.is_automatic == is_automatic);
+        length_u32(alike.count())
     }
 
     /// Closing is safe between any two steps: the next one fails.
