@@ -2,7 +2,7 @@
 //!
 //! Times a read of `system.local`, then an INSERT into a new table of a new keyspace; memory is that of the last run.
 //! The node runs with its defaults, and the client tries to connect every 0.2 ms.
-//! Its goals are in `benches/performance/goals.py`.
+//! The goals of this benchmark are in `benches/performance/goals.py`.
 
 use std::time::Duration;
 

@@ -52,7 +52,7 @@ pub trait AdminApi: Send + Sync + 'static {
     /// The settings of this node that change while it runs.
     fn config(&self) -> &dyn ConfigApi;
 
-    /// The upkeep of this node's data files and attached indexes.
+    /// The maintenance of this node's data files and attached indexes.
     fn storage(&self) -> &dyn StorageApi;
 
     /// The snapshots of this node and of the cluster, and the steps of backups.

@@ -136,7 +136,7 @@ impl TaskLog {
     /// Runs an operator's command as a task of the module `compaction`.
     ///
     /// # Errors
-    /// That of `work`, or the task was aborted.
+    /// `work` has failed, or the task was aborted.
     ///
     /// # Cancel safety
     /// As safe as `work`; the task fails.

@@ -1,4 +1,4 @@
-//! The upkeep of this node's data files and attached indexes.
+//! The maintenance of this node's data files and attached indexes.
 
 use std::fmt;
 

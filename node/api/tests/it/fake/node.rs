@@ -17,7 +17,7 @@ pub(crate) enum Behavior {
     Boots,
     /// It never answers what takes time.
     Hangs,
-    /// Its work fails.
+    /// The node's work fails.
     Fails,
     /// It answers, and is being decommissioned.
     Leaves,
