@@ -86,10 +86,11 @@ fn describe(task: &CheckTask) -> Task {
     } = *job.report.lock();
     let (keyspace, name) = (&job.keyspace, &job.name);
     let reason = job.reason.as_ref().map(|why| format!(", because {why}"));
-    let waiting = task
-        .status()
-        .waiting
-        .map(|why| format!(" (waiting: {why})"));
+    let waiting = task.status().waiting.map(|why| match why.as_str() {
+        // Programs may match this text, which is that of release 0.4.
+        "it is queued" => " (waiting: queued)".to_owned(),
+        why => format!(" (waiting: {why})"),
+    });
     let shown = Task::of(
         task,
         if job.repairs {
