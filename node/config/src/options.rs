@@ -269,8 +269,8 @@ options! {
         /// Internode TLS: `internode_encryption` (`none` or `all`), `optional`, `require_endpoint_verification`, and the PEM files `certificate`, `keyfile` and `truststore`.
         /// See `docs/operations/security.md`.
         server_encryption_options: ServerEncryption = ServerEncryption::default(), AtStart, default "disabled";
-        /// Which internode traffic is compressed with LZ4; `dc` compresses only traffic between data centers.
-        internode_compression: InternodeCompression = InternodeCompression::None, AtStart;
+        /// Which of the messages that this node sends are compressed with LZ4; `dc` compresses only those to other data centers.
+        internode_compression: InternodeCompression = InternodeCompression::DataCenters, AtStart;
         /// Port for CQL clients.
         native_transport_port: u16 = 9042, AtStart, in 1..=65535;
         /// Shard-aware CQL port: a connection is served by the shard numbered client port modulo shard count.

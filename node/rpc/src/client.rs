@@ -13,6 +13,7 @@ use slab::Slab;
 use crate::connection_error::ConnectionError;
 use crate::error::{CallError, RemoteError, RequestTooLarge, SendError};
 use crate::frame::{self, FrameKind, Header};
+use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
 use crate::verb::Verb;
 
@@ -45,7 +46,7 @@ pub(crate) struct ClientState<W> {
     response_max: usize,
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
-    pub(crate) compress: bool,
+    pub(crate) packer: Packer,
     /// When something last came, or began to be awaited.
     quiet_since: Duration,
     /// When the unanswered ping was sent.
@@ -74,7 +75,7 @@ impl<W> ClientState<W> {
             window,
             response_max,
             out: BytesMut::new(),
-            compress: false,
+            packer: Packer::default(),
             quiet_since: now,
             ping_sent_at: None,
         }
@@ -121,7 +122,7 @@ impl<W> ClientState<W> {
             call,
             timeout: millis(timeout),
         };
-        frame::pack(&mut self.out, header, body, self.compress);
+        self.packer.pack(&mut self.out, header, body);
         Ok(call)
     }
 
@@ -134,7 +135,7 @@ impl<W> ClientState<W> {
             detail: verb.number,
             ..Header::bare(FrameKind::OneWay)
         };
-        frame::pack(&mut self.out, header, body, self.compress);
+        self.packer.pack(&mut self.out, header, body);
         true
     }
 

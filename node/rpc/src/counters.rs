@@ -17,5 +17,9 @@ node_env::counters! {
         connections_rejected: node_env::Counter = "messina_rpc_connections_refused_total",
         /// Internode connections closed because of a protocol error.
         protocol_errors: node_env::Counter = "messina_rpc_protocol_errors_total",
+        /// Bytes of requests and responses sent to other data centers, after compression.
+        cross_dc_sent_bytes: node_env::Counter = "messina_rpc_cross_dc_sent_bytes_total",
+        /// Bytes of requests and responses sent to other data centers, before compression.
+        cross_dc_uncompressed_bytes: node_env::Counter = "messina_rpc_cross_dc_uncompressed_bytes_total",
     }
 }

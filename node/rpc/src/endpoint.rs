@@ -18,6 +18,7 @@ use crate::error::Rejection;
 use crate::handshake::Hello;
 use crate::membership::Membership;
 use crate::network::Network;
+use crate::packer::Packer;
 use crate::verb;
 
 /// Disconnect requests that a connection may lag behind; one that misses more closes, to be safe.
@@ -146,14 +147,16 @@ impl Endpoint {
         }
     }
 
-    pub(crate) fn should_compress(&self, peer: &Hello) -> bool {
+    /// Each end decides for what it sends, so the two need not have the same option.
+    pub(crate) fn packer(&self, peer: &Hello) -> Packer {
         let EndpointInner { hello, options, .. } = &*self.inner;
-        peer.features.contains(LZ4)
-            && if peer.data_center == hello.data_center {
-                options.compress_local_dc
-            } else {
-                options.compress_remote_dc
-            }
+        let is_cross_dc = peer.data_center != hello.data_center;
+        let is_wanted = if is_cross_dc {
+            options.compress_remote_dc
+        } else {
+            options.compress_local_dc
+        };
+        Packer::new(is_wanted && peer.features.contains(LZ4), is_cross_dc)
     }
 
     /// The encryption of the connections that this node opens.

@@ -18,7 +18,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 pub(crate) const HEADER: usize = 16;
 
 /// The flag of a compressed body.
-const LZ4: u8 = 1;
+pub(crate) const LZ4: u8 = 1;
 
 /// Shorter bodies gain little, and longer ones would hold up their shard.
 const COMPRESSED: std::ops::RangeInclusive<usize> = 256..=2 << 20;
@@ -144,7 +144,7 @@ fn unpack(packed: &[u8], body_max: usize) -> Option<Bytes> {
     (body.len() == length).then(|| body.into())
 }
 
-fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
+pub(crate) fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
     let Ok(length) = u32::try_from(body.len()) else {
         unreachable!("a body of {} bytes passed the size check", body.len())
     };

@@ -6,6 +6,7 @@ use bytes::BytesMut;
 
 use crate::client::ClientState;
 use crate::connection_error::ConnectionError;
+use crate::frame::{self, FrameKind, Header, LZ4};
 use crate::handshake::{Hello, Preamble};
 use crate::server::{ServerEvent, ServerState};
 use crate::verb::ECHO;
@@ -54,6 +55,23 @@ fn responses(bytes: &[u8]) -> Result<(), ConnectionError> {
     Ok(())
 }
 
+/// Reads any bytes as the body of a compressed frame, and compresses a body that repeats them.
+///
+/// # Panics
+/// A body outgrows its limit, or does not survive its compression.
+pub fn lz4(bytes: &[u8]) {
+    let (header, mut wire) = (Header::bare(FrameKind::Request), BytesMut::new());
+    frame::write_flagged(&mut wire, header, LZ4, bytes);
+    if let Ok(Some(taken)) = frame::take(&mut wire, WINDOW) {
+        assert!(taken.body.len() <= WINDOW);
+    }
+    let (body, mut wire) = (bytes.repeat(3), BytesMut::new());
+    frame::pack(&mut wire, header, &body, true);
+    assert!(wire.len() <= frame::HEADER + body.len());
+    let taken = frame::take(&mut wire, body.len()).ok().flatten();
+    assert_eq!(taken.map(|one| one.body.to_vec()), Some(body));
+}
+
 /// Reads the beginning of a connection.
 ///
 /// # Panics
@@ -66,5 +84,26 @@ pub fn hello(bytes: &[u8]) {
     }
     if let Ok(hello) = Hello::from_bytes(bytes) {
         assert_eq!(Hello::from_bytes(&hello.to_bytes()), Ok(hello));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node_env::{Rng as _, SeededRng};
+
+    use super::*;
+
+    #[test]
+    fn a_damaged_compressed_body_is_refused_or_keeps_its_limit() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..2_000 {
+            let mut word = vec![0; 1 + rng.index(200)];
+            rng.fill(&mut word);
+            let mut packed = lz4_flex::compress_prepend_size(&word.repeat(1 + rng.index(40)));
+            let at = rng.index(packed.len());
+            packed[at] ^= 1 << rng.below(8);
+            packed.truncate(packed.len() - rng.index(2) * rng.index(packed.len()));
+            lz4(&packed);
+        }
     }
 }

@@ -61,7 +61,7 @@ impl Endpoint {
             peer.response_max(),
             self.now(),
         );
-        server.compress = self.should_compress(&peer);
+        server.packer = self.packer(&peer);
         let mut connection = InboundConnection {
             endpoint: self,
             handlers,
@@ -205,6 +205,7 @@ impl InboundConnection<'_> {
                 self.cancel(expired);
             }
         }
+        self.server.packer.report(self.endpoint.counters());
         self.framed.write_some(&mut self.server.out, context)?;
         // With a full output buffer, the socket wakes the task when the peer has read.
         Ok(has_more || self.has_input && self.server.can_accept())

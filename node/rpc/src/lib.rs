@@ -44,6 +44,7 @@ mod listener;
 mod membership;
 mod network;
 mod outbound;
+mod packer;
 mod peers;
 mod server;
 #[cfg(any(test, feature = "simulation"))]

@@ -250,7 +250,7 @@ impl OutboundConnection {
         let response_max = self.endpoint.hello().response_max();
         let mut client =
             ClientState::new(peer.max_in_flight_bytes, response_max, self.endpoint.now());
-        client.compress = self.endpoint.should_compress(peer);
+        client.packer = self.endpoint.packer(peer);
         for (verb, body) in self.queued.take() {
             client.notify(verb, &body);
         }
@@ -403,6 +403,7 @@ impl OutboundConnection {
                 self.complete(waiter, Err(CallError::Timeout));
             }
         }
+        client.packer.report(self.endpoint.counters());
         framed.write_some(&mut client.out, context)?;
         Ok(has_read)
     }

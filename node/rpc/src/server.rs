@@ -13,6 +13,7 @@ use crate::client::{CALL_OVERHEAD, TIMEOUT_MAX};
 use crate::connection_error::ConnectionError;
 use crate::error::RemoteError;
 use crate::frame::{self, FrameKind, Header};
+use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
 use crate::verb::{self, Verb};
 
@@ -33,7 +34,7 @@ pub(crate) struct ServerState {
     response_max: usize,
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
-    pub(crate) compress: bool,
+    pub(crate) packer: Packer,
     /// When something last came.
     last_received: Duration,
 }
@@ -79,7 +80,7 @@ impl ServerState {
             window,
             response_max,
             out: BytesMut::new(),
-            compress: false,
+            packer: Packer::default(),
             last_received: now,
         }
     }
@@ -215,7 +216,7 @@ impl ServerState {
             call,
             ..Header::bare(kind)
         };
-        frame::pack(&mut self.out, header, body, self.compress);
+        self.packer.pack(&mut self.out, header, body);
     }
 
     /// Fails the requests whose deadline has passed, and returns them for cancellation.

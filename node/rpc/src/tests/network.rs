@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cql_types::ShardId;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::simulation::run;
@@ -16,6 +16,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
 use crate::error::{CallError, RemoteError};
+use crate::frame::{FrameKind, Header};
 use crate::handlers::{Handlers, Reply, echo};
 use crate::handshake::Hello;
 use crate::handshake::tests::hello;
@@ -333,8 +334,8 @@ fn whatever_comes_to_the_port_does_no_harm() {
                 bytes.extend(b"MSNA\x01\x00\0\0");
             }
             if round % 3 > 1 {
-                let mut hello_frame = bytes::BytesMut::new();
-                let header = crate::frame::Header::bare(crate::frame::FrameKind::Hello);
+                let mut hello_frame = BytesMut::new();
+                let header = Header::bare(FrameKind::Hello);
                 crate::frame::write(&mut hello_frame, header, &hello(9).to_bytes());
                 bytes.extend(&hello_frame);
             }
@@ -401,6 +402,68 @@ fn nodes_answer_each_other_over_tcp() {
             .await
             .unwrap_err();
         assert!(!why.may_have_executed(), "{why}");
+    });
+}
+
+#[test]
+fn bytes_between_data_centers_are_counted_and_each_end_compresses_by_its_own_option() {
+    run(async {
+        let network = SimNetwork::new(SeededRng::new(1));
+        let between_data_centers = ConnectionOptions {
+            compress_remote_dc: true,
+            ..ConnectionOptions::default()
+        };
+        let [one, near] =
+            [1, 2].map(|number| Node::with(&network, hello(number), between_data_centers.clone()));
+        let elsewhere = Hello {
+            data_center: "there".to_owned(),
+            ..hello(3)
+        };
+        let far = Node::simulated(&network, elsewhere);
+        let body = [0; 10_000];
+        for peer in [&near, &far] {
+            let response = one.peers.call(peer.peer(), &ECHO, &body, Deadline::never());
+            assert_eq!(response.await.unwrap(), body[..]);
+        }
+        let traffic = |node: &Node| {
+            let counters = node.endpoint.counters();
+            (
+                counters.cross_dc_uncompressed_bytes.get(),
+                counters.cross_dc_sent_bytes.get(),
+            )
+        };
+        let (uncompressed, sent) = traffic(&one);
+        assert_eq!(uncompressed, 10_016);
+        assert!((16..200).contains(&sent), "{sent}");
+        assert_eq!(traffic(&near), (0, 0));
+        assert_eq!(traffic(&far), (10_016, 10_016));
+    });
+}
+
+#[test]
+fn frames_are_compressed_only_where_the_option_says_and_the_peer_reads_them() {
+    run(async {
+        let network = SimNetwork::new(SeededRng::new(1));
+        let options = ConnectionOptions {
+            compress_remote_dc: true,
+            ..ConnectionOptions::default()
+        };
+        let node = Node::with(&network, hello(1), options);
+        for (data_center, feature, is_compressed) in [
+            ("there", "lz4", true),
+            ("there", "other", false),
+            ("here", "lz4", false),
+        ] {
+            let peer = Hello {
+                data_center: data_center.to_owned(),
+                features: [feature.to_owned()].into(),
+                ..hello(2)
+            };
+            let (mut out, header) = (BytesMut::new(), Header::bare(FrameKind::OneWay));
+            let mut packer = node.endpoint.packer(&peer);
+            packer.pack(&mut out, header, &[0; 1_000]);
+            assert_eq!(out.len() < 1_000, is_compressed, "{peer:?}");
+        }
     });
 }
 
