@@ -31,9 +31,10 @@ mod participant;
 mod schedule;
 mod service;
 mod session;
-mod sketch;
 mod status;
 mod tasks;
+
+use node_storage::sketch;
 
 pub use context::{RepairContext, RepairOptions};
 pub use service::RepairService;

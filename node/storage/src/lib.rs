@@ -120,7 +120,7 @@ pub use purge::compaction_filter::offline_hooks;
 pub use purge::rules::{SpaceOptions, TombstoneHold};
 pub use purge::watermark;
 pub use read::{BareRow, ReadOutput};
-pub use repair::{LostRange, RepairChunk, RepairRead, RepairSnapshot, RepairStorage};
+pub use repair::{LostRange, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch};
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use space::SpaceRange;
 pub use statistics::file::fuzz_statistics;

@@ -2,6 +2,7 @@
 
 mod chunk;
 mod scan;
+pub mod sketch;
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -192,7 +192,10 @@ impl ChunkScan<'_> {
     }
 
     fn add_row(&mut self, key: &[u8], row: RowRef<'_>) {
-        if row.as_bytes().len() <= WHOLE_ROW_BYTES_MAX {
+        // A row may have shrunk since the last chunk ended among its cells. As a whole it would lie
+        // before the cursor, and its other cells would be skipped.
+        let is_resumed = RepairChunk::splits_row(&self.read.from) && key == self.start;
+        if row.as_bytes().len() <= WHOLE_ROW_BYTES_MAX && !is_resumed {
             self.add_fragment(key, WHOLE_ROW, row);
         } else {
             self.add_fragment(key, CELL, row_of_head(row).as_ref());

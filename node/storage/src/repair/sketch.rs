@@ -7,10 +7,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-pub(crate) const CELL_BYTES: usize = 12;
+/// The length of an encoded cell.
+pub const CELL_BYTES: usize = 12;
 
 /// More layers would be longer than the hashes of any chunk.
-pub(crate) const LAYERS_MAX: u8 = 24;
+pub const LAYERS_MAX: u8 = 24;
 
 /// The cells of each layer.
 fn layers() -> impl Iterator<Item = Range<usize>> {
@@ -18,7 +19,8 @@ fn layers() -> impl Iterator<Item = Range<usize>> {
 }
 
 /// The cells of the first so many layers.
-pub(crate) fn cell_count(layer_count: u8) -> usize {
+#[must_use]
+pub fn cell_count(layer_count: u8) -> usize {
     layers()
         .take(layer_count.into())
         .map(|layer| layer.len())
@@ -41,7 +43,8 @@ fn index_in(layer: &Range<usize>, hash: u64) -> usize {
 }
 
 /// Some layers of the sketch of a set.
-pub(crate) fn encode(hashes: impl Iterator<Item = u64>, wanted: Range<u8>) -> Vec<u8> {
+#[must_use]
+pub fn encode(hashes: impl Iterator<Item = u64>, wanted: Range<u8>) -> Vec<u8> {
     let wanted = Vec::from_iter(
         layers()
             .take(wanted.end.min(LAYERS_MAX).into())
@@ -66,7 +69,8 @@ pub(crate) fn encode(hashes: impl Iterator<Item = u64>, wanted: Range<u8>) -> Ve
 }
 
 /// The hashes that are in exactly one of two sets, from the same first layers of their sketches; `None` if it takes more.
-pub(crate) fn difference(ours: &[u8], theirs: &[u8]) -> Option<BTreeSet<u64>> {
+#[must_use]
+pub fn difference(ours: &[u8], theirs: &[u8]) -> Option<BTreeSet<u64>> {
     let read = |cell: &[u8]| {
         cell.iter()
             .rev()
