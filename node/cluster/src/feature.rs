@@ -86,6 +86,9 @@ cluster_features! {
     Roles = "roles",
     /// Group 0 has the version 1 tables of roles.
     RolesVersion1 = "roles_version_1",
+    /// The source of a stream leaves out the rows whose hashes the receiver names, and a follower of
+    /// a strongly consistent tablet can be the source of a copy.
+    StreamComparison = "stream_comparison",
     /// Keyspaces may be strongly consistent.
     StronglyConsistentTables = "strongly_consistent_tables",
     /// A new table may have the ID of a dropped one.

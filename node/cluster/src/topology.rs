@@ -220,6 +220,14 @@ impl Topology {
         })
     }
 
+    /// How far two nodes are apart: 0 in one rack, 1 in one data center, and otherwise 2.
+    #[must_use]
+    pub fn distance(&self, one: HostId, other: HostId) -> u8 {
+        let pair = self.nodes.get(&one).zip(self.nodes.get(&other));
+        pair.filter(|(one, other)| one.data_center == other.data_center)
+            .map_or(2, |(one, other)| u8::from(one.rack != other.rack))
+    }
+
     /// Whether a node takes part in everything.
     #[must_use]
     pub fn is_normal(&self, host: HostId) -> bool {

@@ -183,7 +183,7 @@ impl Tablet {
             }
             (None, _) => (usable(leaving.as_slice()), usable(&transition.new_replicas)),
         };
-        // Its leader gives every voter what is committed, and is the source of a new one.
+        // Its leader gives every voter what is committed, and a new one copies any of them.
         if self.raft_group.is_some() {
             return StreamPlan {
                 sources: usable(&self.replicas),

@@ -122,6 +122,8 @@ pub enum InjectedBug {
     StreamPaxosLast,
     /// A rebuild copies one of the old replicas.
     RebuildFromOneSource,
+    /// A source that has read less than the receiver has hashed goes on from the receiver's end.
+    CompareToEndOfReceiver,
     /// A replica is dropped without streaming its data to those that stay.
     DropWithoutStreaming,
     /// A stream begins without a flush of its source.
@@ -182,6 +184,8 @@ pub enum InjectedBug {
     AcknowledgeEntryBeforeSync,
     /// A new replica takes the member id of the one that it replaces.
     ReuseMemberId,
+    /// A follower that has not applied the entries of a snapshot is the source of its rows.
+    CopyFromLaggingFollower,
     /// A leader evaluates conditions before it has applied the entries of earlier terms.
     LeadBeforeApplying,
     /// It evaluates them beside an unapplied write to the same partition.

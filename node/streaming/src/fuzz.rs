@@ -5,7 +5,8 @@ use cql_types::Token;
 use node_rpc::body;
 use node_storage::{ExportCursor, StoredRows};
 
-use crate::message::{ChunkRequest, decode_chunk, encode_chunk};
+use crate::compare::missing;
+use crate::message::{ChunkRequest, Flush, Known, decode_chunk, encode_chunk};
 
 fn request() -> ChunkRequest {
     ChunkRequest {
@@ -20,14 +21,30 @@ fn request() -> ChunkRequest {
         bytes: 1,
         row_format: Some(StoredRows::FORMAT),
         member: None,
+        known: None,
     }
 }
 
-/// Reads any bytes as a request and as a chunk. What is accepted must survive another encoding.
+/// Takes any bytes as the hashes of a receiver. The first one chooses their form.
+fn known(bytes: &[u8]) -> Known {
+    let (layers, hashes) = bytes.split_first().unwrap_or((&0, &[][..]));
+    Known {
+        end: None,
+        now: 0,
+        layers: (*layers < 12).then_some(*layers),
+        hashes: hashes.to_vec().into(),
+        flush: Flush::Allowed,
+    }
+}
+
+/// Reads any bytes as a request, as hashes and as a chunk. What is accepted must survive another
+/// encoding, and a source must find only hashes that it has.
 ///
 /// # Panics
 /// If it does not.
 pub fn stream(bytes: &[u8]) {
+    let found = missing(1..=8, &known(bytes)).unwrap_or_default();
+    assert!(found.iter().all(|hash| (1..=8).contains(hash)));
     if let Ok(asked) = body::from_bytes::<ChunkRequest>(bytes) {
         assert_eq!(body::from_bytes(&body::to_bytes(&asked)).ok(), Some(asked));
     }
@@ -125,10 +142,14 @@ mod tests {
         let samples = [
             chunk(7, Some(ExportCursor::before(Token(3)))),
             body::to_bytes(&request()),
+            body::to_bytes(&ChunkRequest {
+                known: Some(known(&[2; 37])),
+                ..request()
+            }),
         ];
         let mut rng = SeededRng::new(1);
         for _ in 0..5_000 {
-            let mut bytes = samples[rng.index(2)].clone();
+            let mut bytes = samples[rng.index(samples.len())].clone();
             let at = rng.index(bytes.len());
             bytes[at] ^= 1 << rng.below(8);
             bytes.truncate(bytes.len() - rng.index(2) * rng.index(bytes.len()));

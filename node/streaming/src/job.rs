@@ -21,7 +21,7 @@ pub(crate) struct StreamJob {
     pub(crate) first: Token,
     pub(crate) last: Token,
     pub(crate) truncation: WriteTime,
-    /// The other nodes that are read.
+    /// The other nodes that are read, the nearest first.
     pub(crate) sources: Vec<HostId>,
     /// Whether this node is read.
     pub(crate) is_source: bool,
@@ -122,6 +122,9 @@ impl StreamJob {
             tablet.last_token,
             tablet.stream_plan(&state.topology),
         );
+        let mut sources = plan.sources.clone();
+        sources.retain(|host| *host != local.host_id);
+        sources.sort_by_key(|host| state.topology.distance(local.host_id, *host));
         Some(Self {
             session: transition.id,
             table,
@@ -143,11 +146,7 @@ impl StreamJob {
                 .is_some_and(|table| !table.views().is_empty())
                 && !injected_bug!(local.bugs, StreamWithoutViewUpdates),
             is_source: plan.sources.contains(&local.host_id),
-            sources: plan
-                .sources
-                .into_iter()
-                .filter(|host| *host != local.host_id)
-                .collect(),
+            sources,
         })
     }
 
@@ -200,6 +199,16 @@ impl StreamJob {
             .ranges
             .get(self.ranges.partition_point(|range| range.last < token))?;
         (range.first <= token).then_some(*range)
+    }
+
+    /// The same in the companion space if a request is for the Paxos state.
+    pub(crate) fn part_at(&self, token: Token, is_paxos_state: bool) -> Option<SpaceRange> {
+        let range = self.range_of(token)?;
+        Some(if is_paxos_state {
+            range.companion()
+        } else {
+            range
+        })
     }
 
     /// The spaces of its rows and of its Paxos state.

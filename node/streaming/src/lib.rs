@@ -9,6 +9,9 @@
 //! The receiver pulls, so the source keeps no cursor, and no stream can leak. A stream holds no version of the topology, so it
 //! delays no barrier. It ends when its session is closed, and imports nothing afterwards.
 //!
+//! A new replica copies its nearest source. Any other source sends only what the receiver lacks, which the two find by
+//! comparing hashes.
+//!
 //! The rows of a table with views take the write path instead of an import, and derive view updates where they meet others.
 //!
 //! A replica of a strongly consistent tablet copies it when its Raft group asks for that, in any stage or none.
@@ -17,6 +20,7 @@
 //! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports and decoding run
 //! on background threads, imports on the flush worker.
 
+mod compare;
 mod copy;
 #[doc(hidden)]
 pub mod fuzz;

@@ -38,6 +38,34 @@ pub(crate) struct ChunkRequest {
     /// For a strongly consistent tablet: the id of the source in the Raft group, whose id is the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) member: Option<u64>,
+    /// What the source need not send. With it, cursors are those of a
+    /// [`RepairChunk`](node_storage::RepairChunk). It needs the cluster feature `stream_comparison`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) known: Option<Known>,
+}
+
+/// The fragments that the receiver has from the cursor of its request on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Known {
+    /// Where they end; `None` at the end of the tablet.
+    pub(crate) end: Option<Cursor>,
+    /// The second at which expiry was judged.
+    pub(crate) now: i64,
+    /// The layers of the sketch in `hashes`; `None` if those are plain u64s, little-endian.
+    pub(crate) layers: Option<u8>,
+    pub(crate) hashes: ByteBuf,
+    pub(crate) flush: Flush,
+}
+
+/// Nodes flush at different times, so their engines differ in recent writes until both flush.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Flush {
+    /// The source sends all that differs.
+    Forbidden,
+    /// It may ask for a flush instead.
+    Allowed,
+    /// The receiver has flushed, and the source does before it reads.
+    First,
 }
 
 /// The time of a table's version in a state.
@@ -88,6 +116,8 @@ pub(crate) enum ChunkError {
     Foreign,
     #[error("its cursor makes no progress, or leaves the tablet")]
     NoProgress,
+    #[error("it is the status {0}, which does not fit the request")]
+    Status(u8),
 }
 
 pub(crate) fn encode_chunk(

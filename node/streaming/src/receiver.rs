@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{HostId, ShardId, Token, Uuid, WriteTime, length_usize};
-use node_cluster::{ClusterState, Completeness, LocalProgress, NodeLoad};
+use node_cluster::{ClusterFeature, ClusterState, Completeness, LocalProgress, NodeLoad};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
@@ -18,9 +18,10 @@ use node_rpc::{CallError, Peer, Peers, RemoteError, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
+use crate::compare::Comparison;
 use crate::copy::{CoverTime, TabletCopy};
 use crate::job::StreamJob;
-use crate::message::{ChunkError, ChunkRequest, LOSS_PREFIX, decode_chunk, schema_time};
+use crate::message::{ChunkError, ChunkRequest, Known, LOSS_PREFIX, decode_chunk, schema_time};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
 use crate::write::write_rows;
 
@@ -406,6 +407,10 @@ impl Stream<'_> {
         // Every source is read, because any one of them may lack a write that a quorum has
         // acknowledged.
         for index in 0..sources {
+            // A comparison sees only what is in the engine.
+            if self.compares(index) && self.batch.as_ref().is_some_and(|batch| batch.bytes() > 0) {
+                self.import().await?;
+            }
             for is_paxos_state in parts {
                 self.pull(index, *is_paxos_state).await?;
             }
@@ -420,12 +425,48 @@ impl Stream<'_> {
         Ok(())
     }
 
+    /// Whether this node has most of what a source has, and so asks it only for the rest.
+    fn compares(&self, index: usize) -> bool {
+        let state = self.receiver.states.load();
+        (index > 0 || self.job.is_replica)
+            && state.feature_enabled(ClusterFeature::StreamComparison)
+    }
+
+    /// What this node has of the chunk that a request begins; `None` if it cannot read that.
+    async fn known(
+        &self,
+        comparison: Comparison,
+        request: &ChunkRequest,
+    ) -> Result<Option<Known>, ReceiveError> {
+        let (receiver, request) = (self.receiver, request.clone());
+        let token = ExportCursor::from(request.cursor.clone()).token;
+        let range = self.job.part_at(token, request.is_paxos_state);
+        let range = range.ok_or(ChunkError::Foreign)?;
+        if comparison.needs_flush() {
+            receiver.replica.store().flush_ranges(&[range]).await?;
+        }
+        let (env, storage) = (receiver.env.clone(), receiver.storage.clone());
+        let describe = move || comparison.describe((&env, &storage), &request, range);
+        let describing = offload(&receiver.env.spawn, "hash a chunk", describe);
+        match self.job.pace(&receiver.env, describing).await? {
+            Ok((known, bytes)) => {
+                receiver.streams.counters().compared_bytes.add(bytes);
+                Ok(Some(known))
+            }
+            Err(error) => {
+                tracing::info!(table = %self.job.table, %error, "cannot compare a tablet with its source; receiving all its rows");
+                Ok(None)
+            }
+        }
+    }
+
     /// Copies the Paxos state or the rows of one source.
     async fn pull(&mut self, index: usize, is_paxos_state: bool) -> Result<(), ReceiveError> {
         let (receiver, job) = (self.receiver, Arc::clone(&self.job));
         let Some(&source) = job.sources.get(index) else {
             unreachable!("a stream has no source {index}")
         };
+        let mut comparison = self.compares(index).then(Comparison::new);
         let mut next = Some(ExportCursor::before(job.first));
         while let Some(cursor) = next {
             let (rate, batch_bytes) = ((receiver.rate)(), receiver.batch_bytes());
@@ -434,7 +475,7 @@ impl Stream<'_> {
                 CHUNK_BYTES
                     .min(batch_bytes / 2)
                     .min(if rate == 0 { u64::MAX } else { rate / 4 });
-            let request = ChunkRequest {
+            let mut request = ChunkRequest {
                 session: job.session.as_u128(),
                 table: job.table.0.as_u128(),
                 first: job.first.0,
@@ -447,8 +488,23 @@ impl Stream<'_> {
                 // The Paxos state may have to be changed on its way in.
                 row_format: (!is_paxos_state && !job.has_views).then_some(StoredRows::FORMAT),
                 member: job.members.map(|(_, source)| source),
+                known: None,
             };
+            if let Some(current) = comparison {
+                request.known = self.known(current, &request).await?;
+                if request.known.is_none() {
+                    // Within a partition, an export has other cursors than a comparison.
+                    (comparison, next) = (None, Some(ExportCursor::before(cursor.token)));
+                    continue;
+                }
+            }
             let chunk = self.fetch(source, &request).await?;
+            if let Some((comparison, known)) = comparison.as_mut().zip(request.known.take())
+                && comparison.must_repeat(&known, &chunk)?
+            {
+                next = Some(cursor);
+                continue;
+            }
             let received = chunk.len() as u64;
             next = self.add(chunk, request).await?;
             // `decode_chunk` rejects a response that would break this.

@@ -15,9 +15,10 @@ use node_rpc::body::{self, BadBody};
 use node_rpc::{Handlers, Reply, Request, verb};
 use node_storage::{ExportCursor, SmallRows, SpaceRange, Storage, StorageError, StoredRows};
 
+use crate::compare;
 use crate::copy::TabletCopy;
 use crate::job::StreamJob;
-use crate::message::{ChunkRequest, LOSS_PREFIX, encode_chunk, schema_time};
+use crate::message::{ChunkRequest, Flush, LOSS_PREFIX, encode_chunk, schema_time};
 use crate::streams::Streams;
 
 /// The receiver may have applied the stage a moment earlier.
@@ -93,13 +94,13 @@ impl StreamSource {
         {
             self.flush(&job).await?;
         }
-        let cursor = ExportCursor::from(request.cursor);
-        let stored = job.range_of(cursor.token).ok_or(SourceError::Cursor)?;
-        let range = if request.is_paxos_state {
-            stored.companion()
-        } else {
-            stored
-        };
+        let cursor = ExportCursor::from(request.cursor.clone());
+        let range = job.part_at(cursor.token, request.is_paxos_state);
+        let range = range.ok_or(SourceError::Cursor)?;
+        if (request.known.as_ref()).is_some_and(|known| known.flush == Flush::First) {
+            self.flush_ranges(Arc::from([range])).await?;
+        }
+        let (env, their_schema) = (self.env.clone(), request.schema_time);
         let (storage, table, last) = (self.storage.clone(), job.table, job.last);
         let bytes = request.bytes.min(CHUNK_BYTES_MAX) as usize;
         let small_rows = if request.row_format == Some(StoredRows::FORMAT) {
@@ -108,6 +109,9 @@ impl StreamSource {
             SmallRows::Decoded
         };
         let export = move || {
+            if let Some(known) = &request.known {
+                return compare::respond((&env, &storage), (&request, known), range, bytes);
+            }
             let mut chunk = storage.export(table, range, &cursor, bytes, small_rows)?;
             // A tablet that was merged lies in several spaces.
             let next_range = range.last.next().filter(|token| *token <= last);
@@ -122,7 +126,7 @@ impl StreamSource {
             return Err(SourceError::NoSession);
         }
         // After the export, so that this state has every column of the chunk. A recovery may take back what the receiver lacks.
-        if request.schema_time.is_some() && request.schema_time < schema_time(&state, table) {
+        if their_schema.is_some() && their_schema < schema_time(&state, table) {
             return Err(SourceError::ReceiverBehind);
         }
         self.streams.counters().sent_bytes.add(chunk.len() as u64);
@@ -173,14 +177,18 @@ impl StreamSource {
         jobs.push(asked.clone());
         let ranges = jobs.iter().flat_map(|job| &job.ranges);
         let ranges = Arc::from_iter(ranges.flat_map(|range| [*range, range.companion()]));
+        self.flush_ranges(ranges).await?;
+        self.streams
+            .set_flushed(jobs.iter().map(|job| job.session).collect());
+        Ok(())
+    }
+
+    async fn flush_ranges(&self, ranges: Arc<[SpaceRange]>) -> Result<(), FetchError> {
         let flushes = self
             .shards
             .iter()
             .map(|shard| shard.flush_ranges(Arc::clone(&ranges)));
-        try_join_all(flushes).await?;
-        self.streams
-            .set_flushed(jobs.iter().map(|job| job.session).collect());
-        Ok(())
+        try_join_all(flushes).await.map(drop)
     }
 
     async fn await_session(&self, request: &ChunkRequest) -> StreamJob {

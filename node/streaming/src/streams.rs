@@ -34,6 +34,8 @@ node_env::counters! {
         received_bytes: node_env::Counter = "messina_streaming_received_bytes_total",
         /// Bytes of tablets sent to other nodes.
         sent_bytes: node_env::Counter = "messina_streaming_sent_bytes_total",
+        /// Bytes of this node's rows that streams have compared with a source by hashes, instead of receiving them.
+        compared_bytes: node_env::Counter = "messina_streaming_compared_bytes_total",
         /// Tablets received completely.
         completed: node_env::Counter = "messina_streaming_completed_total",
         /// Requests for a chunk that failed and were repeated.

@@ -1,4 +1,4 @@
-//! Installs a Raft snapshot: a member that is new, or behind the log, copies the tablet from its leader.
+//! Installs a Raft snapshot: a member that is new, or behind the log, copies the tablet from another.
 //!
 //! The rows are merged into what it has, and may be newer than the snapshot. Write times rise with the log, so applying the
 //! entries behind the snapshot gives the same rows as everywhere. No tombstone that it lacks is purged yet: that waits for a
@@ -6,47 +6,36 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{Token, Uuid, WriteTime};
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_raft::{IncomingSnapshot, Snapshot};
-use node_rpc::verb;
 use node_streaming::{CoverTime, TabletCopy};
 
 use crate::command::Machine;
 use crate::context::{Completed, Context};
-use crate::envelope::peer;
+use crate::copy_source::{CopySource, FLUSH_TIMEOUT};
 use crate::group::Group;
 use crate::handle::Request;
 use crate::membership::replica_of;
-use crate::operation::{Operation, Outcome};
-use crate::request::{self, Header};
-
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+use crate::operation::{FlushRequest, Operation, Outcome};
+use crate::request::Header;
 
 /// Begins to copy the rows of a snapshot that the leader offers.
 pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context) {
     let (identity, route) = (group.identity, cx.route(group.identity));
     let source = replica_of(route.tablet(identity.last), offer.from);
-    let peer = source.and_then(|source| peer(&cx.state, source.host));
     let table = cx.state.schema.table_by_id(identity.table);
-    let (Some(source), Some(peer), Some(table), Ok(machine), true) = (
+    let (Some(source), Some(table), Ok(machine), true) = (
         source,
-        peer,
         table,
         Machine::decode(&offer.snapshot.data),
         group.unapplied.is_empty(),
     ) else {
         return cx.driver.snapshot_failed(group.id);
     };
-    let operation = Operation::Flush(offer.snapshot.index);
-    let flush = request::encode(
-        Header::new(table, route.truncation()),
-        identity.last,
-        &operation,
-    );
+    let header = Header::new(table, route.truncation());
     let copy = TabletCopy {
         group: Uuid::from_u128(group.id.0),
         table: identity.table,
@@ -57,6 +46,10 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
         source: source.host,
         source_member: offer.from.get(),
     };
+    let Some(leader) = CopySource::leader(copy, offer.snapshot.index, cx) else {
+        return cx.driver.snapshot_failed(group.id);
+    };
+    let follower = leader.nearer_follower(route.tablet(identity.last), cx);
     let (peers, streams, copies) = (
         Rc::clone(&cx.peers),
         Rc::clone(&cx.streams),
@@ -66,19 +59,18 @@ pub(crate) fn begin(group: &mut Group, offer: IncomingSnapshot, cx: &mut Context
     group.is_copying = true;
     cx.work.push(Box::pin(async move {
         let _permit = copies.acquire().await;
-        let deadline = Deadline::after(FLUSH_TIMEOUT);
-        // A stream reads only the engine, so without a flush the copy would lack the entries that
-        // the leader has applied to its memtable.
-        let flushed = peers
-            .call(peer, &verb::TABLET_OPERATION, &flush, deadline)
-            .await;
-        let is_flushed =
-            flushed.is_ok_and(|response| request::decode_response(&response, &operation).is_ok());
-        if !is_flushed {
-            let cause = "it does not flush the tablet; check its disk with `nodetool health`";
-            streams.report_source(copy.source, Some(cause));
+        let mut is_copied = false;
+        for source in follower.iter().chain([&leader]) {
+            if source.has_flushed(&peers, header).await {
+                is_copied = streams.copy_tablet(&source.copy, &*cover).await;
+            } else if source.copy.source == copy.source {
+                let cause = "it does not flush the tablet; check its disk with `nodetool health`";
+                streams.report_source(copy.source, Some(cause));
+            }
+            if is_copied {
+                break;
+            }
         }
-        let is_copied = is_flushed && streams.copy_tablet(&copy, &*cover).await;
         Completed::Copy {
             group: offer.group,
             member: identity.member,
@@ -132,9 +124,17 @@ pub(crate) fn end(group: &mut Group, snapshot: Option<&Snapshot>, cx: &mut Conte
 }
 
 /// For the source: gets all up to an index into the engine, from which streams read.
-pub(crate) fn flush(group: &Group, index: u64, request: Request, cx: &Context) {
-    if group.applied < index {
-        // It has restarted since it offered the snapshot.
+pub(crate) fn flush(group: &Group, wanted: FlushRequest, request: Request, cx: &Context) {
+    // A follower may not know of a split yet, and take the index for one of the parent's log. Or it
+    // may have skipped a later split, and lack the rows of the children.
+    let own_log = group
+        .machine
+        .map(|machine| (Uuid::from_u128(group.id.0), machine.first));
+    let has_rows =
+        group.applied >= wanted.index && wanted.log.is_none_or(|log| Some(log) == own_log);
+    let is_trusted = wanted.log.is_some() && injected_bug!(cx.bugs, CopyFromLaggingFollower);
+    if !has_rows && !is_trusted {
+        // A leader has restarted since it offered the snapshot, or a follower is behind.
         return request.responder.retry(None);
     }
     let (replica, route) = (Rc::clone(&cx.replica), cx.route(group.identity));

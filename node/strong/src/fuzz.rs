@@ -5,7 +5,7 @@ use cql_types::WriteTime;
 
 use crate::command::{Command, Machine};
 use crate::envelope::Envelope;
-use crate::operation::Operation;
+use crate::operation::{FlushRequest, Operation};
 use crate::request;
 
 /// Reads any bytes as an entry, a snapshot, a message, a request and a response. What is accepted must survive another encoding.
@@ -28,7 +28,8 @@ pub fn tablet_raft(bytes: &[u8]) {
         envelope.encode(&mut again);
         assert_eq!(Envelope::decode(&mut &again[..]), Ok(envelope));
     }
-    let mut operations = vec![Operation::Barrier, Operation::Flush(0), Operation::LogEnd];
+    let flush = Operation::Flush(FlushRequest::default());
+    let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
     if let Ok((header, token, operation)) = request::decode(bytes) {
         let again = request::decode(&request::encode(header, token, &operation));
@@ -50,7 +51,7 @@ pub fn tablet_raft(bytes: &[u8]) {
 mod tests {
     use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
     use cql_schema::{ColumnNumber, Table};
-    use cql_types::{CqlType, PartitionKey, Token};
+    use cql_types::{CqlType, PartitionKey, Token, Uuid};
     use node_env::{Rng as _, SeededRng};
     use node_raft::GroupId;
 
@@ -108,7 +109,14 @@ mod tests {
             Operation::Raise(WriteTime(5)),
             Operation::Standing,
             Operation::Barrier,
-            Operation::Flush(7),
+            Operation::Flush(FlushRequest {
+                index: 7,
+                log: None,
+            }),
+            Operation::Flush(FlushRequest {
+                index: 7,
+                log: Some((Uuid::from_u128(3), Token(-4))),
+            }),
             Operation::LogEnd,
         ];
         let header = Header::new(&table, WriteTime(1));

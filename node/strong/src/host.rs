@@ -479,7 +479,7 @@ impl GroupHost {
                     .push(AfterSync::Respond(request.responder, outcome));
             }
             Operation::Barrier => group.barrier(request, cx),
-            Operation::Flush(index) => copy::flush(group, index, request, cx),
+            Operation::Flush(wanted) => copy::flush(group, wanted, request, cx),
             Operation::Standing | Operation::LogEnd => {
                 unreachable!("it is answered without a group")
             }

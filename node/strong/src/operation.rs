@@ -10,7 +10,7 @@ use cql_mutation::{
     PartitionUpdate, ReadCommand, ReadResult,
 };
 use cql_schema::Table;
-use cql_types::{HostId, PartitionKey, Seconds, Token, WriteTime};
+use cql_types::{HostId, PartitionKey, Seconds, Token, Uuid, WriteTime};
 use node_replica::{WriteCause, WriteError};
 
 /// The log orders all increments, so a counter needs one total.
@@ -40,10 +40,19 @@ pub enum Operation {
     Standing,
     /// Waits until the replica has applied all that was committed before.
     Barrier,
-    /// Waits until the replica has applied this index, and flushes the tablet for a member that copies it.
-    Flush(u64),
+    /// Flushes the tablet for a member that copies it, if the replica has the rows of its snapshot.
+    Flush(FlushRequest),
     /// Asks where the replica's log ends.
     LogEnd,
+}
+
+/// The snapshot whose rows a member is about to copy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct FlushRequest {
+    /// Its index.
+    pub index: u64,
+    /// For a replica that has not offered it: its group and its first token.
+    pub log: Option<(Uuid, Token)>,
 }
 
 /// The last entry of the log that has a replica's writes to a tablet; the index is 0 if there is none.

@@ -15,7 +15,7 @@ use cql_types::{
 use node_replica::messages::response::{decode_write, encode_write};
 use node_replica::{MessageError, WriteCause, WriteError};
 
-use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response, Standing};
+use crate::operation::{FlushRequest, LogEnd, Operation, Outcome, Refusal, Response, Standing};
 
 /// What the coordinator knew of a table. A replica waits until it knows as much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,9 +89,13 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         Operation::Raise(time) => out.extend([&[RAISE][..], &time.0.to_le_bytes()].concat()),
         Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
-        Operation::Flush(index) => {
+        Operation::Flush(FlushRequest { index, log }) => {
             out.push(FLUSH);
             out.extend(index.to_le_bytes());
+            if let Some((group, first)) = log {
+                out.extend(group.as_bytes());
+                out.extend(first.0.to_le_bytes());
+            }
         }
         Operation::LogEnd => out.push(LOG_END),
     }
@@ -128,7 +132,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         RAISE => Operation::Raise(WriteTime(bytes.try_get_i64_le()?)),
         ASK_STANDING => Operation::Standing,
         BARRIER => Operation::Barrier,
-        FLUSH => Operation::Flush(bytes.try_get_u64_le()?),
+        FLUSH => Operation::Flush(decode_flush(bytes)?),
         LOG_END => Operation::LogEnd,
         other => return Err(MessageError::UnknownVersion(other.into())),
     };
@@ -137,6 +141,15 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         return Err(MessageError::Inconsistent);
     }
     Ok((header, token, operation))
+}
+
+fn decode_flush(mut bytes: &[u8]) -> Result<FlushRequest, MessageError> {
+    let (index, mut log) = (bytes.try_get_u64_le()?, None);
+    if !bytes.is_empty() {
+        let group = Uuid::from_u128(bytes.try_get_u128()?);
+        log = Some((group, Token(bytes.try_get_i64_le()?)));
+    }
+    Ok(FlushRequest { index, log })
 }
 
 /// The first byte of a response that is no error of a write.

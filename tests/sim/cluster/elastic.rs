@@ -2,6 +2,7 @@
 
 mod availability;
 mod cancellations;
+mod data_centers;
 mod injected_bugs;
 mod last_copy;
 mod moves;

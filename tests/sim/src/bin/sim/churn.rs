@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use messina::boot::NodeShared;
 use messina_sim::machine::Machine;
 use messina_sim::tablets::{migration, replicas, tablets, unfinished};
+use node_config::InternodeCompression;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Clock as _, Deadline, Rng as _, SeededRng, TaskGroup};
 use node_group0::{Group0Error, NodeOperation};
@@ -62,6 +63,9 @@ pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     balancing.load_interval = Duration::from_secs(2);
     if seed.is_multiple_of(3) {
         balancing.target_tablet_bytes = 1 << 10;
+    }
+    if seed % 4 == 1 {
+        machine.options.config.options.internode_compression = InternodeCompression::All;
     }
 }
 
@@ -264,7 +268,13 @@ impl<'a> Operator<'a> {
         }
         let members = self.staying();
         let time = members[0].clock.wall_micros() - rng.below(2_000_000).cast_signed();
-        let machine = (self.set_up)(machine.joining(members.iter().map(|host| host.address), time));
+        let mut machine =
+            (self.set_up)(machine.joining(members.iter().map(|host| host.address), time));
+        if let Some(dead) = replaced {
+            let state = self.world.state();
+            let rack = &state.topology.nodes[&dead.id.get().unwrap()].rack;
+            machine.options.identity.rack.clone_from(rack);
+        }
         let host = self
             .world
             .add(machine, SeededRng::new(rng.next_u64()), self.tasks);

@@ -1,6 +1,7 @@
 //! What scenarios with a strongly consistent keyspace add to their workloads: faults at Raft groups, and checks of all replicas.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use cql_types::Consistency::{One, Quorum};
@@ -19,9 +20,16 @@ pub(crate) const KEYSPACE_OPTIONS: &str =
 const BEFORE_MEMBERS: &str = "tablet_before_applying_members";
 
 /// In half of the scenarios the logs are so short that a replica that was away must copy the tablet.
+/// Some of those have two racks, so that it may copy a follower that is nearer than the leader.
 pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     if seed % 4 < 2 {
         machine.options.storage.memtable_bytes = 32 << 10;
+    }
+    let identity = &mut machine.options.identity;
+    if let IpAddr::V4(address) = identity.listen_address
+        && seed % 16 == 5
+    {
+        identity.rack = format!("rack{}", 1 + address.octets()[3] % 2);
     }
 }
 
