@@ -9,6 +9,7 @@
 mod availability;
 mod backup;
 mod build_script;
+mod data_centers;
 mod disk;
 mod elastic;
 mod fragments;

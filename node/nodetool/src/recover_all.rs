@@ -225,7 +225,8 @@ impl Steps<'_> {
         }
         if !open.is_empty() {
             return Err(format!(
-                "Next: replace the dead nodes:\n{}\nThen run: {AGAIN}\nTo go on with the other nodes, or with new ones that you add, run: {AGAIN} --remove-dead",
+                "Next: replace the dead nodes:\n{}\nThen run: {AGAIN}\nTo go on with the other nodes, or with new ones that you add, run: {AGAIN} --remove-dead\n\
+                 If a whole data center is lost, first take it out of each keyspace; see docs/operations/data-centers.md",
                 open.join("\n")
             ));
         }
