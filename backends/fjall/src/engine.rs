@@ -9,6 +9,7 @@ use backend::{
     Bytes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress, Reclaimed,
     Snapshot, Stats, VerifyReport,
 };
+use backend_lsm::in_place::bytes_between;
 use backend_lsm::salvage::{Loss, verify_tables_with_progress};
 use fjall::{AbstractTree as _, Keyspace};
 
@@ -217,6 +218,11 @@ impl Engine for FjallEngine {
             }
         });
         stats.unwrap_or_default()
+    }
+
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        let map = self.state.map().ok()?;
+        Some(bytes_between(&map.keyspace.tree, start, end))
     }
 
     fn health(&self) -> Health {

@@ -209,7 +209,7 @@ impl InPlace {
             .tables()
             .filter(|(_, table)| overlapping(table, ranges).next().is_some());
         let mut touched = Vec::from_iter(touched.map(|(run, table)| {
-            let live_bytes = table_bytes(table).saturating_sub(dead_bytes(tree, table, ranges));
+            let live_bytes = table_bytes(table).saturating_sub(bytes_within(tree, table, ranges));
             (live_bytes, run, table)
         }));
         touched.sort_by_key(|(live_bytes, _, table)| {
@@ -313,8 +313,17 @@ fn holds_any(table: &Table, ranges: &[KeyRange]) -> Result<bool, Error> {
     Ok(false)
 }
 
-/// About the bytes of a table's discarded keys, by its index.
-fn dead_bytes(tree: &AnyTree, table: &Table, ranges: &[KeyRange]) -> u64 {
+/// See [`Engine::approximate_size`](backend::Engine::approximate_size).
+#[must_use]
+pub fn bytes_between(tree: &AnyTree, start: &[u8], end: &[u8]) -> u64 {
+    let (ranges, version) = ([KeyRange::new(start, Some(end))], tree.current_version());
+    let touched = |table: &&Table| overlapping(table, &ranges).next().is_some();
+    let tables = version.iter_tables().filter(touched);
+    tables.map(|table| bytes_within(tree, table, &ranges)).sum()
+}
+
+/// About the bytes of a table's keys in some ranges, by its index.
+fn bytes_within(tree: &AnyTree, table: &Table, ranges: &[KeyRange]) -> u64 {
     let (unpinned, uncounted) = (Arc::new(PinBudget::of_cache(0)), Arc::default());
     let reader = TableReader::new(tree, table.clone(), unpinned, FileCounters::new(&uncounted));
     let bytes = |range: &KeyRange| {

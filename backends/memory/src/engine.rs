@@ -269,6 +269,12 @@ impl Engine for MemoryEngine {
         }
     }
 
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        let version = self.version().ok()?;
+        let runs = version.runs.iter();
+        Some(runs.map(|run| run.bytes_between(start, end)).sum())
+    }
+
     fn health(&self) -> Health {
         if self.version().is_err() {
             return Health::Failed {

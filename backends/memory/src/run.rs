@@ -71,6 +71,12 @@ impl Run {
         self.bytes
     }
 
+    pub(crate) fn bytes_between(&self, start: &[u8], end: &[u8]) -> u64 {
+        let bounds = (Bound::Included(start), Bound::Excluded(end.max(start)));
+        let cells = self.cells.range::<[u8], _>(bounds);
+        cells.map(|(key, cell)| cell.stored_bytes(key)).sum()
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.cells.len() as u64
     }
