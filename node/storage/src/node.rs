@@ -39,6 +39,7 @@ use crate::purge::context::FilterContext;
 use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::range_options::KeyRanges;
+use crate::request_samples::RequestSamples;
 use crate::row_cache::RowCache;
 use crate::space::SpaceRange;
 use crate::statistics::shared::Statistics;
@@ -68,6 +69,7 @@ pub(crate) struct Node {
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
+    pub(crate) request_samples: RequestSamples,
     pub(crate) flush_workers: FlushWorkers,
     /// That of the local store, for the flush workers.
     pub(crate) local_log: LocalLog,
@@ -195,6 +197,7 @@ impl Node {
         Ok(Self {
             env: env.clone(),
             table_activity: TableActivity::default(),
+            request_samples: RequestSamples::default(),
             options,
             engine,
             row_cache,

@@ -21,10 +21,11 @@ use crate::index::catalog::IndexStatus;
 use crate::large_data::record::{LargeRecord, LargeThresholds};
 use crate::node::Node;
 use crate::options::StorageOptions;
-use crate::purge::rules::SpaceOptions;
+use crate::purge::rules::{SpaceOptions, key_bounds};
 use crate::purge::watermark::PurgeWatermarks;
 use crate::repair::RepairStorage;
 use crate::replay::{Owner, ReplayReport, Replayed, replay};
+use crate::request_samples::RequestSamples;
 use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
 use crate::store::ShardStore;
@@ -433,6 +434,20 @@ impl Storage {
     #[must_use]
     pub fn disk_bytes(&self, space: Space) -> Option<u64> {
         disk_bytes(&*self.node.engine, space)
+    }
+
+    /// About the bytes on disk of the rows in a range; `None` if the engine cannot tell. It may
+    /// block for the disk.
+    #[must_use]
+    pub fn range_bytes(&self, range: SpaceRange) -> Option<u64> {
+        let (start, end) = key_bounds(range);
+        self.node.engine.approximate_size(&start, &end)
+    }
+
+    /// The samples of the tokens that are read and written.
+    #[must_use]
+    pub fn request_samples(&self) -> &RequestSamples {
+        &self.node.request_samples
     }
 
     /// The reads and writes of each table.

@@ -149,6 +149,7 @@ impl ShardStore {
             flush_error: RefCell::default(),
             counters: ShardCounters::default(),
             activity: node.table_activity.add_shard(),
+            requests: node.request_samples.add_shard(),
             log_counters,
             log,
         };

@@ -215,6 +215,7 @@ impl ShardStore {
         if let Ok(Some(output)) = &output {
             shard.counters.reads.add(1);
             shard.counters.inline_reads.add(1);
+            shard.requests.count_read(table, command);
             shard
                 .counters
                 .rows_visited
@@ -240,6 +241,7 @@ impl ShardStore {
         };
         self.shard.counters.reads.add(1);
         let _timer = self.shard.activity.begin(table.id, command.into());
+        self.shard.requests.count_read(table, command);
         let mut command = command.clone();
         let mut round = 0;
         let mut parts = Vec::with_capacity(1);
@@ -298,6 +300,7 @@ impl ShardStore {
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         self.shard.counters.reads.add(1);
         let _timer = self.shard.activity.begin(table.id, command.into());
+        self.shard.requests.count_read(table, command);
         let round = Round {
             table,
             command,

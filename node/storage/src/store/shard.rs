@@ -23,6 +23,7 @@ use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
+use crate::request_samples::RequestSampler;
 use crate::row_cache::AdmissionSampler;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::table_activity::{Operation, ShardActivity};
@@ -72,6 +73,7 @@ pub(super) struct Shard {
     pub(super) flush_error: RefCell<String>,
     pub(super) counters: ShardCounters,
     pub(super) activity: ShardActivity,
+    pub(super) requests: RequestSampler,
     pub(super) log_counters: Arc<LogCounters>,
 }
 
@@ -121,6 +123,7 @@ impl Shard {
             {
                 let long = long.next().unwrap_or_default();
                 let _timer = self.activity.begin(table, Operation::Write);
+                self.requests.count(table, || token);
                 // The tables of a shard are logs and queues, whose rows are soon deleted and would only fill the memtable.
                 let is_trimmed =
                     partitioner == Partitioner::FixedShard && !update.tombstones.is_empty();
