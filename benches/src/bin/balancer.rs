@@ -184,6 +184,7 @@ impl Cluster {
                 loads: &self.loads,
                 down: &BTreeSet::new(),
                 target_tablet_bytes: 5 << 30,
+                hot_requests: 5_000,
             };
             let watch = Stopwatch::start();
             let actions = plan(&input).actions;

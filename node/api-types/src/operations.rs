@@ -190,6 +190,9 @@ pub struct TopologyStatus {
     pub ranges_to_clean: u64,
     /// What blocks that work.
     pub waiting: Vec<String>,
+    /// A sentence for each table whose bytes or requests the balancer has found uneven.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uneven: Vec<String>,
 }
 
 /// How much a node has streamed.

@@ -30,6 +30,11 @@ const FINDINGS = {
     action: "Show the partition",
     remedy: "A partition cannot be split between tablets. Add a bucket, such as the day, to the partition key.",
   },
+  isolated_partition: {
+    page: "table",
+    action: "Show the table",
+    remedy: "More nodes do not help one partition. Spread it over several keys.",
+  },
   tombstones: {
     page: "statements",
     action: "Show the query",

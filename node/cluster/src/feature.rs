@@ -93,6 +93,8 @@ cluster_features! {
     StronglyConsistentTables = "strongly_consistent_tables",
     /// A new table may have the ID of a dropped one.
     TableIncarnations = "table_incarnations",
+    /// Nodes report the load of their tablets, and group 0 has `system.messina_load_profiles`.
+    TabletLoad = "tablet_load",
     /// The Raft group of a tablet commits a write time on request, and its replicas report where
     /// they stand.
     TabletLogTimes = "tablet_log_times",

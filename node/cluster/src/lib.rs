@@ -16,6 +16,7 @@ mod identity;
 mod incarnation;
 mod load;
 mod load_error;
+mod load_profile;
 mod load_table;
 mod load_topology;
 mod node_load;
@@ -43,6 +44,9 @@ pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
 pub use load::{SCHEMA_VERSION_KEY, load};
 pub use load_error::LoadError;
+pub use load_profile::{
+    LoadProfile, LoadProfiles, Measure, ProfileChange, RangeLoad, load_profiles,
+};
 pub use load_topology::{CANCELLED, FORCED};
 pub use node_load::NodeLoad;
 pub use raft_group::{Founding, RaftGroup};

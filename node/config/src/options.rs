@@ -482,11 +482,18 @@ options! {
         /// Percentage of the shards' time that background jobs, such as repairs, streams, backups and index builds, may take together while clients keep the node busy; 0 means no limit.
         /// See `docs/operations/background-jobs.md`.
         background_work_limit_percent: u32 = 25, Yes, in 0..=100;
-        /// Tablet size that splits and merges aim at, before compression.
+        /// Tablet size that splits and merges aim at: on disk, or before compression without `load_based_balancing_enabled`.
         /// The value of the Raft leader counts, so set it on all nodes.
         target_tablet_size_in_bytes: u64 = 5 << 30, Yes, in 1_024..=(1 << 50);
         /// Interval at which this node reports its disk usage and table sizes to the balancer.
+        /// The Raft leader also asks all nodes for the load of their tablets at its interval.
         tablet_load_stats_refresh_interval_in_seconds: u32 = 60, Yes, in 1..=86_400;
+        /// Whether the balancer splits and moves tablets by their measured sizes and request rates; otherwise it takes a tablet's size from its share of the tokens, and ignores requests.
+        /// The value of the Raft leader counts, so set it on all nodes.
+        load_based_balancing_enabled: bool = true, Yes;
+        /// Partition reads and writes per second on one replica up to which the balancer takes no tablet or shard for hot.
+        /// The value of the Raft leader counts, so set it on all nodes.
+        hot_tablet_requests_per_second: u32 = 5_000, Yes, in 100..=100_000_000;
         /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, or 256 builds, until a restart.
         task_ttl_in_seconds: u32 = 86_400, Yes, in 0..=2_592_000;
         /// How long the task manager lists its other finished tasks, such as topology requests, of which it keeps at most the last 100.

@@ -210,6 +210,8 @@ pub enum InjectedBug {
     CommitWithoutUpdate,
     /// A deferred deletion is acknowledged before it is applied, and can expire.
     AcknowledgeDeferredDeletion,
+    /// The balancer sends a tablet home to a shard that it makes hot.
+    GoHomeToHotShard,
     /// A transition goes on although the replicas that it depends on are excluded.
     IgnoreExcludedReplicas,
     /// A sole replica reports its clock as the ballot floor, not the times that it has used.

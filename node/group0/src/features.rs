@@ -20,6 +20,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::AddedFields,
         ),
         (
+            system::messina_load_profiles::TABLE.id(),
+            ClusterFeature::TabletLoad,
+        ),
+        (
             system::messina_indexes::TABLE.id(),
             ClusterFeature::IndexesAndViews,
         ),

@@ -1,8 +1,9 @@
-//! The bodies of `group0`, `discover` and the verbs of recovery, for the targets in `tests/fuzz`.
+//! The bodies of `group0`, `discover`, `tablet_load` and the verbs of recovery, for the targets in `tests/fuzz`.
 
 use bytes::Bytes;
 use cql_types::HostId;
 use node_raft::Members;
+use node_topology::{LoadLimits, LoadReport};
 
 use crate::command::Command;
 use crate::discovery::Discovery;
@@ -18,6 +19,8 @@ pub fn bodies(bytes: &Bytes) {
         Command::decode(bytes),
         node_rpc::body::from_bytes::<MemberReport>(bytes),
         node_rpc::body::from_bytes::<RecoveryStep>(bytes),
+        node_rpc::body::from_bytes::<LoadLimits>(bytes),
+        node_rpc::body::from_bytes::<LoadReport>(bytes),
         String::from_utf8_lossy(bytes).parse::<Regrouping>(),
         Members::decode(bytes.clone()),
     ));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
-use node_cluster::{ClusterState, Drain, RepairRecord, TokenRanges};
+use node_cluster::{ClusterState, Drain, ProfileChange, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use system_tables::system;
@@ -417,6 +417,21 @@ impl Group0Handle {
         let description = format!("{} tablet changes: {reason}", actions.len());
         let timeout = self.timeouts.load().change;
         self.request(ChangeKind::Balance(actions), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Replaces the load profiles of tables, as far as they fit in a command.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn record_load(&self, changes: Vec<ProfileChange>) -> Result<(), Group0Error> {
+        let description = format!("record {} load profiles", changes.len());
+        let timeout = self.timeouts.load().change;
+        self.request(ChangeKind::RecordLoad(changes), &description, timeout)
             .await
             .map(drop)
     }

@@ -8,7 +8,7 @@ use cql_mutation::Mutation;
 use cql_schema::{Change, SchemaChange};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
-use node_cluster::{RepairRecord, TokenRanges};
+use node_cluster::{ProfileChange, RepairRecord, TokenRanges};
 use node_topology::{
     Action, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep, TopologyStep,
 };
@@ -64,6 +64,8 @@ pub(crate) enum ChangeKind {
     MoveTablet(TabletMove),
     /// Begins those actions of the balancer that still apply.
     Balance(Vec<Action>),
+    /// Replaces the load profiles of tables.
+    RecordLoad(Vec<ProfileChange>),
     /// Advances tablets in transition.
     AdvanceTablets(TabletStep),
     /// Leaves tablets that have lost their Raft majority with one replica each.

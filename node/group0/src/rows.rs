@@ -2,6 +2,7 @@
 
 pub(crate) mod history;
 pub(crate) mod join;
+pub(crate) mod load_profiles;
 pub(crate) mod local_node;
 pub(crate) mod markers;
 pub(crate) mod operations;

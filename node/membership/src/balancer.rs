@@ -2,6 +2,7 @@
 
 pub mod load;
 mod options;
+pub mod profiles;
 mod rollbacks;
 
 use std::collections::BTreeSet;
@@ -57,10 +58,7 @@ impl BalancerContext {
             self.down.load(),
             self.group0.reports().loads.load(),
         );
-        let (spawn, target_tablet_bytes) = (
-            Arc::clone(&self.env.spawn),
-            self.balancing.load().target_tablet_bytes,
-        );
+        let (spawn, options) = (Arc::clone(&self.env.spawn), *self.balancing.load());
         async move {
             if !state.feature_enabled(ClusterFeature::TabletMigration) {
                 return None;
@@ -80,7 +78,8 @@ impl BalancerContext {
                     state: &state,
                     loads: &loads,
                     down: &down,
-                    target_tablet_bytes,
+                    target_tablet_bytes: options.target_tablet_bytes,
+                    hot_requests: options.hot_requests,
                 });
                 let steps = request_steps(&state, &plan);
                 (plan, steps)

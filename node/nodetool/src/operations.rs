@@ -311,6 +311,7 @@ async fn netstats(node: &Client<'_>) -> Result<Output, String> {
             .iter()
             .map(|line| format!("Waiting: {line}")),
     );
+    lines.extend(topology.uneven.iter().map(|line| format!("Uneven: {line}")));
     let json = json!({
         "mode": mode,
         "streams": streams,

@@ -153,6 +153,8 @@ verbs! {
     TABLET_OPERATION = 22 "tablet_operation" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("strongly_consistent_tables") }
     /// As `read`, behind a Raft read barrier.
     TABLET_READ = 23 "tablet_read" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("strongly_consistent_tables") }
+    /// Asks a node for the sizes and request rates of its tablets: from the leader of group 0.
+    TABLET_LOAD = 34 "tablet_load" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("tablet_load") }
     /// Asks for a node's upgrade state and its position in group 0. A release without it says so, and is waited for.
     GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of the recovery of group 0, for a node that has responded to `group0_state`.

@@ -263,6 +263,8 @@ fn spawn_maintenance(
     let suspended = suspended::run(shared.strong_replica_context(), raft_loss);
     spawn_until_stopped(tasks, "suspended replicas", suspended)?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.load_context()))?;
+    let profiles = balancer::profiles::run(shared.profile_context());
+    spawn_until_stopped(tasks, "load profiles", profiles)?;
     let damage = local_damage::run(shared.damage_context());
     spawn_until_stopped(tasks, "damage", damage)?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.balancer_context()))?;

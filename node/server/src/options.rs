@@ -92,6 +92,8 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             load_interval: Duration::from_secs(
                 options.tablet_load_stats_refresh_interval_in_seconds.into(),
             ),
+            balances_by_load: options.load_based_balancing_enabled,
+            hot_requests: options.hot_tablet_requests_per_second.into(),
         },
         query: QueryOptions {
             policy: policy(options),

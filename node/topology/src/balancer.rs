@@ -1,15 +1,19 @@
 //! The balancer: from the tablets, the load reports and who is down to the next few changes.
 //!
 //! ```text
-//! rebuild ─► drain ─► reach the factor ─► cut at the ring ─► go home ─► relieve nodes ─► split, merge ─► even out shards
+//! rebuild ─► drain ─► reach the factor ─► cut at the ring ─► cut by load ─► go home ─► relieve hot shards
+//!         ─► relieve nodes ─► split, merge ─► even out shards
 //! ```
 //!
 //! It remembers nothing, so a new leader continues where the last one stopped. `docs/internals/balancer.md` has the rules.
 
 pub(crate) mod counts;
 pub(crate) mod homes;
+mod hot;
 mod load;
 mod planner;
+mod ranges;
+mod rates;
 mod replicas;
 mod resize;
 pub(crate) mod rules;
@@ -17,11 +21,16 @@ mod spread;
 pub(crate) mod view;
 
 #[cfg(test)]
+mod load_tests;
+#[cfg(test)]
 pub(crate) mod model;
 #[cfg(test)]
 mod tests;
 
+use node_cluster::load_profiles;
+
 use self::homes::is_home;
+use self::hot::Scope;
 use self::planner::Planner;
 use self::view::TableView;
 use crate::plan::Plan;
@@ -32,7 +41,9 @@ pub use load::BalancerInput;
 #[must_use]
 pub fn plan(input: &BalancerInput<'_>) -> Plan {
     let keyspaces = view::keyspace_views(input.state);
-    let tables = view::table_views(input.state, &keyspaces, &load::table_sizes(input));
+    let profiles = load_profiles(&input.state.system_cache);
+    let sizes = load::table_sizes(input);
+    let tables = view::table_views(input.state, &keyspaces, &sizes, &profiles);
     let mut planner = Planner::new(*input, &tables);
     let is_enabled = !planner.topology.is_balancing_disabled;
     let follows_ring = |table: &TableView<'_>| is_enabled || table.keyspace.keyspace.uses_vnodes();
@@ -55,6 +66,13 @@ pub fn plan(input: &BalancerInput<'_>) -> Plan {
         resize::cut_at_ring(&mut planner, table);
     }
     let means = spread::means(&planner);
+    if is_enabled {
+        for table in &tables {
+            ranges::cut(&mut planner, table);
+        }
+        // Tablets that go home could keep the streams of a hot shard busy for hours.
+        hot::relieve(&mut planner, &means, &tables, Scope::Recorded);
+    }
     for &view in away.iter().filter(|view| follows_ring(view.table)) {
         // An ALTER KEYSPACE ends when its keyspace has no transitions, and should not wait for these.
         let keyspace = view.table.keyspace;
@@ -65,6 +83,7 @@ pub fn plan(input: &BalancerInput<'_>) -> Plan {
     }
     if is_enabled {
         if !planner.is_settling {
+            hot::relieve(&mut planner, &means, &tables, Scope::All);
             spread::relieve(&mut planner, &means, &tables);
         }
         for table in &tables {

@@ -24,6 +24,7 @@ mod removal;
 mod replica_loss;
 mod stakes;
 mod step;
+mod tablet_load;
 mod tablet_move;
 mod tablet_recovery;
 mod tokens;
@@ -54,6 +55,9 @@ pub use removal::{
 pub use replica_loss::{ReplicaLoss, ReplicaReport};
 pub use stakes::{ReplicationStakes, removal_stakes, replication_stakes};
 pub use step::{LeaderView, Step, TopologyStep, next_step};
+pub use tablet_load::{
+    LoadHistory, LoadLimits, LoadNote, LoadReport, Meter, load_notes, load_report,
+};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
 pub use tablet_recovery::{TabletRecovery, survivors};
 pub use tokens::{TokenError, allocate_tokens, parse_tokens};

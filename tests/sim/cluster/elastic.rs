@@ -5,6 +5,7 @@ mod cancellations;
 mod data_centers;
 mod injected_bugs;
 mod last_copy;
+mod load;
 mod moves;
 mod nodes;
 mod recovery;

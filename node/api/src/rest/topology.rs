@@ -124,7 +124,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .unprotected(),
     Endpoint::get(
         "/messina/topology",
-        "whether the balancer is enabled, how many tablets are in transition or lack replicas, and what they wait for",
+        "whether the balancer is enabled, how many tablets are in transition or lack replicas, what they wait for, and which tables are uneven",
         Handler::Async(|services, _| services.admin().progress().topology().map(json).boxed()),
     )
     .unprotected(),

@@ -28,6 +28,7 @@ use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
 use crate::rows::join::{request_rows, step_rows};
+use crate::rows::load_profiles::profile_rows;
 use crate::rows::local_node::topology_rows;
 use crate::rows::raft_groups::new_table_rows;
 use crate::rows::repair::{ballot_floor_rows, mode_change_rows, repair_rows};
@@ -180,6 +181,7 @@ pub(super) fn propose(
                 .filter(|action| may_split || !matches!(action.change, TabletChange::Split(_)));
             actions.for_each(|action| rows.add_action(action));
         }),
+        ChangeKind::RecordLoad(changes) => only(profile_rows(changes, frame_max, at)),
         ChangeKind::GiveUpReplicas(all) => loss_draft(all, state, state_id, frame_max),
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))

@@ -2,7 +2,7 @@
 
 use cql_schema::Table;
 use cql_types::{TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica};
+use node_cluster::{ClusterState, Measure, Tablet, TabletMap, TabletReplica, load_profiles};
 use node_topology::{TABLET_BYTES, balance_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
 use system_tables::{Change, Group0, system};
@@ -102,7 +102,13 @@ pub(crate) fn balanced_tablet_rows(
     let (host, shards) = (state.local.host_id, state.local.shards);
     let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
     let mut rows = Change::new();
+    let profiles = load_profiles(&state.system_cache);
     for (id, map) in state.tablets.iter() {
+        // The balancer has placed the tablets of a busy table by their load, not by their count.
+        if !state.topology.is_balancing_disabled && profiles.contains_key(&(id, Measure::Requests))
+        {
+            continue;
+        }
         // The tablets of system tables are balanced at every start, and are not replicated.
         let (Some(table), Some(balanced)) = (
             state.schema.table_by_id(id),

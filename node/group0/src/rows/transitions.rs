@@ -256,6 +256,7 @@ impl<'s> TabletRows<'s> {
                 ));
             }
         }
+        tracing::debug!(%table, last_token = tablet.last_token.0, reason, "reassigning a tablet");
         let (key, row) = keys(table, tablet.last_token);
         self.rows.add(tablets::set_replicas(
             &key,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use node_topology::LoadLimits;
+
 /// The live options of balancing and streaming.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BalancerOptions {
@@ -11,6 +13,19 @@ pub struct BalancerOptions {
     pub target_tablet_bytes: u64,
     /// How often the node measures its tables.
     pub load_interval: Duration,
+    /// Whether the node, while it leads, has the sizes and request rates of tablets measured.
+    pub balances_by_load: bool,
+    /// No tablet or shard with fewer requests in a second is hot.
+    pub hot_requests: u64,
+}
+
+impl BalancerOptions {
+    pub(super) const fn load_limits(self) -> LoadLimits {
+        LoadLimits {
+            target_tablet_bytes: self.target_tablet_bytes,
+            hot_requests: self.hot_requests,
+        }
+    }
 }
 
 impl Default for BalancerOptions {
@@ -19,6 +34,8 @@ impl Default for BalancerOptions {
             stream_bytes_per_second: 0,
             target_tablet_bytes: 5 << 30,
             load_interval: Duration::from_secs(60),
+            balances_by_load: true,
+            hot_requests: 5_000,
         }
     }
 }

@@ -10,7 +10,7 @@ use node_membership::decommission::Handover;
 use node_membership::operations::{OperationContext, waits};
 use node_membership::replica_status::ranges_to_clean;
 use node_streaming::Streams;
-use node_topology::{missing_replicas, unreachable_factors};
+use node_topology::{load_notes, missing_replicas, unreachable_factors};
 use tokio::sync::Mutex;
 
 use crate::names::{names, table_name};
@@ -59,7 +59,12 @@ impl ProgressApi for ProgressAdmin {
                 node.group0.reports().obstacles.load(),
             );
             let waiting = plan_waits.iter().flat_map(|(_, lines)| lines);
+            let uneven = load_notes(&state).into_iter().map(|note| {
+                let (keyspace, table) = table_name(&state, note.table);
+                format!("{keyspace}.{table} {}", note.text)
+            });
             TopologyStatus {
+                uneven: uneven.collect(),
                 balancing_enabled: !state.topology.is_balancing_disabled,
                 tablets_in_transition: state.tablets.transitions().count() as u64,
                 tablets_missing_replicas: missing_replicas(&state) as u64,

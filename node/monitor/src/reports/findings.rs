@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use node_api::reports::{ROWS_MAX, Selection};
+use node_topology::load_notes;
 use serde::Serialize;
 
 use super::context::ReportContext;
@@ -67,6 +68,15 @@ fn of_statements(node: &ReportContext, history: &StatementHistory) -> Vec<Findin
     let mut findings = first_of_each("failing_statement", "A statement on", failing);
     findings.extend(first_of_each("full_scan", "A query on", scans));
     findings
+}
+
+/// The partitions that the balancer has isolated, and can spread no further.
+fn of_balancer(node: &ReportContext) -> Vec<Finding> {
+    let state = node.published.load();
+    let notes = load_notes(&state).into_iter();
+    let isolated = notes.filter(|note| note.is_isolated);
+    let cases = isolated.map(|note| (table_name(&state, note.table), note.text));
+    first_of_each("isolated_partition", "The table", cases)
 }
 
 /// The failures that may be a finding together with those of other nodes.
@@ -168,6 +178,7 @@ pub(super) fn all(
         of_statements(node, statements),
         first_of_each("hot_key", "One partition of", hot),
         first_of_each("large_partition", "A partition of", large),
+        of_balancer(node),
         first_of_each("tombstones", "A query on", reads),
     ];
     findings.into_iter().flatten().collect()

@@ -4,14 +4,28 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, TableId, Token};
 use node_api::Membership;
-use node_cluster::NodeLoad;
+use node_cluster::{LoadProfiles, Measure, NodeLoad, load_profiles};
 use node_membership::node_states::membership;
 use system_tables::system::{load_per_node, tablet_sizes};
 
 use super::view::{NodeView, Rows, RowsResult};
 
+/// A tablet's bytes by the profile of its table, or else its token share.
+fn tablet_bytes(
+    profiles: &LoadProfiles,
+    load: &NodeLoad,
+    table: TableId,
+    first: Token,
+    last: Token,
+) -> u64 {
+    match profiles.get(&(table, Measure::Bytes)) {
+        Some(profile) => profile.amount(first, last),
+        None => token_share(load, table, first, last),
+    }
+}
+
 /// A tablet's token share of its table, by the report of one node.
-fn tablet_bytes(load: &NodeLoad, table: TableId, first: Token, last: Token) -> u64 {
+fn token_share(load: &NodeLoad, table: TableId, first: Token, last: Token) -> u64 {
     let whole = load.table_bytes.get(&table).copied().unwrap_or(0);
     let width = u128::from(last.0.abs_diff(first.0)) + 1;
     u64::try_from((u128::from(whole) * width) >> 64).unwrap_or(whole)
@@ -27,6 +41,7 @@ pub(super) fn add_nodes(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
         view.node.down.load(),
         view.node.group0.reports().loads.load(),
     );
+    let profiles = load_profiles(&state.system_cache);
     let mut allocated = BTreeMap::<HostId, (u64, u64)>::new();
     for (table, map) in state.user_tablets() {
         for (first, tablet) in map.ranges() {
@@ -35,7 +50,7 @@ pub(super) fn add_nodes(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
                 let load = loads.get(&replica.host);
                 *count += 1;
                 *bytes = bytes.saturating_add(load.map_or(0, |load| {
-                    tablet_bytes(load, table, first, tablet.last_token)
+                    tablet_bytes(&profiles, load, table, first, tablet.last_token)
                 }));
             }
         }
@@ -77,6 +92,7 @@ pub(super) fn add_nodes(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
 
 pub(super) fn add_tablets(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let loads = view.node.group0.reports().loads.load();
+    let profiles = load_profiles(&view.state.system_cache);
     for (table, map) in view.state.user_tablets() {
         let key = tablet_sizes::Key { table_id: table.0 };
         if !rows.want(&tablet_sizes::TABLE.key(&key)?) {
@@ -92,7 +108,13 @@ pub(super) fn add_tablets(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
                 if let Some(load) = loads.get(&replica.host) {
                     row.replicas.insert(
                         replica.host.0,
-                        bigint(tablet_bytes(load, table, first, tablet.last_token)),
+                        bigint(tablet_bytes(
+                            &profiles,
+                            load,
+                            table,
+                            first,
+                            tablet.last_token,
+                        )),
                     );
                 } else {
                     row.missing_replicas.insert(replica.host.0);
@@ -118,15 +140,15 @@ mod tests {
             ..NodeLoad::default()
         };
         assert_eq!(
-            tablet_bytes(&load, table, Token(i64::MIN), Token::MAX),
+            token_share(&load, table, Token(i64::MIN), Token::MAX),
             1_000
         );
         assert_eq!(
-            tablet_bytes(&load, table, Token(0), Token(i64::MAX / 2)),
+            token_share(&load, table, Token(0), Token(i64::MAX / 2)),
             250
         );
         assert_eq!(
-            tablet_bytes(&load, TableId(Uuid::nil()), Token(0), Token::MAX),
+            token_share(&load, TableId(Uuid::nil()), Token(0), Token::MAX),
             0
         );
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use node_maintenance::system_writes::{self, SystemWriteContext};
 use node_membership::balancer::BalancerContext;
 use node_membership::balancer::load::LoadContext;
+use node_membership::balancer::profiles::ProfileContext;
 use node_membership::clocks::ClockContext;
 use node_membership::data_at_risk::DataAtRiskContext;
 use node_membership::decommission::DecommissionContext;
@@ -64,6 +65,18 @@ impl NodeShared {
             env: self.env.clone(),
             published: Arc::clone(&self.published),
             group0: self.group0.clone(),
+            storage: self.storage.clone(),
+            balancing: self.balancing.clone(),
+        }
+    }
+
+    pub(crate) fn profile_context(&self) -> ProfileContext {
+        ProfileContext {
+            env: self.env.clone(),
+            published: Arc::clone(&self.published),
+            group0: self.group0.clone(),
+            endpoint: self.endpoint.clone(),
+            down: self.down.clone(),
             storage: self.storage.clone(),
             balancing: self.balancing.clone(),
         }

@@ -250,6 +250,7 @@ impl ShardInit {
         let answers = coordinator.register_handlers(answers);
         let answers = backups.start(&coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
+        let answers = shared.profile_context().register_handlers(answers);
         let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;
         let groups = group_host(&shared, &replica, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;

@@ -33,6 +33,8 @@ pub struct BalancerInput<'a> {
     pub down: &'a BTreeSet<HostId>,
     /// Tablets are split above twice this size, and merged below half of it.
     pub target_tablet_bytes: u64,
+    /// No shard with fewer requests in a second is hot.
+    pub hot_requests: u64,
 }
 
 fn median(mut values: Vec<u64>) -> Option<u64> {

@@ -22,6 +22,8 @@ use crate::tokens::allocate_tokens;
 
 pub(crate) const GIB: u64 = 1 << 30;
 
+pub(crate) const HOT_REQUESTS: u64 = 1_000;
+
 pub(crate) const VNODES: Tablets = Tablets {
     enabled: false,
     initial: None,
@@ -236,6 +238,7 @@ impl Model {
             loads: &self.loads,
             down: &self.down,
             target_tablet_bytes: self.target_tablet_bytes,
+            hot_requests: HOT_REQUESTS,
         })
     }
 

@@ -7,6 +7,7 @@ use node_cluster::{TabletReplica, Topology};
 
 use super::homes::{has_replica, is_home};
 use super::load::{BalancerInput, Usage};
+use super::rates::Rates;
 use super::view::{TableView, TabletView};
 use crate::plan::{Action, Plan, ReplicaChange, TabletChange};
 
@@ -32,6 +33,7 @@ pub(super) struct Planner<'a> {
     pub(super) input: BalancerInput<'a>,
     pub(super) topology: &'a Topology,
     pub(super) usage: Usage,
+    pub(super) rates: Rates,
     /// Whether tablets of tables that are not small are on their way home or to their replication, so that loads will change.
     pub(super) is_settling: bool,
     /// The tablets of all tables.
@@ -49,10 +51,12 @@ pub(super) struct Planner<'a> {
 
 impl<'a> Planner<'a> {
     pub(super) fn new(input: BalancerInput<'a>, tables: &[TableView<'_>]) -> Self {
+        let usage = Usage::new(&input);
         let mut planner = Self {
             input,
             topology: &input.state.topology,
-            usage: Usage::new(&input),
+            rates: Rates::new(&input, &usage, tables),
+            usage,
             is_settling: false,
             tablet_count: tables.iter().map(|table| table.map.tablets().len()).sum(),
             undrainable: BTreeMap::new(),
@@ -153,9 +157,11 @@ impl<'a> Planner<'a> {
         self.wait(Obstacle::DiskFull, &full);
     }
 
-    /// The least loaded shard of a node. A small table counts its own tablets first, since its bytes say nothing.
-    fn arrival(&mut self, table: &TableView<'_>, host: HostId) -> TabletReplica {
-        let usage = &self.usage;
+    /// The least loaded shard of a node, among those with room for the tablet's requests. A small table counts its own
+    /// tablets first, since its bytes say nothing.
+    fn arrival(&mut self, view: TabletView<'_>, host: HostId) -> TabletReplica {
+        let (table, requests) = (view.table, view.requests());
+        let (usage, rates) = (&self.usage, &self.rates);
         let spread = self.spread.entry(table.table.id).or_insert_with(|| {
             let mut spread = BTreeMap::new();
             for replica in table.tablets().flat_map(TabletView::replicas) {
@@ -170,14 +176,11 @@ impl<'a> Planner<'a> {
             .map(ShardId)
             .zip(usage.node(host).into_iter().flat_map(|node| &node.shards));
         let least = shards.min_by_key(|(shard, load)| {
-            let tablets = spread
-                .get(&TabletReplica {
-                    host,
-                    shard: *shard,
-                })
-                .copied()
-                .unwrap_or(0);
+            let shard = *shard;
+            let replica = TabletReplica { host, shard };
+            let tablets = spread.get(&replica).copied().unwrap_or(0);
             (
+                rates.excess(replica, requests),
                 if table.is_small { 0 } else { load.bytes },
                 tablets,
                 load.bytes,
@@ -226,7 +229,7 @@ impl<'a> Planner<'a> {
         if !self.can_begin() || !self.usage.can_send(sources, view.bytes) {
             return false;
         }
-        let arriving = to.map(|host| self.arrival(view.table, host));
+        let arriving = to.map(|host| self.arrival(view, host));
         let receivers = if arriving.is_some() || sources.is_empty() {
             arriving.as_slice()
         } else {
@@ -261,11 +264,7 @@ impl<'a> Planner<'a> {
 
     /// Gives a tablet that has lost all replicas new, empty ones at its home.
     pub(super) fn recreate(&mut self, view: TabletView<'_>) {
-        let to = Vec::from_iter(
-            view.home()
-                .iter()
-                .map(|host| self.arrival(view.table, *host)),
-        );
+        let to = Vec::from_iter(view.home().iter().map(|host| self.arrival(view, *host)));
         debug_assert!(to.iter().all(|one| !has_replica(view.replicas(), one.host)));
         let lost = self
             .topology
@@ -291,6 +290,7 @@ impl<'a> Planner<'a> {
         for replica in &to {
             self.usage.add(*replica, view.bytes);
         }
+        self.rates.change(view, &to);
         if let Some(spread) = self.spread.get_mut(&table) {
             for (replicas, change) in [(from, -1), (&to[..], 1)] {
                 for replica in replicas {

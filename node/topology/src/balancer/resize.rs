@@ -6,8 +6,8 @@ use node_env::injected_bug;
 
 use super::counts::{CLUSTER_TABLETS_MAX, RING_CUTS_MAX, even_cuts};
 use super::homes::{cuts_within, has_replica};
-use super::load::range_bytes;
 use super::planner::Planner;
+use super::ranges::may_merge;
 use super::view::{TableView, TabletView};
 use crate::plan::TabletChange;
 
@@ -15,7 +15,7 @@ use crate::plan::TabletChange;
 const PARTS_MAX: u64 = 64;
 
 /// A Raft group without its majority cannot apply a split, so the new tablets would have no groups.
-fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
+pub(super) fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
     let is_absent = |host| !planner.topology.is_up(host, planner.input.down);
     planner.is_free(view)
         && (!view.tablet.lacks_majority(is_absent)
@@ -78,7 +78,10 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
     let room = (TabletOptions::COUNT_MAX as usize).saturating_sub(table.map.tablets().len());
     let room = room.min(planner.tokens_left());
     let mut tokens = Vec::new();
-    for view in table.tablets().filter(|view| view.bytes > size_max) {
+    // Equal parts of its tokens would not divide the bytes of a tablet whose partitions are uneven.
+    let is_even = |view: &TabletView<'_>| !view.is_recorded(table.sizes);
+    let large = table.tablets().filter(|view| view.bytes > size_max);
+    for view in large.filter(is_even) {
         let parts = view
             .bytes
             .div_ceil(size_max)
@@ -124,7 +127,8 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
             let (these, those) = (left.replicas(), right.replicas());
             even_cuts(minimum, left.last(), right.first).next().is_none()
             && cuts_within(table.keyspace.kept_cuts(), first, right.last()).is_empty()
-            && range_bytes(table.bytes, first, right.last()) < target
+            && table.bytes_of(first, right.last()) < target
+            && may_merge(planner, first, left, right)
             && these.len() == those.len()
             && these.iter().all(|one| has_replica(those, one.host))
             // A new leader has no reports yet, and would take every table for empty.

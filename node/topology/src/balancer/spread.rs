@@ -2,13 +2,14 @@
 //!
 //! These rules cannot undo each other for ever. Going home lifts no node above [`HOME_LIMIT`]. Relief lowers a node that is
 //! above [`RELIEF_LIMIT`], and lifts no other one as high as that was. The other moves home do not depend on load, and relief
-//! never reverts them.
+//! never reverts them. A tablet that need not move goes only to a shard that has room for its requests.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use cql_types::{HostId, ShardId};
 use node_cluster::{ClusterNode, TabletReplica};
+use node_env::injected_bug;
 
 use super::homes::has_replica;
 use super::planner::Planner;
@@ -19,7 +20,7 @@ use super::view::{TableView, TabletView};
 const HOME_LIMIT: f64 = 1.05;
 
 /// A node or shard above this multiple of the mean gives tablets away.
-const RELIEF_LIMIT: f64 = 1.10;
+pub(super) const RELIEF_LIMIT: f64 = 1.10;
 
 /// The mean utilisation of each data center.
 pub(super) type Means<'a> = BTreeMap<&'a str, f64>;
@@ -43,7 +44,7 @@ pub(super) fn means<'a>(planner: &Planner<'a>) -> Means<'a> {
         .collect()
 }
 
-fn mean_at(means: &Means<'_>, node: &ClusterNode) -> f64 {
+pub(super) fn mean_at(means: &Means<'_>, node: &ClusterNode) -> f64 {
     means.get(node.data_center.as_str()).copied().unwrap_or(0.0)
 }
 
@@ -77,7 +78,10 @@ pub(super) fn go_home(planner: &mut Planner<'_>, means: &Means<'_>, view: Tablet
             let is_due = if source.data_center == target.data_center {
                 let fits = planner.usage.utilisation(to, view.bytes as f64)
                     <= HOME_LIMIT * mean_at(means, target);
-                gain > 0 || (gain == 0 && (fits || view.table.stays_home()))
+                let is_cool = planner.rates.fits_on_node(view, to)
+                    || view.table.keyspace.keyspace.uses_vnodes()
+                    || injected_bug!(planner.input.state.local.bugs, GoHomeToHotShard);
+                gain > 0 || (gain == 0 && is_cool && (fits || view.table.stays_home()))
             } else {
                 surplus(source).is_gt() && surplus(target).is_lt()
             };
@@ -205,6 +209,7 @@ fn relieve_node(
                 && !has_replica(replicas, *to)
                 && planner.usage.utilisation(*to, bytes) <= limit
                 && planner.obstacle(*to, view.bytes).is_none()
+                && planner.rates.fits_on_node(view, *to)
         });
         let reason = |planner: &Planner<'_>| {
             format!(
@@ -271,6 +276,8 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
             // A larger tablet would do little more than swap the two shards.
             let found = full.into_iter().find_map(|(bytes, from)| {
                 let views = on_shard.get(&from)?.iter().copied();
+                let to = TabletReplica { host, shard };
+                let views = views.filter(|view| planner.rates.fits(*view, to));
                 let fitting = views
                     .filter(|view| view.bytes <= (bytes - least) / 3 * 2 && planner.is_free(*view));
                 Some((from, fitting.max_by_key(|view| view.bytes)?))

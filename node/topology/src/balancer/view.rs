@@ -5,7 +5,9 @@ use std::rc::Rc;
 
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Table};
 use cql_types::{HostId, TableId, Token};
-use node_cluster::{ClusterState, Ring, Tablet, TabletMap, TabletReplica};
+use node_cluster::{
+    ClusterState, LoadProfile, LoadProfiles, Measure, Ring, Tablet, TabletMap, TabletReplica,
+};
 
 use super::counts::Counts;
 use super::homes::{Homes, ring_cuts};
@@ -48,6 +50,9 @@ pub(super) struct TableView<'a> {
     pub(super) map: &'a TabletMap,
     pub(super) bytes: u64,
     pub(super) is_small: bool,
+    /// The profiles of its bytes and of its requests.
+    pub(super) sizes: Option<&'a LoadProfile>,
+    pub(super) rates: Option<&'a LoadProfile>,
 }
 
 impl TableView<'_> {
@@ -56,8 +61,16 @@ impl TableView<'_> {
             table: self,
             tablet,
             first,
-            bytes: range_bytes(self.bytes, first, tablet.last_token),
+            bytes: self.bytes_of(first, tablet.last_token),
         })
+    }
+
+    /// The bytes of some tokens; without a profile, their share of the table.
+    pub(super) fn bytes_of(&self, first: Token, last: Token) -> u64 {
+        match self.sizes {
+            Some(sizes) => sizes.amount(first, last),
+            None => range_bytes(self.bytes, first, last),
+        }
     }
 
     /// Whether its tablets go home whatever the load.
@@ -77,6 +90,17 @@ pub(super) struct TabletView<'a> {
 impl<'a> TabletView<'a> {
     pub(super) fn last(self) -> Token {
         self.tablet.last_token
+    }
+
+    /// The requests that each of its replicas gets in a second.
+    pub(super) fn requests(self) -> u64 {
+        let rates = self.table.rates;
+        rates.map_or(0, |rates| rates.amount(self.first, self.last()))
+    }
+
+    /// Whether it lies in a range of a profile.
+    pub(super) fn is_recorded(self, profile: Option<&LoadProfile>) -> bool {
+        profile.is_some_and(|profile| !profile.overlapping(self.first, self.last()).is_empty())
     }
 
     pub(super) fn rules(self) -> &'a Rules<'a> {
@@ -159,6 +183,7 @@ pub(super) fn table_views<'a>(
     state: &'a ClusterState,
     keyspaces: &'a [KeyspaceView<'a>],
     sizes: &BTreeMap<TableId, u64>,
+    profiles: &'a LoadProfiles,
 ) -> Vec<TableView<'a>> {
     let mut views = Vec::new();
     for keyspace in keyspaces {
@@ -170,13 +195,19 @@ pub(super) fn table_views<'a>(
             .sum();
         let small = SMALL_TABLE_BYTES * nodes.max(1) as u64 / keyspace.rules.reachable() as u64;
         views.extend(tablet_maps(state, keyspace.keyspace).map(|(table, map)| {
-            let bytes = sizes.get(&table.id).copied().unwrap_or(0);
+            let measured = profiles.get(&(table.id, Measure::Bytes));
+            let bytes = match measured {
+                Some(measured) => measured.amount(Token::MIN, Token::MAX),
+                None => sizes.get(&table.id).copied().unwrap_or(0),
+            };
             TableView {
                 keyspace,
                 table,
                 map,
                 bytes,
                 is_small: bytes < small,
+                sizes: measured,
+                rates: profiles.get(&(table.id, Measure::Requests)),
             }
         }));
     }

@@ -14,6 +14,10 @@ impl ProgressApi for FakeNode {
             tablets_missing_replicas: 5,
             ranges_to_clean: 2,
             waiting: vec!["node 127.0.0.2 is down".to_owned()],
+            uneven: vec![
+                "shop.orders has a token range with 9000 requests a second, which is more than its share"
+                    .to_owned(),
+            ],
         })
         .boxed()
     }

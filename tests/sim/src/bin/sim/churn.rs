@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use messina::boot::NodeShared;
 use messina_sim::machine::Machine;
 use messina_sim::tablets::{migration, replicas, tablets, unfinished};
+use node_cluster::{ClusterState, load_profiles};
 use node_config::InternodeCompression;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Clock as _, Deadline, Rng as _, SeededRng, TaskGroup};
@@ -57,12 +58,15 @@ pub(crate) fn variant(of_workload: Variant, nodes: u8, seed: u64) -> Variant {
     }
 }
 
-/// In a third of the scenarios the few rows of a workload are enough to split tablets.
+/// In a third of the scenarios the few rows of a workload are enough to split tablets evenly. In
+/// another third its few rows and requests make tablets uneven and hot.
 pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     let balancing = &mut machine.options.balancing;
     balancing.load_interval = Duration::from_secs(2);
     if seed.is_multiple_of(3) {
-        balancing.target_tablet_bytes = 1 << 10;
+        (balancing.target_tablet_bytes, balancing.balances_by_load) = (1 << 10, false);
+    } else if seed % 3 == 2 {
+        (balancing.target_tablet_bytes, balancing.hot_requests) = (16 << 10, 2);
     }
     if seed % 4 == 1 {
         machine.options.config.options.internode_compression = InternodeCompression::All;
@@ -148,7 +152,13 @@ impl<'a> Operator<'a> {
             let state = self.world.state();
             let work = unfinished(&state, self.world.hosts().len(), self.factor.get());
             if work.is_none() && tablets(&state) == tablets(&before) {
-                return;
+                self.stop_balancing_by_load();
+                let has_profiles =
+                    |state: &ClusterState| !load_profiles(&state.system_cache).is_empty();
+                if !has_profiles(&before) && !has_profiles(&state) {
+                    return;
+                }
+                self.world.count("rests with load profiles");
             }
             let work = work.unwrap_or_else(|| "tablets keep changing".to_owned());
             assert!(
@@ -156,6 +166,16 @@ impl<'a> Operator<'a> {
                 "the cluster does not come to rest: {work}{}",
                 self.obstacles()
             );
+        }
+    }
+
+    /// Otherwise tablets would move again when they cool, or under the requests of a check.
+    fn stop_balancing_by_load(&self) {
+        for node in self.world.serving() {
+            let mut options = *node.balancing.load();
+            if std::mem::take(&mut options.balances_by_load) {
+                node.balancing.publish(options);
+            }
         }
     }
 
