@@ -15,7 +15,7 @@ use crate::error::{CallError, RemoteError, RequestTooLarge, SendError};
 use crate::frame::{self, FrameKind, Header};
 use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
-use crate::verb::Verb;
+use crate::verb::{Class, Verb};
 
 /// What a request costs the peer beyond its body.
 pub(crate) const CALL_OVERHEAD: usize = 512;
@@ -51,6 +51,14 @@ pub(crate) struct ClientState<W> {
     quiet_since: Duration,
     /// When the unanswered ping was sent.
     ping_sent_at: Option<Duration>,
+    /// Whether the [`LinkWatch`](crate::LinkWatch) is on.
+    pub(crate) is_watched: bool,
+    /// The unanswered ping was reported to that.
+    is_silence_reported: bool,
+    /// Nothing has come since a one-way message of a data connection was sent.
+    has_unconfirmed: bool,
+    /// So many more idle pings keep a watched connection open.
+    pings_left: u32,
 }
 
 struct Call<W> {
@@ -78,6 +86,10 @@ impl<W> ClientState<W> {
             packer: Packer::default(),
             quiet_since: now,
             ping_sent_at: None,
+            is_watched: false,
+            is_silence_reported: false,
+            has_unconfirmed: false,
+            pings_left: unused_pings_max(Class::Control),
         }
     }
 
@@ -106,6 +118,7 @@ impl<W> ClientState<W> {
         if self.calls.is_empty() {
             self.quiet_since = now;
         }
+        self.pings_left = unused_pings_max(verb.class);
         let timeout = timeout.min(TIMEOUT_MAX);
         let due = Tick::after(now + timeout);
         let call = call_id(self.calls.insert(Call {
@@ -131,6 +144,8 @@ impl<W> ClientState<W> {
         if self.out.len() + body.len() + CALL_OVERHEAD > self.window {
             return false;
         }
+        self.pings_left = unused_pings_max(verb.class);
+        self.has_unconfirmed = verb.class == Class::Data;
         let header = Header {
             detail: verb.number,
             ..Header::bare(FrameKind::OneWay)
@@ -162,6 +177,7 @@ impl<W> ClientState<W> {
     ) -> Result<Option<(W, CallResult)>, ConnectionError> {
         self.quiet_since = now;
         self.ping_sent_at = None;
+        (self.is_silence_reported, self.has_unconfirmed) = (false, false);
         while let Some(frame) = frame::take(input, self.response_max)? {
             let response = match frame.header.kind {
                 FrameKind::Response => Ok(frame.body),
@@ -208,6 +224,10 @@ impl<W> ClientState<W> {
         match self.ping_sent_at {
             Some(since) if now >= since + PING_TIMEOUT => return Err(ConnectionError::Timeout),
             None if now >= self.quiet_since + self.ping_interval() => {
+                if self.is_watched && self.is_waiting_for_nothing() {
+                    let left = self.pings_left.checked_sub(1);
+                    self.pings_left = left.ok_or(ConnectionError::Unused)?;
+                }
                 frame::write(&mut self.out, Header::bare(FrameKind::Ping), &[]);
                 self.ping_sent_at = Some(now);
             }
@@ -218,17 +238,35 @@ impl<W> ClientState<W> {
         Ok(expired.into_iter().filter_map(take).collect())
     }
 
-    /// When `expire` is due next.
+    /// Returns `true` once for each ping of a watched connection whose response is late.
+    pub(crate) fn take_silence(&mut self, now: Duration) -> bool {
+        let is_late = |sent: Duration| now >= sent + PING_INTERVAL;
+        let is_due = self.will_report_silence() && self.ping_sent_at.is_some_and(is_late);
+        self.is_silence_reported |= is_due;
+        is_due
+    }
+
+    fn will_report_silence(&self) -> bool {
+        self.is_watched && !self.is_silence_reported
+    }
+
+    /// When `expire` or `take_silence` is due next.
     pub(crate) fn next_deadline(&self) -> Duration {
         let ping = match self.ping_sent_at {
+            Some(since) if self.will_report_silence() => since + PING_INTERVAL,
             Some(since) => since + PING_TIMEOUT,
             None => self.quiet_since + self.ping_interval(),
         };
         self.due.next().map_or(ping, |due| due.min(ping))
     }
 
+    /// The Raft groups of tablets make no calls, so a watched connection also waits after theirs.
+    fn is_waiting_for_nothing(&self) -> bool {
+        self.calls.is_empty() && !(self.is_watched && self.has_unconfirmed)
+    }
+
     fn ping_interval(&self) -> Duration {
-        if self.calls.is_empty() {
+        if self.is_waiting_for_nothing() {
             IDLE_PING_INTERVAL
         } else {
             PING_INTERVAL
@@ -244,6 +282,17 @@ impl<W> ClientState<W> {
     /// Ends the connection; gives those who still wait.
     pub(crate) fn end(self) -> impl Iterator<Item = W> {
         self.calls.into_iter().filter_map(|(_, call)| call.waiter)
+    }
+}
+
+/// A watched connection is closed once it was unused for so many idle pings.
+const fn unused_pings_max(class: Class) -> u32 {
+    match class {
+        Class::Control => 1,
+        // The leader asks for the load of tablets once a minute.
+        Class::Background => 2,
+        // Clients wait for it to open again.
+        Class::Data => 20,
     }
 }
 
@@ -273,5 +322,45 @@ mod tests {
         assert!(client.expire(PING_INTERVAL).unwrap().is_empty());
         client.expire(PING_INTERVAL + PING_TIMEOUT).unwrap_err();
         assert!(client.end().eq(["waiter"]));
+    }
+
+    fn client_after(verb: &Verb, is_watched: bool) -> ClientState<()> {
+        let mut client = ClientState::new(1 << 20, 1 << 20, Duration::ZERO);
+        client.is_watched = is_watched;
+        assert!(client.notify(verb, &[]));
+        client
+    }
+
+    /// Responds to up to 100 pings, and returns how many there were before the connection closed.
+    fn pings_until_closed(mut client: ClientState<()>) -> Option<u32> {
+        (0..100).find(|_| {
+            let now = client.next_deadline();
+            let is_closed = matches!(client.expire(now), Err(ConnectionError::Unused));
+            client.take_response(&mut BytesMut::new(), now).unwrap();
+            is_closed
+        })
+    }
+
+    #[test]
+    fn only_a_watched_connection_is_closed_when_it_is_unused() {
+        let pings = |verb, is_watched| pings_until_closed(client_after(verb, is_watched));
+        assert_eq!(pings(&verb::HEARTBEAT, false), None);
+        assert_eq!(pings(&verb::HEARTBEAT, true), Some(1));
+        // The first ping confirms the message.
+        assert_eq!(pings(&verb::TABLET_RAFT, true), Some(21));
+    }
+
+    #[test]
+    fn a_peer_that_confirms_no_raft_message_is_reported_once() {
+        let unwatched = client_after(&verb::TABLET_RAFT, false);
+        assert_eq!(unwatched.next_deadline(), IDLE_PING_INTERVAL);
+        let mut client = client_after(&verb::TABLET_RAFT, true);
+        client.expire(PING_INTERVAL).unwrap();
+        assert!(!client.take_silence(PING_INTERVAL));
+        let late = client.next_deadline();
+        assert_eq!(late, 2 * PING_INTERVAL);
+        assert!(client.take_silence(late));
+        assert!(!client.take_silence(late));
+        assert_eq!(client.next_deadline(), PING_INTERVAL + PING_TIMEOUT);
     }
 }

@@ -37,6 +37,9 @@ pub enum ConnectionError {
     /// An operator or a test closed it.
     #[error("disconnected on request")]
     Disconnected,
+    /// It has carried nothing but keepalives for long.
+    #[error("closed because it was unused")]
+    Unused,
     /// The task of the connection was dropped.
     #[error("this node is shutting down")]
     Shutdown,
@@ -60,7 +63,12 @@ impl ConnectionError {
                 counters.protocol_errors.add(1);
                 tracing::warn!(%address, why = %self, "closed internode connection after a protocol error");
             }
-            Self::Closed | Self::Io(_) | Self::Timeout | Self::Disconnected | Self::Shutdown => {
+            Self::Closed
+            | Self::Io(_)
+            | Self::Timeout
+            | Self::Disconnected
+            | Self::Unused
+            | Self::Shutdown => {
                 tracing::debug!(%address, why = %self, "internode connection ended");
             }
         }

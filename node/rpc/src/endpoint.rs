@@ -16,6 +16,7 @@ use tokio::sync::broadcast::error::RecvError;
 use crate::counters::RpcCounters;
 use crate::error::Rejection;
 use crate::handshake::Hello;
+use crate::link_watch::LinkWatch;
 use crate::membership::Membership;
 use crate::network::Network;
 use crate::packer::Packer;
@@ -50,6 +51,7 @@ pub struct Endpoint {
 pub(crate) struct EndpointInner {
     hello: Hello,
     membership: Membership,
+    link_watch: LinkWatch,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) injections: Injections,
@@ -89,6 +91,7 @@ impl Endpoint {
         let inner = EndpointInner {
             hello,
             membership: Membership::default(),
+            link_watch: LinkWatch::default(),
             network,
             clock: Arc::clone(&env.clock),
             injections: env.injections.clone(),
@@ -116,6 +119,12 @@ impl Endpoint {
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.inner.membership
+    }
+
+    /// Which peers do not respond on the connections of this node.
+    #[must_use]
+    pub fn link_watch(&self) -> &LinkWatch {
+        &self.inner.link_watch
     }
 
     /// See [`Hello::incarnation`].
@@ -175,7 +184,14 @@ impl Endpoint {
     /// It still runs at another address, so this one is a copy.
     pub(crate) fn mark_seen(&self, peer: &Hello, now: Duration) -> Result<(), Box<Rejection>> {
         let mut last_seen = self.inner.last_seen.lock();
-        last_seen.retain(|_, (_, at)| now < *at + ALIVE_WINDOW);
+        // Every read of a control connection comes here, so only a new peer prunes the others.
+        let is_recent = |at: &Duration| now < *at + ALIVE_WINDOW;
+        if !last_seen
+            .get(&peer.host_id)
+            .is_some_and(|(_, at)| is_recent(at))
+        {
+            last_seen.retain(|_, (_, at)| is_recent(at));
+        }
         let (address, at) = last_seen.entry(peer.host_id).or_insert((peer.address, now));
         if *address != peer.address {
             return Err(Box::new(peer.duplicate_of(*address)));

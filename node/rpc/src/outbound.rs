@@ -6,7 +6,7 @@
 //! ```
 
 use std::cell::{Cell, RefCell};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -30,6 +30,9 @@ use crate::verb::Verb;
 /// How long calls fail immediately after a peer could not be reached. The longest delay is short,
 /// so that a node that comes back is soon found.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
+
+/// A peer whose connection takes longer to open is reported as silent.
+const SLOW_DIAL: Duration = Duration::from_secs(1);
 
 /// So many short one-way messages wait for a connection: the first heartbeat and the first vote count.
 const QUEUED_MAX: usize = 8;
@@ -231,7 +234,10 @@ impl OutboundConnection {
     pub(crate) fn run(self: Rc<Self>) -> impl Future<Output = ()> {
         let guard = CloseGuard(Rc::clone(&self));
         async move {
-            match Deadline::after(HANDSHAKE_TIMEOUT).run(self.dial()).await {
+            match Deadline::after(HANDSHAKE_TIMEOUT)
+                .run(self.watched_dial())
+                .await
+            {
                 Ok(Ok((framed, peer))) => {
                     let error = self.serve(framed, &peer).await;
                     self.end(error);
@@ -263,6 +269,22 @@ impl OutboundConnection {
         };
         error.report(self.peer.address, counters);
         error
+    }
+
+    /// Dials, and reports the peer as silent if that fails or is slow.
+    async fn watched_dial(&self) -> Result<(FramedSocket, Hello), ConnectError> {
+        let watch = self.endpoint.link_watch();
+        let mut dialing = pin!(self.dial());
+        if watch.is_on() {
+            let dialed = Deadline::after(SLOW_DIAL).run(&mut dialing).await;
+            if !matches!(dialed, Ok(Ok(_))) {
+                watch.report_silence(self.peer.host_id);
+            }
+            if let Ok(dialed) = dialed {
+                return dialed;
+            }
+        }
+        dialing.await
     }
 
     /// Opens a connection and finds out who is there.
@@ -398,7 +420,12 @@ impl OutboundConnection {
             }
             Poll::Pending => false,
         };
+        let watch = self.endpoint.link_watch();
+        client.is_watched = watch.is_on();
         while timer.poll_expired(client.next_deadline(), now, context) {
+            if client.take_silence(now) {
+                watch.report_silence(self.peer.host_id);
+            }
             for waiter in client.expire(now)? {
                 self.complete(waiter, Err(CallError::Timeout));
             }
