@@ -76,6 +76,8 @@ cluster_features! {
     /// Nodes read the versions in a tablet's Raft messages, and report which log has a tablet whose
     /// split they have not applied.
     RecoverableTabletLogs = "recoverable_tablet_logs",
+    /// In a large cluster, a few nodes relay the heartbeats and statuses of the others.
+    Relays = "relays",
     /// Tablets are repaired.
     Repair = "repair",
     /// A repair asks all nodes for the writes at ANY that they have not delivered.

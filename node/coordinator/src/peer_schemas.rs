@@ -35,16 +35,25 @@ fn is_newer(version: &Uuid, than: &Uuid) -> bool {
 impl PeerSchemas {
     /// Notes that a member has applied a version; reports may come out of order.
     pub fn note(&self, host: HostId, version: Uuid) {
-        let is_news = |all: &BTreeMap<HostId, Uuid>| {
-            all.get(&host).is_none_or(|known| is_newer(&version, known))
+        self.note_all([(host, version)]);
+    }
+
+    /// As [`Self::note`] for many members, with one copy of all versions.
+    pub fn note_all(&self, versions: impl IntoIterator<Item = (HostId, Uuid)>) {
+        let is_news = |all: &BTreeMap<HostId, Uuid>, (host, version): &(HostId, Uuid)| {
+            all.get(host).is_none_or(|known| is_newer(version, known))
         };
-        if !is_news(&self.0.load()) {
+        let known = self.0.load();
+        let news = Vec::from_iter(versions.into_iter().filter(|one| is_news(&known, one)));
+        if news.is_empty() {
             return;
         }
         self.0.publish_with(|all| {
             let mut all = BTreeMap::clone(all);
-            if is_news(&all) {
-                all.insert(host, version);
+            for one in news {
+                if is_news(&all, &one) {
+                    all.insert(one.0, one.1);
+                }
             }
             Arc::new(all)
         });
@@ -69,6 +78,11 @@ impl PeerSchemas {
     /// Notes a heartbeat at the moment that it arrives, by the monotonic clock.
     pub fn note_heartbeat(&self, host: HostId, version: Uuid, now: Duration) {
         self.1.write().renew(host, version, now);
+    }
+
+    /// Notes that a relay, whose heartbeat was just noted, has heard half of the members since that time.
+    pub fn note_majority(&self, relay: HostId, heard: Duration) {
+        self.1.write().renew_majority(relay, heard);
     }
 
     /// What the last heartbeats vouch for.

@@ -22,6 +22,8 @@ struct Lease {
     version: Uuid,
     from: Duration,
     until: Duration,
+    /// Until then, the peer also vouches for half of the members, which it has heard as a relay.
+    majority_until: Option<Duration>,
 }
 
 /// The last heartbeat of each peer.
@@ -39,14 +41,29 @@ impl SchemaLeases {
             self.0.retain(|_, lease| now <= lease.until);
         }
         let until = now + LEASE;
+        let majority_until = self.0.get(&host).and_then(|last| last.majority_until);
         self.0.insert(
             host,
             Lease {
                 version,
                 from,
                 until,
+                majority_until,
             },
         );
+    }
+
+    /// A relay has heard half of the members since `heard`. Its own lease has just been renewed.
+    pub(crate) fn renew_majority(&mut self, relay: HostId, heard: Duration) {
+        if let Some(lease) = self.0.get_mut(&relay) {
+            lease.majority_until = Some(heard + LEASE);
+        }
+    }
+
+    /// Whether half of the members have vouched to a relay for a schema that is no newer than its own.
+    pub(crate) fn has_majority(&self, relay: HostId, now: Duration) -> bool {
+        let until = self.0.get(&relay).and_then(|lease| lease.majority_until);
+        until.is_some_and(|until| now <= until)
     }
 
     /// Whether a peer vouches that the schema version `own` is current.
@@ -75,5 +92,18 @@ mod tests {
         assert!(!leases.vouches(host, &version, at(9_000)));
         leases.renew(host, version, at(9_500));
         assert!(leases.vouches(host, &version, at(9_700)));
+    }
+
+    #[test]
+    fn a_relayed_majority_counts_from_when_it_was_heard() {
+        let (mut leases, relay, version) =
+            (SchemaLeases::default(), HostId::default(), Uuid::nil());
+        let at = Duration::from_millis;
+        leases.renew(relay, version, at(500));
+        assert!(!leases.has_majority(relay, at(500)));
+        leases.renew_majority(relay, at(0));
+        leases.renew(relay, version, at(1_000));
+        assert!(leases.has_majority(relay, at(1_250)));
+        assert!(!leases.has_majority(relay, at(1_251)));
     }
 }

@@ -40,6 +40,15 @@ pub enum InjectedBug {
     InstallOlderTables,
     /// After a recovery, the members of the former group are still accepted.
     AcceptFormerGroup,
+    /// A node that the relays hear counts as up, although this node cannot reach it.
+    TrustRelaysOverLinks,
+    /// The clock of a relay is taken for that of every other node.
+    TakeRelayClockForAll,
+    /// The leader of group 0 vouches for the schema without half of the members.
+    VouchWithoutMajority,
+    /// A starting node is content with the first member that accepts it, although only the relays
+    /// hear a node of which it may be a copy.
+    StartAfterFirstPing,
     /// Replicas that differ are reconciled without their partition tombstones.
     ReconcileWithoutTombstones,
     /// The digest of a read by index leaves out the rows that only its driving condition accepts.

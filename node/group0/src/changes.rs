@@ -116,6 +116,11 @@ impl PendingChanges {
         self.queue.push_back(request);
     }
 
+    /// Whether a truncation waits for the other nodes.
+    pub(crate) const fn is_truncating(&self) -> bool {
+        self.truncate.is_some()
+    }
+
     pub(crate) fn rng(&mut self) -> &mut SeededRng {
         &mut self.builder.rng
     }

@@ -25,7 +25,7 @@
 
 mod recovery;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -40,9 +40,11 @@ use crate::context::Context;
 use crate::error::{FatalError, LogRegression, RaftTimeout};
 use crate::event::{Effect, Event, Output};
 use crate::join_wait::{SeedReason, asks_why, with_group};
-use crate::message::{Body, Message, Rejected, Status};
+use crate::message::{Body, Load, Message, Rejected, Status};
+use crate::options::RelayOptions;
 use crate::peers::{DOWN_TICKS, PeerCheck, Peers, other_nodes};
 use crate::raft_group::{NO_GROUP, RaftGroup};
+use crate::relays::{Leadership, Relays};
 use crate::request::ChangeOutcome;
 use crate::snapshot::receiver::{AwaitingSnapshot, InstallStep, SnapshotReceiver};
 use crate::snapshot::sender::SnapshotSender;
@@ -77,6 +79,7 @@ pub(crate) struct Group0 {
     snapshot_receiver: SnapshotReceiver,
     snapshot_sender: SnapshotSender,
     status: StatusReporter,
+    relays: Relays,
     seed_reason: SeedReason,
     /// Messages whose entries wait for the next frame.
     inbox: VecDeque<(HostId, Bytes)>,
@@ -107,6 +110,7 @@ impl Group0 {
             snapshot_receiver: SnapshotReceiver::new(awaiting, now.0),
             snapshot_sender: SnapshotSender::default(),
             status: StatusReporter::default(),
+            relays: Relays::default(),
             seed_reason: SeedReason::default(),
             inbox: VecDeque::new(),
             persisting: None,
@@ -153,6 +157,17 @@ impl Group0 {
         self.peers.down_ticks = ticks;
     }
 
+    /// Sets when the cluster has relays, and how many.
+    pub(crate) fn set_relay_options(&mut self, options: RelayOptions) {
+        self.relays.options = options;
+    }
+
+    /// The relays. In recovery mode there are none, because its decisions rest on who hears whom.
+    pub(crate) fn relays(&self) -> BTreeSet<HostId> {
+        let hosts = self.relays.hosts().iter().copied();
+        hosts.filter(|_| !self.is_suspended()).collect()
+    }
+
     /// Whether there are other nodes.
     pub(crate) fn has_peers(&self) -> bool {
         self.snapshot_receiver.is_awaiting() || self.machine.has_peers()
@@ -175,8 +190,8 @@ impl Group0 {
 
     /// The leader, if it is known and up.
     pub(crate) fn leader(&self) -> Option<HostId> {
-        let status = self.raft.status().filter(|_| !self.is_suspended())?;
-        let host = self.peers.host(status.leader?)?;
+        let member = self.raft.leader().filter(|_| !self.is_suspended())?;
+        let host = self.peers.host(member)?;
         // A learner starts no election, so Raft remembers a dead leader forever.
         let ticks = self.peers.down_ticks.max(DOWN_TICKS);
         let is_local = host == self.machine.state().local.host_id;
@@ -281,14 +296,36 @@ impl Group0 {
 
     fn send_status(&mut self, to: Option<HostId>) {
         let report = self.coordinator.local_report(self.machine.state());
-        self.status.send(to, &self.machine, report, &mut self.out);
+        self.relays.is_truncating = self.changes.is_truncating();
+        self.status
+            .send(to, &self.relays, &self.machine, report, &mut self.out);
+    }
+
+    fn choose_relays(&mut self) {
+        let voters = self.raft.members.all_voters().into_iter();
+        let raft = Leadership {
+            leader: self
+                .raft
+                .leader()
+                .and_then(|member| self.peers.host(member)),
+            is_leader_up: self.leader().is_some(),
+            voters: voters
+                .filter_map(|member| self.peers.host(member))
+                .collect(),
+        };
+        let (state, obstacles) = (self.machine.state(), self.coordinator.obstacles());
+        self.relays
+            .choose(state, raft, &self.peers, obstacles, self.now.tick);
     }
 
     fn report_load(&mut self, load: &NodeLoad) {
         let state = self.machine.state();
         if state.feature_enabled(ClusterFeature::TabletMigration) {
-            other_nodes(state).for_each(|host| self.out.send(host, Body::Load(load.into())));
+            let hosts = other_nodes(state).filter(|host| self.relays.gets_load(*host));
+            hosts.for_each(|host| self.out.send(host, Body::Load(load.into())));
         }
+        self.relays
+            .keep_load(state.local.host_id, load.into(), self.now.tick);
         self.status.load = Some(load.into());
         self.out
             .push(Effect::PublishLoad(state.local.host_id, load.clone()));
@@ -310,9 +347,14 @@ impl Group0 {
             }
         } else if tick.is_multiple_of(STATUS_TICKS) {
             self.raft.set_down(self.peers.down(state, tick));
+            self.choose_relays();
             self.send_status(None);
-            let (coordinator, _, mut cx) = self.split();
-            coordinator.publish_obstacles(&mut cx);
+            if self.relays.relies_on_leader() {
+                self.coordinator.forget_reports();
+            } else {
+                let (coordinator, _, mut cx) = self.split();
+                coordinator.publish_obstacles(&mut cx);
+            }
         }
         self.raft.tick(tick);
         self.with_changes(PendingChanges::on_tick);
@@ -643,9 +685,9 @@ impl Group0 {
                 }
                 self.out.push(Effect::Left);
             }
-            Body::Load(load) if is_member && state.topology.is_member(from) => {
-                self.status.loads_known.insert(from);
-                self.out.push(Effect::PublishLoad(from, load.into()));
+            Body::Load(load) if is_member => self.on_load(from, load),
+            Body::RelayedLoad(host, load) if is_member => {
+                self.on_load(HostId(Uuid::from_u128(host)), load);
             }
             Body::SnapshotChunk(chunk) if is_same_group => {
                 let (raft, machine, out) = (&mut self.raft, &mut self.machine, &mut self.out);
@@ -670,7 +712,8 @@ impl Group0 {
             | Body::Raft(_)
             | Body::Propose(_)
             | Body::Status(_)
-            | Body::Load(_) => {}
+            | Body::Load(_)
+            | Body::RelayedLoad(..) => {}
         }
         Ok(())
     }
@@ -722,8 +765,29 @@ impl Group0 {
         }
     }
 
-    fn on_status(&mut self, from: HostId, status: Status) {
-        let state = self.machine.state();
+    fn on_load(&mut self, host: HostId, load: Load) {
+        if self.machine.state().topology.is_member(host) {
+            self.status.loads_known.insert(host);
+            self.relays.keep_load(host, load.clone(), self.now.tick);
+            self.out.push(Effect::PublishLoad(host, load.into()));
+        }
+    }
+
+    fn on_status(&mut self, from: HostId, mut status: Status) {
+        if status.wants_status && !self.relays.gets_status(from) {
+            self.send_status(Some(from));
+        }
+        let (state, tick) = (self.machine.state(), self.now.tick);
+        if let Some(summary) = status.summary.take()
+            && let Some(texts) =
+                self.relays
+                    .on_summary((from, summary), state, &mut self.peers, tick)
+        {
+            self.coordinator.set_obstacles(texts, &mut self.out);
+        }
+        for (host, load) in self.relays.loads_for(&status) {
+            self.out.send(from, Body::RelayedLoad(host, load));
+        }
         if self.status.has_diverged(&status) {
             let (state, local) = (Uuid::from_u128(status.state), state.local.host_id);
             tracing::error!(%from, %local, %state, "group 0 tables have diverged: two nodes have different digests for one state");

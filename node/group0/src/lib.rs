@@ -21,6 +21,7 @@
 //! | what a command does | `state_machine/apply.rs` |
 //! | sending, receiving and installing a Raft snapshot | `snapshot/` |
 //! | nodes that join and leave, voters, tablet transitions | `topology_coordinator.rs`; the decisions are in [`node_topology`] |
+//! | who gets a status in a large cluster | `relays.rs` |
 //! | recovery from a lost majority, and the upgrade | [`recovery`], `group/recovery.rs` |
 //! | what is stored in which system table | `rows/` |
 //!
@@ -56,6 +57,7 @@ mod options;
 mod peers;
 mod raft_group;
 pub mod recovery;
+mod relays;
 mod replication_warnings;
 mod reports;
 mod request;
@@ -85,7 +87,7 @@ pub use error::{
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
 pub use node_topology::{Force, NodeOperation, ReplicaLoss, TabletMove};
-pub use options::{ChangeTimeouts, Group0Options, LogRetention};
+pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 pub use reports::Reports;
 pub use request::{Author, ChangeOutcome, MigrationStep};
 pub use retention::{Retention, is_partial_snapshot};

@@ -59,6 +59,8 @@ pub(crate) enum Body {
     Rejected(Rejected),
     /// How much the sender stores.
     Load(Load),
+    /// How much another node stores, for a node whose status has asked for that.
+    RelayedLoad(u128, Load),
 }
 
 impl Body {
@@ -80,7 +82,7 @@ impl Body {
 }
 
 /// The state that a node has, and its digest.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Status {
     /// The id of its newest state.
     pub(crate) state: u128,
@@ -95,6 +97,24 @@ pub(crate) struct Status {
     /// It has no load of the receiver, which then sends its last one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) lacks_load: bool,
+    /// It needs the receiver's status, although neither is a relay.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) wants_status: bool,
+    /// The nodes whose loads the leader is to pass on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) wanted_loads: Vec<u128>,
+    /// Only a relay sends one, and only to the other nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) summary: Option<Summary>,
+}
+
+/// What a relay has heard of all nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Summary {
+    /// The nodes that have missed a status, each with the ticks since its last message, if there was one.
+    pub(crate) silent: Vec<(u128, Option<u64>)>,
+    /// What the tablets in transition wait for, if the relay is the leader.
+    pub(crate) obstacles: Vec<String>,
 }
 
 /// A [`NodeReport`](node_topology::NodeReport) on the wire.
@@ -211,6 +231,7 @@ impl Message {
             Body::Admitted => 7,
             Body::Rejected(_) => 8,
             Body::Load(_) => 10,
+            Body::RelayedLoad(..) => 14,
         };
         let mut out = vec![FORMAT, kind];
         out.extend(self.group.0.to_be_bytes());
@@ -228,6 +249,7 @@ impl Message {
             Body::Admitted => {}
             Body::Rejected(rejected) => write(&mut out, rejected),
             Body::Load(load) => write(&mut out, load),
+            Body::RelayedLoad(host, load) => write(&mut out, &(host, load)),
         }
         out.into()
     }
@@ -259,6 +281,7 @@ impl Message {
             7 => Body::Admitted,
             8 => Body::Rejected(read(content)?),
             10 => Body::Load(read(content)?),
+            14 => read(content).map(|(host, load)| Body::RelayedLoad(host, load))?,
             kind => return Err(MessageError::UnknownType(*kind)),
         };
         Ok(Self {

@@ -1,4 +1,4 @@
-//! The timeouts of group 0 changes, and the retention of the Raft log.
+//! The timeouts of group 0 changes, the retention of the Raft log, and the use of relays.
 
 use std::time::Duration;
 
@@ -13,6 +13,34 @@ pub struct Group0Options {
     pub schema_max: usize,
     /// If false, a cluster that this node founds starts before the upgrade onto group 0, and this node holds it there.
     pub consistent_cluster_management: bool,
+    /// When heartbeats and statuses go through relays.
+    pub relaying: RelayOptions,
+}
+
+/// When heartbeats and statuses go through relays. Only simulations change the defaults.
+#[derive(Debug, Clone, Copy)]
+pub struct RelayOptions {
+    /// In a cluster of up to so many nodes, all nodes talk to each other.
+    pub direct_nodes_max: usize,
+    /// So many voters are relays, and so is the leader.
+    pub voters: usize,
+}
+
+impl Default for RelayOptions {
+    fn default() -> Self {
+        Self {
+            direct_nodes_max: 16,
+            voters: 3,
+        }
+    }
+}
+
+impl RelayOptions {
+    /// Whether a cluster of so many nodes has relays.
+    #[must_use]
+    pub const fn is_large(self, nodes: usize) -> bool {
+        nodes > self.direct_nodes_max
+    }
 }
 
 /// How long the requester of a change waits for it.

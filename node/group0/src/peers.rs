@@ -10,7 +10,7 @@ use node_raft::MemberId;
 use node_topology::member_id;
 
 use crate::rows::raft::Hosts;
-use crate::time::duration;
+use crate::time::{TICK, duration};
 
 /// A node is down after so many ticks without an accepted message.
 pub(crate) const DOWN_TICKS: u64 = 20;
@@ -136,6 +136,17 @@ impl Peers {
     /// Whether a node has been silent for `ticks`.
     pub(crate) fn is_silent(&self, host: HostId, tick: u64, ticks: u64) -> bool {
         self.detector.is_down(host, duration(tick), duration(ticks))
+    }
+
+    /// The ticks since the last message of a node, if there was one.
+    pub(crate) fn silent_ticks(&self, host: HostId, tick: u64) -> Option<u64> {
+        let silence = duration(tick).saturating_sub(self.detector.last_heard(host)?);
+        u64::try_from(silence.as_millis() / TICK.as_millis()).ok()
+    }
+
+    /// Notes that a relay has heard a node at an earlier tick.
+    pub(crate) fn record_relayed(&mut self, host: HostId, tick: u64) {
+        self.detector.record_relayed(host, (), duration(tick));
     }
 
     /// The other nodes that have been silent for `ticks`.

@@ -90,9 +90,15 @@ impl RaftGroup {
         self.driver.status(self.id)
     }
 
+    /// The leader that Raft knows of. Unlike a status, it costs no copy of all members.
+    pub(crate) fn leader(&self) -> Option<MemberId> {
+        self.driver.position(self.id)?.leader
+    }
+
     /// The status, if this member is the leader.
     pub(crate) fn leader_status(&self) -> Option<GroupStatus> {
-        self.status().filter(|status| status.role == Role::Leader)
+        let is_leader = self.driver.position(self.id)?.is_leader;
+        is_leader.then(|| self.status())?
     }
 
     /// The error for an operation that has timed out.

@@ -1,6 +1,6 @@
 //! What the rest of the node and group 0 tell each other beside commands.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_types::HostId;
@@ -12,7 +12,7 @@ use node_env::Published;
 pub struct Reports {
     /// For the leader: how far this node is with its streams, and whether it is ready to leave.
     pub progress: Published<LocalProgress>,
-    /// For all nodes: how much this one stores.
+    /// For the other nodes: how much this one stores.
     pub load: Published<NodeLoad>,
     /// The last load of each member, this one included.
     pub loads: Published<BTreeMap<HostId, NodeLoad>>,
@@ -22,6 +22,8 @@ pub struct Reports {
     pub has_left: Published<bool>,
     /// How many dead token ranges the engine has not been told of. It is never behind the published state.
     pub ranges_to_discard: Published<usize>,
+    /// The nodes that relay the heartbeats of a large cluster; none while all nodes talk to each other.
+    pub relays: Published<BTreeSet<HostId>>,
 }
 
 impl Default for Reports {
@@ -33,6 +35,7 @@ impl Default for Reports {
             obstacles: Published::new(Vec::new()),
             has_left: Published::new(false),
             ranges_to_discard: Published::new(0),
+            relays: Published::new(BTreeSet::new()),
         }
     }
 }

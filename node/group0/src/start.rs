@@ -91,7 +91,8 @@ pub async fn start(
         schema_max: options.schema_max,
         bugs: deps.env.bugs,
     };
-    let (group0, effects) = start.begin(origin, versions, now)?;
+    let (mut group0, effects) = start.begin(origin, versions, now)?;
+    group0.set_relay_options(options.relaying);
     let too_slow = group0.timeout("add_entry");
     let (handle, requests) =
         Group0Handle::new(options.timeouts, Arc::clone(&deps.published), deps.reports);

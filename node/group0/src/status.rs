@@ -9,6 +9,7 @@ use node_topology::NodeReport;
 use crate::event::Output;
 use crate::message::{Body, Load, Progress, Status};
 use crate::peers::other_nodes;
+use crate::relays::Relays;
 use crate::state_machine::StateMachine;
 
 /// Members send their status at this interval.
@@ -28,10 +29,11 @@ pub(crate) struct StatusReporter {
 }
 
 impl StatusReporter {
-    /// Sends the status to one node, or to all others. The digest is computed once for each state.
+    /// Sends the status to one node, or to all that get it periodically. The digest is computed once for each state.
     pub(crate) fn send(
         &mut self,
         to: Option<HostId>,
+        relays: &Relays,
         machine: &StateMachine,
         report: &NodeReport,
         out: &mut Output,
@@ -43,25 +45,27 @@ impl StatusReporter {
             state,
             digest: known.unwrap_or_else(|| machine.state().system_cache.group0_part().digest()),
             oldest_version: report.oldest_version,
-            progress: None,
-            lacks_load: false,
+            ..Status::default()
         };
         let is_wanted =
             machine.state().tablets.has_transitions() || report.progress.is_ready_to_leave;
         let progress = is_wanted.then(|| Progress::from(report));
-        for host in other_nodes(machine.state()).filter(|host| to.is_none_or(|to| to == *host)) {
+        let is_sent =
+            |host: &HostId| to.map_or_else(|| relays.gets_status(*host), |to| to == *host);
+        for host in other_nodes(machine.state()).filter(is_sent) {
             let lacks_load = !self.loads_known.contains(&host)
                 && machine
                     .state()
                     .feature_enabled(ClusterFeature::TabletMigration);
-            out.send(
-                host,
-                Body::Status(Status {
-                    progress: progress.clone(),
-                    lacks_load,
-                    ..status.clone()
-                }),
-            );
+            let mut sent = Status {
+                progress: progress.clone(),
+                lacks_load,
+                ..status.clone()
+            };
+            if to.is_none() {
+                relays.extend_status(host, &mut sent);
+            }
+            out.send(host, Body::Status(sent));
         }
         if known.is_none() {
             self.recent.truncate(STATES_MAX - 1);

@@ -590,6 +590,11 @@ impl Group0Task {
         if leader != *self.leader.load() {
             self.leader.publish(leader);
         }
+        // The relays follow from the leader and the voters.
+        let relays = self.group0.relays();
+        if relays != *self.reports.relays.load() {
+            self.reports.relays.publish(relays);
+        }
     }
 
     /// Carries out effects and what follows from them.

@@ -54,7 +54,7 @@ const WARNING_TICKS: u64 = 600;
 pub(crate) struct TopologyCoordinator {
     /// This node's part in barriers and transitions.
     local: NodeReport,
-    /// That of all nodes. Every member follows them, so that a new leader need not ask.
+    /// That of all nodes. Every member follows them, or in a large cluster every relay, so that a new leader need not ask.
     reports: BTreeMap<HostId, NodeReport>,
     /// The tick at which this node has applied the versions that began the current stages.
     applied_at: BTreeMap<i64, u64>,
@@ -282,10 +282,25 @@ impl TopologyCoordinator {
             }
             texts.extend((seconds >= if is_streaming { 60 } else { 1 }).then_some(text));
         }
+        self.set_obstacles(texts, cx.out);
+    }
+
+    /// The obstacles that were published last.
+    pub(crate) fn obstacles(&self) -> &[String] {
+        &self.obstacles
+    }
+
+    /// Publishes obstacles, if they have changed.
+    pub(crate) fn set_obstacles(&mut self, texts: Vec<String>, out: &mut Output) {
         if texts != self.obstacles {
             self.obstacles.clone_from(&texts);
-            cx.out.push(Effect::PublishObstacles(texts));
+            out.push(Effect::PublishObstacles(texts));
         }
+    }
+
+    /// Drops the reports of a node that no longer gets them, so that it has no old ones as the leader.
+    pub(crate) fn forget_reports(&mut self) {
+        self.reports.clear();
     }
 }
 

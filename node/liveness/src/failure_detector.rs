@@ -38,6 +38,14 @@ impl<M> FailureDetector<M> {
         self.peer(host).last = Some((now, message));
     }
 
+    /// Records a message that a relay has heard at an earlier time, unless a later one is known.
+    pub fn record_relayed(&mut self, host: HostId, message: M, at: Duration) {
+        let last = &mut self.peer(host).last;
+        if last.as_ref().is_none_or(|(known, _)| *known < at) {
+            *last = Some((at, message));
+        }
+    }
+
     /// Whether a node has been silent for `timeout` or longer. One that was neither watched nor heard is silent since time zero.
     #[must_use]
     pub fn is_down(&self, host: HostId, now: Duration, timeout: Duration) -> bool {

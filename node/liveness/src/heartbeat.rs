@@ -1,4 +1,4 @@
-//! The heartbeat that every node sends to all others.
+//! The heartbeat that nodes send each other, directly or through a relay.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub enum Phase {
 }
 
 /// A node's heartbeat. The field names are wire format; older versions leave fields out.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Heartbeat {
     /// It is in [`Phase::Serving`].
@@ -47,6 +47,9 @@ pub struct Heartbeat {
     /// It counts the receiver as down, so the receiver's requests may not reach it either.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub misses_receiver: bool,
+    /// A relay tells it of the receiver, which therefore need not send it heartbeats.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub needs_no_reply: bool,
 }
 
 /// What a node that is up cannot do for its replicas. Only the health check reads it, so older versions may ignore it.
@@ -104,6 +107,7 @@ mod tests {
             clean_version: None,
             impairment: None,
             misses_receiver: false,
+            needs_no_reply: false,
         };
         assert_eq!(
             body::to_bytes(&heartbeat).escape_ascii().to_string(),

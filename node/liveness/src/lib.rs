@@ -10,15 +10,19 @@
 //! A node whose group 0 waits for a stalled disk, or has lost Raft entries, still sends heartbeats and serves data, but must not
 //! count as a live member. And the ticks of group 0 stop while it waits for its own disk, so that it does not blame its peers.
 //!
-//! Nobody reports on behalf of another node, so one that is gone does not come back by gossip. Nothing here reads a clock, waits
-//! or sends: the caller passes the time in.
+//! In a large cluster, most heartbeats come through a [`Relay`]. It reports only what it has heard itself, so a node that is gone
+//! does not come back by gossip. Nothing here reads a clock, waits or sends: the caller passes the time in.
 
 mod client_view;
 mod failure_detector;
+#[doc(hidden)]
+pub mod fuzz;
 mod heartbeat;
 mod monitor;
+mod relay;
 
 pub use client_view::ClientView;
 pub use failure_detector::FailureDetector;
 pub use heartbeat::{HEARTBEAT_INTERVAL, Heartbeat, Impairment, Phase, StoppedGroups};
-pub use monitor::{HeartbeatMonitor, LivenessView};
+pub use monitor::{HeartbeatMonitor, LivenessView, Recipient};
+pub use relay::{Relay, RelayResponse, RelayUpdate};

@@ -37,6 +37,9 @@ const WARNING_PERIOD: Duration = Duration::from_secs(10);
 /// How long peers may take to forget the former address of a node that has moved.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How often a node that leaves out the search for members looks whether there still are relays.
+const RELAYS_PERIOD: Duration = Duration::from_secs(5);
+
 /// The wait between two searches for members that are down.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(20));
 
@@ -141,9 +144,11 @@ impl DiscoveryClient {
     /// must not start group 0: as the only voter it would commit entries in the place of those that it has forgotten.
     ///
     /// They may also say that this node runs at another address. A copy must not serve then, as its writes would reach nobody.
-    pub async fn ping_members(&self, members: &[Peer]) -> Result<(), String> {
+    ///
+    /// In a large cluster only the relays may know either, so with `asks_all` it waits for every member.
+    pub async fn ping_members(&self, members: &[Peer], asks_all: bool) -> Result<(), String> {
         let give_up_at = Deadline::after(DUPLICATE_TIMEOUT);
-        while let Some(duplicate) = self.ping(members).await {
+        while let Some(duplicate) = self.ping(members, asks_all).await {
             if give_up_at.has_passed() {
                 return Err(format!(
                     "{}, or stop the other node first if this one is to take its place",
@@ -155,14 +160,18 @@ impl DiscoveryClient {
         Ok(())
     }
 
-    /// The refusal of a member that hears this node from another address, unless some member accepts it.
-    async fn ping(&self, members: &[Peer]) -> Option<CallError> {
+    /// The refusal of a member that hears this node from another address. Without `asks_all`, one that accepts it overrules that.
+    async fn ping(&self, members: &[Peer], asks_all: bool) -> Option<CallError> {
         let deadline = Deadline::after(RESPONSE_TIMEOUT);
         let call = |peer: &Peer| self.peers.call(*peer, &verb::ECHO, b"", deadline);
         let mut calls = FuturesUnordered::from_iter(members.iter().map(call));
         let mut duplicate = None;
         while let Some(response) = calls.next().await {
-            duplicate = Some(response.err()?)
+            if response.is_ok() && !asks_all {
+                return None;
+            }
+            duplicate = response
+                .err()
                 .filter(CallError::is_duplicate_host_id)
                 .or(duplicate);
         }
@@ -176,6 +185,7 @@ impl DiscoveryClient {
         config: Config,
         env: Env,
         down: Published<BTreeSet<HostId>>,
+        relays: Published<BTreeSet<HostId>>,
     ) {
         self.probe_seeds(&config, &env).await;
         let (mut down, mut retries) = (down.subscribe(), 0_u32);
@@ -184,6 +194,11 @@ impl DiscoveryClient {
             while down.load().is_empty() {
                 down.changed().await;
                 retries = 0;
+            }
+            if !relays.load().is_empty() && !self.misses_half(down.load()) {
+                // A search asks all nodes for all addresses. One that has moved finds the others, which are up, by itself.
+                let _is_time = tokio::time::timeout(RELAYS_PERIOD, down.changed()).await;
+                continue;
             }
             self.resolve_seeds(&config, &env).await;
             let members = Vec::from_iter(
@@ -208,6 +223,11 @@ impl DiscoveryClient {
             tokio::time::sleep(BACKOFF.with_jitter(retries, &mut rng)).await;
             retries = retries.saturating_add(1);
         }
+    }
+
+    fn misses_half(&self, down: &BTreeSet<HostId>) -> bool {
+        let state = self.address_book.published.load();
+        2 * down.len() >= state.topology.present().count()
     }
 
     /// A node that is alone calls nobody else. If its seeds belong to another cluster, their refusal says so in its log.

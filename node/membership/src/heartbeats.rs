@@ -1,123 +1,64 @@
 //! Sends heartbeats, and publishes which nodes are down. [`node_liveness`] decides that.
 
 mod clock_comparison;
+mod liveness;
+mod received;
+mod relay_rounds;
 
-use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{HostId, Uuid};
-use node_cluster::ClusterState;
-use node_coordinator::PeerSchemas;
-use node_env::{NodeClock, Published};
-use node_group0::Reports;
-use node_liveness::{ClientView, HEARTBEAT_INTERVAL, Heartbeat, HeartbeatMonitor, Phase};
+use cql_types::HostId;
+use node_env::injected_bug;
+use node_liveness::{ClientView, HEARTBEAT_INTERVAL, Heartbeat, Phase, Recipient};
 use node_query::Events;
-use node_rpc::{Endpoint, Peers, body, verb};
-use node_storage::Storage;
-use node_strong::StrongHandle;
-use tokio::sync::{Notify, mpsc};
-use tokio::time::timeout;
+use node_rpc::{body, verb};
+use tokio::time::{sleep, timeout};
 
 use crate::LOGGER;
-use crate::address_book::AddressBook;
-use crate::clocks::readings::{ClockSkews, Hellos};
 use crate::node_states::others;
-use crate::replica_status::{impairment, ranges_to_clean};
+use received::schema_version;
 
-/// The heartbeats that this node has received.
-#[derive(Default)]
-pub struct Heartbeats {
-    monitor: RefCell<HeartbeatMonitor>,
-    /// A node is back, or reports another phase, generation or schema version.
-    has_changed: Notify,
-    /// The time in the newest hello of each node.
-    pub hellos: Hellos,
-    /// The schema versions that the other nodes have applied.
-    pub schemas: PeerSchemas,
-    /// This node's own [`Heartbeat::clean_version`].
-    clean_version: Cell<Option<i64>>,
-}
+pub use liveness::Liveness;
+pub use received::Heartbeats;
 
-impl Heartbeats {
-    /// Takes the body of a heartbeat. The error is the text for its sender.
-    pub fn record(&self, host: HostId, bytes: &[u8], now: Duration) -> Result<(), String> {
-        let heartbeat: Heartbeat = body::from_bytes(bytes).map_err(|bad| bad.to_string())?;
-        if let Some((high, low)) = heartbeat.schema_version {
-            self.schemas
-                .note_heartbeat(host, Uuid::from_u64_pair(high, low), now);
-        }
-        if self.monitor.borrow_mut().record(host, heartbeat, now) {
-            self.has_changed.notify_one();
-        }
-        Ok(())
-    }
-}
-
-/// The heartbeat tasks, and what they publish.
-pub struct Liveness {
-    /// This node's end of internode RPC.
-    pub endpoint: Endpoint,
-    /// This node has a new generation to announce.
-    pub has_advanced: Rc<Notify>,
-    /// The heartbeats that this node has received.
-    pub heartbeats: Rc<Heartbeats>,
-    /// The connections to other nodes.
-    pub peers: Rc<Peers>,
-    /// The addresses of other nodes.
-    pub address_book: Rc<AddressBook>,
-    /// This node's clock.
-    pub clock: Arc<NodeClock>,
-    /// The newest state of the cluster.
-    pub published: Arc<Published<ClusterState>>,
-    /// The storage whose state the heartbeats report.
-    pub storage: Storage,
-    /// The Raft groups whose state the heartbeats report.
-    pub strong: StrongHandle,
-    /// What group 0 reports about this node.
-    pub group0_reports: Reports,
-    /// Whether this node starts, serves or stops.
-    pub phase: Published<Phase>,
-    /// Whether a shard, or a sync of a shard's commit log, hangs.
-    pub has_stalled_shard: Published<bool>,
-    /// The nodes that are stopping, or whose heartbeats have timed out.
-    pub down: Published<BTreeSet<HostId>>,
-    /// The nodes whose disks are full, which may include this one.
-    pub full: Published<BTreeSet<HostId>>,
-    /// The heartbeats that have not timed out.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
-    /// When each other node was last heard in this run, on the monotonic clock.
-    pub last_heard: Published<BTreeMap<HostId, Duration>>,
-    /// How the clocks of the other nodes differ from this node's.
-    pub clock_skews: Published<ClockSkews>,
-    /// The schema versions that the other nodes have applied.
-    pub schemas: PeerSchemas,
-    /// The queues of events for the clients of each shard.
-    pub events: Vec<mpsc::Sender<Events>>,
-}
+/// With relays, the changes of so long are judged together, because each judgment visits all nodes.
+const JUDGMENT_GAP: Duration = Duration::from_millis(50);
 
 impl Liveness {
     /// Runs all its tasks; never ends.
     pub async fn run(self) {
+        let this = Rc::new(self);
+        this.heartbeats
+            .liveness
+            .get_or_init(|| Rc::downgrade(&this));
         tokio::join!(
-            self.send_heartbeats(),
-            self.monitor_heartbeats(),
-            self.compare_clocks()
+            this.send_heartbeats(),
+            this.monitor_heartbeats(),
+            this.compare_clocks(),
+            this.suspect_silent_peers(),
+            this.relay_heartbeats()
         );
     }
 
-    /// Sends heartbeats to all other nodes; never ends.
+    /// Sends heartbeats to the nodes for which no relay does it; never ends.
     async fn send_heartbeats(&self) {
         let mut states = self.published.subscribe();
         while others(states.seen()).next().is_none() {
             states.changed().await;
         }
         let mut phase = self.phase.subscribe();
+        let mut last = (**phase.load(), states.load().schema.version());
         loop {
-            let sent = states.load().schema.version();
-            self.broadcast(**phase.load());
+            let (current, sent) = (**phase.load(), states.load().schema.version());
+            // A round of a relay would be too late for a stop, and for the leader's news of a dropped index.
+            let is_urgent = current != last.0
+                || current == Phase::Stopping
+                || sent != last.1 && self.is_relay();
+            last = (current, sent);
+            self.broadcast(|host| is_urgent || self.heartbeats.recipient(host).is_some());
             // Drivers wait until all nodes are shown with the new schema.
             let new_schema = async { while states.changed().await.schema.version() == sent {} };
             tokio::select! {
@@ -129,43 +70,25 @@ impl Liveness {
         }
     }
 
-    fn broadcast(&self, phase: Phase) {
-        let state = self.published.load();
-        let (down, mut for_up, mut for_down) = (self.down.load(), None, None);
-        for (host, _) in others(&state) {
+    fn broadcast(&self, is_sent: impl Fn(HostId) -> bool) {
+        let (state, down) = (self.published.load(), self.down.load());
+        let mut bodies = BTreeMap::new();
+        for (host, _) in others(&state).filter(|(host, _)| is_sent(*host)) {
             let Some(peer) = self.address_book.peer(host) else {
                 continue;
             };
-            let is_down = down.contains(&host);
-            let bytes = if is_down { &mut for_down } else { &mut for_up };
-            let bytes = bytes.get_or_insert_with(|| self.heartbeat(&state, phase, is_down));
+            let misses_receiver = down.contains(&host);
+            let needs_no_reply = self.heartbeats.recipient(host) != Some(Recipient::Asked);
+            let bytes = bodies.entry((misses_receiver, needs_no_reply));
+            let bytes = bytes.or_insert_with(|| {
+                body::to_bytes(&Heartbeat {
+                    misses_receiver,
+                    needs_no_reply,
+                    ..self.heartbeat(&state)
+                })
+            });
             self.peers.notify(peer, &verb::HEARTBEAT, bytes);
         }
-    }
-
-    /// The body of a heartbeat.
-    fn heartbeat(&self, state: &ClusterState, phase: Phase, misses_receiver: bool) -> Vec<u8> {
-        body::to_bytes(&Heartbeat {
-            serves_clients: phase == Phase::Serving,
-            is_stopping: phase == Phase::Stopping,
-            generation: self.endpoint.membership().lineage().current(),
-            disk_bytes: Some(self.storage.engine().stats().disk_bytes),
-            is_disk_full: self.storage.disk().is_full(),
-            schema_version: Some(state.schema.version().as_u64_pair()),
-            clean_version: self.clean_version(state),
-            impairment: impairment(&self.storage, &self.strong, *self.has_stalled_shard.load()),
-            misses_receiver,
-        })
-    }
-
-    /// The newest version of the topology in which this node had nothing to clean up.
-    fn clean_version(&self, state: &ClusterState) -> Option<i64> {
-        let clean = &self.heartbeats.clean_version;
-        let version = Some(state.topology.version);
-        if clean.get() != version && ranges_to_clean(&self.group0_reports, &self.storage) == 0 {
-            clean.set(version);
-        }
-        clean.get()
     }
 
     /// Publishes which nodes are down, and notifies clients of changes; never ends.
@@ -177,6 +100,38 @@ impl Liveness {
             let new = self.publish();
             self.notify_clients(&new.events_since(&old).into());
             old = new;
+            if self.heartbeats.has_relays() {
+                sleep(JUDGMENT_GAP).await;
+            }
+        }
+    }
+
+    /// Stops trusting the relays about the peers that do not respond to this node; never ends.
+    async fn suspect_silent_peers(&self) {
+        loop {
+            let silent = self.endpoint.link_watch().take_silent().await;
+            if injected_bug!(self.published.load().local.bugs, TrustRelaysOverLinks) {
+                continue;
+            }
+            let now = self.clock.monotonic();
+            for host in silent {
+                self.heartbeats.change(|monitor| monitor.suspect(host, now));
+            }
+        }
+    }
+
+    /// Takes the nodes for which the relays do not suffice, and sends a heartbeat to the new ones.
+    fn set_recipients(&self, recipients: BTreeMap<HostId, Recipient>) {
+        let has_relays = !self.group0_reports.relays.load().is_empty();
+        // A node that has lost the leader knows of no relays, but may still believe some.
+        let is_relayed = has_relays || self.heartbeats.monitor.borrow().is_relayed();
+        self.endpoint.link_watch().switch(is_relayed);
+        let recipients = has_relays.then_some(recipients);
+        if let Some(old) = self.heartbeats.recipients.replace(recipients) {
+            self.broadcast(|host| {
+                let recipient = self.heartbeats.recipient(host);
+                recipient.is_some() && recipient != old.get(&host).copied()
+            });
         }
     }
 
@@ -188,11 +143,9 @@ impl Liveness {
             .monitor
             .borrow_mut()
             .evaluate(topology, local, now);
-        for (host, heartbeat) in &view.heartbeats {
-            if let Some((high, low)) = heartbeat.schema_version {
-                self.schemas.note(*host, Uuid::from_u64_pair(high, low));
-            }
-        }
+        let versions = view.heartbeats.iter();
+        self.schemas
+            .note_all(versions.filter_map(|(host, one)| Some((*host, schema_version(one)?))));
         if view.down != *self.down.load() {
             let down = view.down.iter();
             let addresses =
@@ -208,6 +161,7 @@ impl Liveness {
         }
         self.reports.publish(view.heartbeats);
         self.last_heard.publish(view.last_heard);
+        self.set_recipients(view.recipients);
         view.clients
     }
 

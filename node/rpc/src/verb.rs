@@ -155,6 +155,8 @@ verbs! {
     TABLET_READ = 23 "tablet_read" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("strongly_consistent_tables") }
     /// Asks a node for the sizes and request rates of its tablets: from the leader of group 0.
     TABLET_LOAD = 34 "tablet_load" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("tablet_load") }
+    /// A relay tells a node what has changed of the others, twice a second, and gets its heartbeat in response.
+    RELAY = 28 "relay" { class: Control, mutates: false, fencing: None, idempotent: true, feature: Some("relays") }
     /// Asks for a node's upgrade state and its position in group 0. A release without it says so, and is waited for.
     GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of the recovery of group 0, for a node that has responded to `group0_state`.

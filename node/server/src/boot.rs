@@ -140,7 +140,7 @@ pub(crate) async fn boot_with(
     let is_member = guard.is_member;
     spawn_until_stopped(&tasks, "membership", guard.watch(&liveness))?;
     let seed = if is_member {
-        control.resume(&env, &opened).await?;
+        control.resume(&env, &options, &opened).await?;
         None
     } else {
         let discovery = control.discovery_client();
@@ -159,8 +159,8 @@ pub(crate) async fn boot_with(
     let (full, has_stalled_shard) = (liveness.full.clone(), liveness.has_stalled_shard.clone());
     let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
     let last_heard = liveness.last_heard.clone();
+    control.track_addresses(&env, &options, &liveness, &tasks)?;
     spawn_until_stopped(&tasks, "liveness", liveness.run())?;
-    control.track_addresses(&env, &options, &down, &tasks)?;
     let (snapshots, config) = (opened.snapshots.clone(), Published::new(options.config));
     let raft = group0::start(
         &env,

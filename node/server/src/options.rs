@@ -63,6 +63,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             // A definition takes about four times the bytes of its rows.
             schema_max: length_usize(config.memory().0 / 8),
             consistent_cluster_management: options.consistent_cluster_management,
+            relaying: Default::default(),
         },
         coordinator: CoordinatorOptions {
             write_timeout: millis(options.write_request_timeout_in_ms),

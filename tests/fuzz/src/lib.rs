@@ -18,6 +18,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "bodies" => {
             let bytes = Bytes::copy_from_slice(bytes);
             node_group0::fuzz::bodies(&bytes);
+            node_liveness::fuzz::bodies(&bytes);
             node_replica::messages::fuzz::bodies(&bytes);
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),

@@ -305,6 +305,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             },
             schema_max: usize::MAX,
             consistent_cluster_management: true,
+            relaying: Default::default(),
             log_retention: LogRetention::default(),
         },
         coordinator: CoordinatorOptions {

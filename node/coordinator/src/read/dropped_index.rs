@@ -7,7 +7,7 @@ use std::time::Duration;
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
-use node_env::{Deadline, NodeClock};
+use node_env::{Deadline, NodeClock, injected_bug};
 use node_replica::{LocalShards, ReadError, RoutedParts, Scope, ShardView, route_read};
 use tokio::time::sleep;
 
@@ -38,12 +38,21 @@ impl DroppedIndexGuard {
         let (leases, now) = (self.schemas.leases(), self.clock.monotonic());
         let version = state.schema.version();
         let vouches = |host| host == state.local.host_id || leases.vouches(host, &version, now);
+        let leader = (self.leader)();
+        if !vouches(leader) {
+            return false;
+        }
+        // In a large cluster, the leader relays the heartbeats of the members.
+        if leases.has_majority(leader, now) || injected_bug!(state.local.bugs, VouchWithoutMajority)
+        {
+            return true;
+        }
         let (mut members, mut vouching) = (0_usize, 0);
         for host in members_of(state) {
             members += 1;
             vouching += usize::from(vouches(host));
         }
-        vouches((self.leader)()) && 2 * vouching >= members
+        2 * vouching >= members
     }
 
     /// Whether each member that is not marked down vouches for the schema.

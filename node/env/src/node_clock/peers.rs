@@ -34,6 +34,12 @@ pub struct PeerClock {
 }
 
 impl PeerClock {
+    /// Whether a majority agrees with it, and its wall clock has not jumped.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.status == ClockStatus::Agreed && self.jump == 0
+    }
+
     /// By how much a clock with this offset from monotonic time is ahead at least: latency is never taken for skew.
     pub(super) fn skew(&self, offset: i64) -> i64 {
         let least = self.time.saturating_sub(micros(self.received));

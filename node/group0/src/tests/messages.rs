@@ -22,6 +22,7 @@ fn samples() -> Vec<Message> {
             oldest_version: 3,
             state: 1 << 100,
             digest: 2,
+            ..Status::default()
         }),
         Body::SnapshotRequest(SnapshotRequest {
             transfer: 5,

@@ -1,7 +1,7 @@
 //! Copies the samples of the other nodes, and after a start also this node's own past and the earlier events.
 //!
-//! A round follows each sample and asks every peer for its new ones: with 200 nodes, 40 requests a second with responses
-//! below 1 KB, far fewer than the heartbeats. What a node cannot tell itself comes from the peer that has run longest.
+//! A round follows each sample and asks every peer for its new ones. What a node cannot tell itself comes from the peer that
+//! has run longest. In a large cluster only the relays copy from all nodes, and the others ask a relay when an operator does.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -105,6 +105,9 @@ impl PeerHistory<'_> {
         let (state, own) = (&*state, state.local.host_id);
         let present = state.topology.present().map(|(host, _)| host);
         let mut live = Vec::from_iter(present.filter(|host| *host != own && !down.contains(host)));
+        let relays = self.node.group0.reports().relays.load();
+        let keeps_all = |host: &HostId| relays.is_empty() || relays.contains(host);
+        live.retain(|host| keeps_all(&own) || keeps_all(host));
         live.sort_by_key(|host| (*host < own, *host));
         let (mut eldest, mut is_one_behind) = (None, false);
         let asked = live
@@ -125,13 +128,16 @@ impl PeerHistory<'_> {
             if let Some((started, version)) = started {
                 let event = Event::start(host, &names(state, [host]), started, &version);
                 self.events.borrow_mut().add(event);
-                eldest = Some(eldest.map_or((started, host), |other| (started, host).min(other)));
+                let one = (!keeps_all(&host), started, host);
+                eldest = Some(eldest.map_or(one, |other| one.min(other)));
             }
         }
-        if let Some((_, eldest)) = eldest {
+        if let Some((.., eldest)) = eldest {
             let silent = state.topology.nodes.keys().filter(|host| {
                 let rounds = progress.get(*host).map_or(0, |of| of.second_hand_rounds);
-                rounds < SECOND_HAND_ROUNDS && !live.contains(*host)
+                rounds < SECOND_HAND_ROUNDS
+                    && !live.contains(*host)
+                    && (keeps_all(&own) || **host == own)
             });
             let asked = silent.map(|host| (eldest, *host, since(progress, *host)));
             for (host, ..) in self.copy(state, asked.collect()).await {
@@ -143,6 +149,43 @@ impl PeerHistory<'_> {
         }
         let until = time - if is_one_behind { INTERVAL_MS } else { 0 };
         self.history.borrow_mut().complete(until);
+    }
+
+    /// The relays that are up, unless this node copies from all nodes itself.
+    fn keepers(&self, state: &ClusterState) -> Vec<HostId> {
+        let (relays, down) = (
+            self.node.group0.reports().relays.load(),
+            self.node.down.load(),
+        );
+        let is_relay = relays.contains(&state.local.host_id);
+        let up = relays
+            .iter()
+            .filter(|host| !is_relay && !down.contains(*host));
+        up.copied().collect()
+    }
+
+    /// A report that needs the past of all nodes, from a relay; `None` if this node must make it.
+    pub(super) async fn relayed_report(
+        &self,
+        report: Report,
+        selection: &Selection,
+    ) -> Option<Value> {
+        let state = self.node.published.load();
+        for relay in self.keepers(&state) {
+            if let Some(found) = self.ask(&state, relay, report, selection).await {
+                return Some(found);
+            }
+        }
+        None
+    }
+
+    /// Copies the samples of nodes that are down from a relay, unless this node has them anyway.
+    pub(super) async fn copy_down_nodes(&self, since: i64) {
+        let (state, down) = (self.node.published.load(), self.node.down.load());
+        if let Some(&relay) = self.keepers(&state).first() {
+            let asked = down.iter().map(|host| (relay, *host, since));
+            self.copy(&state, asked.collect()).await;
+        }
     }
 
     /// Asks peers for the samples of a node since a time. Returns for each response that node, and the rest of [`Kept`].

@@ -73,13 +73,7 @@ impl MonitorInit {
             poll_fn(move |context| queue.poll_recv(context))
                 .for_each_concurrent(CONCURRENT_MAX, |job| monitor.serve(job))
         });
-        let copying = PeerHistory {
-            node: &monitor.node,
-            peers: &monitor.peers,
-            history: &monitor.history,
-            events: &monitor.events,
-            started,
-        };
+        let copying = monitor.peer_history();
         monitor.history.borrow_mut().advance(started);
         let (sampled, samples) = watch::channel((started / INTERVAL_MS - 1) * INTERVAL_MS);
         tokio::join!(
@@ -107,6 +101,16 @@ struct Monitor {
 }
 
 impl Monitor {
+    fn peer_history(&self) -> PeerHistory<'_> {
+        PeerHistory {
+            node: &self.node,
+            peers: &self.peers,
+            history: &self.history,
+            events: &self.events,
+            started: self.started,
+        }
+    }
+
     /// Sends the time of each sample to `sampled`.
     async fn take_samples(&self, sampled: watch::Sender<i64>) {
         let (mut sampler, own) = (Sampler::new(), self.node.published.load().local.host_id);
@@ -168,9 +172,16 @@ impl Monitor {
             )
         };
         Ok(match request {
+            MonitorRequest::Local(report @ (Report::Timeline | Report::Events)) => {
+                match self.peer_history().relayed_report(report, &selection).await {
+                    Some(relayed) => relayed.to_string(),
+                    None => self.report(report, &selection).await.to_string(),
+                }
+            }
             MonitorRequest::Local(report) => self.report(report, &selection).await.to_string(),
             MonitorRequest::Cluster(Report::History) => {
                 let mut nodes = gather(Report::History).await?;
+                self.peer_history().copy_down_nodes(selection.since).await;
                 for down in nodes.iter_mut().filter(|one| !one.up) {
                     let history = self.history.borrow();
                     let host =

@@ -39,8 +39,8 @@ use crate::certificates::watch;
 use crate::error::{BootContext as _, BootError, spawn_until_stopped};
 use crate::options::NodeOptions;
 
-/// Connections of other nodes that may wait for one thread to take them.
-pub(super) const CONNECTIONS_QUEUED_MAX: usize = 128;
+/// Connections of other nodes that may wait for one thread to take them. All nodes dial one that is back at once.
+pub(super) const CONNECTIONS_QUEUED_MAX: usize = 1_024;
 
 /// Messages about the Raft log that may wait. What does not fit is said again.
 const MESSAGES_MAX: usize = 1_024;
@@ -198,6 +198,9 @@ impl ControlRpc {
             }
         };
         let (note_raft_hello, note_discovery_hello) = (note_hello.clone(), note_hello.clone());
+        // In a large cluster, most nodes get no message of group 0 from one that has moved.
+        let (beating, relaying) = (Rc::clone(&address_book), Rc::clone(&address_book));
+        let (relayed, relay_clock) = (Rc::clone(&heartbeats), Arc::clone(&clock));
         let member = MemberSlot::default();
         let handlers = member
             .handlers()
@@ -213,7 +216,13 @@ impl ControlRpc {
                 let (host, now) = (heartbeat.from.host_id, clock.monotonic());
                 let noted = recorder.record(host, &heartbeat.body, now);
                 note_hello(&heartbeat.from);
+                beating.note(&heartbeat.from);
                 Reply::Now(noted.map(|()| encode_time(&clock)))
+            })
+            .with(&verb::RELAY, move |update| {
+                relaying.note(&update.from);
+                let (relay, now) = (update.from.host_id, relay_clock.monotonic());
+                Reply::Now(relayed.record_update(relay, &update.body, now))
             })
             .with(&verb::DISCOVER, move |request| {
                 note_discovery_hello(&request.from);
@@ -246,7 +255,12 @@ impl ControlRpc {
     }
 
     /// Takes up the membership of a node that had a cluster before this start, unless its peers refuse it.
-    pub(super) async fn resume(&self, env: &Env, opened: &Opened) -> Result<(), BootError> {
+    pub(super) async fn resume(
+        &self,
+        env: &Env,
+        options: &NodeOptions,
+        opened: &Opened,
+    ) -> Result<(), BootError> {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
         if !injected_bug!(env.bugs, DenyClusterWhileStarting) {
             self.discovery.borrow_mut().mark_member();
@@ -254,7 +268,9 @@ impl ControlRpc {
         let discovery = self.discovery_client();
         let members = discovery.stored_members(&opened.system_cache);
         let members = members.context("discover the cluster")?;
-        let pinged = discovery.ping_members(&members).await;
+        let may_have_relays = options.group0.relaying.is_large(members.len() + 1);
+        let asks_all = may_have_relays && !injected_bug!(env.bugs, StartAfterFirstPing);
+        let pinged = discovery.ping_members(&members, asks_all).await;
         pinged.context("use the data directory")?;
         let membership = self.endpoint.membership();
         if membership.lost_generation().is_some() || membership.superseded_by().is_some() {
@@ -278,12 +294,16 @@ impl ControlRpc {
         &self,
         env: &Env,
         options: &NodeOptions,
-        down: &Published<BTreeSet<HostId>>,
+        liveness: &Liveness,
         tasks: &TaskGroup,
     ) -> Result<(), BootError> {
         let discovery = self.discovery_client();
+        let (down, relays) = (
+            liveness.down.clone(),
+            liveness.group0_reports.relays.clone(),
+        );
         let tracking =
-            discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
+            discovery.track_address_changes(options.config.clone(), env.clone(), down, relays);
         spawn_until_stopped(tasks, "address discovery", tracking)
     }
 
