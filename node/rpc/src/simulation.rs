@@ -10,6 +10,8 @@
 //! Bytes of a connection keep their order and are not lost while it lives: a cut link holds them back until it is whole again,
 //! as TCP sends them again. What an end learns of a broken connection arrives over the same link, so it may never arrive.
 
+mod traffic;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::io;
@@ -29,6 +31,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
 use crate::network::{DetachedSocket, Listener, Network, Socket};
+use traffic::TrafficMeter;
+
+pub use traffic::{Traffic, TrafficByVerb};
 
 /// Bytes that one direction of a connection holds before its writer has to wait.
 const WINDOW: usize = 256 << 10;
@@ -65,6 +70,7 @@ struct NetworkState {
     pipes: BTreeMap<u64, Pipe>,
     next: u64,
     last_port: u16,
+    meter: Option<TrafficMeter>,
 }
 
 /// Connections that nobody has accepted yet.
@@ -150,6 +156,9 @@ impl NetworkState {
             pipe.ends -= 1;
             if pipe.ends == 0 {
                 self.pipes.remove(&number);
+                if let Some(meter) = &mut self.meter {
+                    meter.close_pipe(number);
+                }
             }
         }
     }
@@ -160,6 +169,9 @@ impl NetworkState {
             return;
         };
         let arrival = self.arrival(pipe.from, pipe.to);
+        if let Some(meter) = &mut self.meter {
+            meter.count_frames(number, &bytes);
+        }
         if let Some(pipe) = self.pipes.get_mut(&number) {
             let last = pipe.chunks.back().map(|(last, _)| *last);
             let arrival = last.map_or(arrival, |last| last.or_later(arrival));
@@ -181,6 +193,7 @@ impl SimNetwork {
             pipes: BTreeMap::new(),
             next: 0,
             last_port: 32_768,
+            meter: None,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -234,6 +247,25 @@ impl SimNetwork {
                 pipe.wake();
             }
         }
+    }
+
+    /// Counts the traffic of the connections that are opened from now on.
+    pub fn count_traffic(&self) {
+        self.lock().meter.get_or_insert_default();
+    }
+
+    /// The traffic that was counted since the last call.
+    #[must_use]
+    pub fn take_traffic(&self) -> TrafficByVerb {
+        let mut state = self.lock();
+        let totals = state.meter.as_mut().map(|meter| &mut meter.totals);
+        totals.map(std::mem::take).unwrap_or_default()
+    }
+
+    /// How many connections there are.
+    #[must_use]
+    pub fn connections(&self) -> usize {
+        self.lock().pipes.len() / 2
     }
 
     fn lock(&self) -> MutexGuard<'_, NetworkState> {
@@ -297,6 +329,9 @@ impl Network for SimHost {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             let (out, back) = (state.pipe(local, remote), state.pipe(remote, local));
+            if let Some(meter) = &mut state.meter {
+                meter.open_pipes((local, out), (remote, back));
+            }
             state.last_port = state.last_port.checked_add(1).unwrap_or(32_768);
             let from = SocketAddr::new(local, state.last_port);
             let end = |reads, writes| SimSocket {

@@ -10,6 +10,7 @@ mod moves;
 mod nodes;
 mod recovery;
 mod recovery_leaders;
+mod relays;
 mod repair;
 mod replication_changes;
 mod streams;

@@ -31,7 +31,7 @@ use node_env::spawn::SimSpawnOptions;
 use node_env::{
     Clock as _, Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup,
 };
-use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
 use node_storage::{
@@ -131,6 +131,7 @@ fn options(seed: u64) -> NodeOptions {
             },
             schema_max: usize::MAX,
             consistent_cluster_management: true,
+            relaying: RelayOptions::default(),
         },
         coordinator: CoordinatorOptions {
             counter_timeout: Duration::from_secs(5),
@@ -186,11 +187,16 @@ impl Machine {
 
     /// One of several machines on a network, with an address of its own; the first is number 1, and the seed of the others.
     pub fn in_network(network: &SimNetwork, number: u8, seed: u64) -> Self {
-        let mut machine = Self::new(seed.wrapping_mul(256).wrapping_add(number.into()));
+        let seed = seed.wrapping_mul(256).wrapping_add(number.into());
+        Self::at_address(network, IpAddr::V4(Ipv4Addr::new(127, 0, 0, number)), seed)
+    }
+
+    /// As [`Machine::in_network`], for more machines than a byte numbers. Each needs a seed of its own.
+    pub fn at_address(network: &SimNetwork, address: IpAddr, seed: u64) -> Self {
+        let mut machine = Self::new(seed);
         machine.network = network.clone();
         // The tablets of a table on five nodes must fit into a command.
         machine.options.storage.local_segment_bytes = 256 << 10;
-        let address = IpAddr::V4(Ipv4Addr::new(127, 0, 0, number));
         machine.options.identity.listen_address = address;
         machine.options.identity.rpc_address = address;
         let size = node_config::Machine {
@@ -232,6 +238,16 @@ impl Machine {
             IpAddr::V6(address) => address.octets()[15],
         };
         self.engine = engines.of_node(number);
+    }
+
+    /// In a quarter of the seeds, a cluster of four or more nodes has relays, as a large one does.
+    pub fn choose_relays(&mut self, seed: u64) {
+        if seed % 4 == 3 {
+            self.options.group0.relaying = RelayOptions {
+                direct_nodes_max: 3,
+                voters: 1 + usize::from(seed % 8 == 7),
+            };
+        }
     }
 
     /// Its node asks for so many tokens.

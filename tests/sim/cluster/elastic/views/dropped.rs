@@ -6,12 +6,13 @@ use cql_schema::IndexTarget;
 use cql_types::Consistency::{One, Quorum};
 use cql_types::{CqlType, PartitionKey};
 use node_cluster::ClusterState;
-use node_env::InjectedBugs;
 use node_env::injection::Action;
+use node_env::{InjectedBug, InjectedBugs};
 use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::super::{Member, address, isolate};
+use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, SECOND};
 use super::{INDEX, insert};
 use crate::machine::run;
@@ -135,6 +136,44 @@ fn a_node_that_has_just_been_cut_off_gives_no_partial_answer(
             stale.request(Quorum, &select).await.unwrap_err();
         };
         tokio::join!(dropping, reading);
+    });
+}
+
+/// The two are cut off together, so the others may elect a leader and drop the index.
+#[test]
+fn a_leader_that_relays_no_majority_vouches_for_no_index() {
+    assert_needed(InjectedBug::VouchWithoutMajority, async |bugs| {
+        let table =
+            "CREATE TABLE k.t (p int PRIMARY KEY, a int) WITH tablets = {'min_tablet_count': 16}";
+        let cluster = Cluster::with_relays(bugs, (5, 5), 1, table).await;
+        cluster.create_views(&[INDEX]).await;
+        cluster.stop_balancer().await;
+        sleep(2 * SECOND).await;
+        let key =
+            index_partition(&CqlType::Int, IndexTarget::Whole, &[&0_i32.to_be_bytes()]).unwrap();
+        let has_entries = |member: &&Member| {
+            let state = member.state();
+            let index = state.views().next().unwrap();
+            state.owner(index.id, index.token(&key)).is_some()
+        };
+        let (leader, owner) = (
+            cluster.leader().await,
+            cluster.members.iter().find(has_entries).unwrap().number,
+        );
+        let stale = if owner == leader {
+            1 + leader % 5
+        } else {
+            owner
+        };
+        for far in (1..=5).filter(|far| ![leader, stale].contains(far)) {
+            for near in [leader, stale] {
+                cluster.network.set_cut(address(near), address(far), true);
+            }
+        }
+        // The earliest moment at which a DROP can return without them.
+        sleep(SECOND * 3 / 2).await;
+        let select = "SELECT p FROM k.t WHERE a = 0 ALLOW FILTERING";
+        cluster.node(stale).request(Quorum, select).await.is_err()
     });
 }
 

@@ -90,6 +90,7 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
 impl Workload for Health {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY");
     const FAULTS: usize = 6;
+    const MAY_HAVE_RELAYS: bool = false;
 
     async fn inject_fault(&self, kind: &str, world: &World, rng: &mut SeededRng) {
         faults::inject(kind, world, false, rng).await;

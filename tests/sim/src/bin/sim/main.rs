@@ -33,6 +33,7 @@ mod register;
 mod repair;
 mod roles;
 mod rules;
+mod scale;
 mod scenario;
 mod storage;
 mod strong;
@@ -231,13 +232,16 @@ fn main() -> ExitCode {
         arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report the first seed that detects it"),
-    ]).get_matches();
+    ]).subcommand(scale::command()).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);
     tracing_subscriber::registry()
         .with(filter.parse::<Targets>().unwrap())
         .with(lines.without_time())
         .init();
+    if let Some(arguments) = arguments.subcommand_matches(scale::NAME) {
+        return scale::main(arguments);
+    }
 
     let mut violations = 0;
     let names = arguments.get_many::<String>("workload").unwrap();

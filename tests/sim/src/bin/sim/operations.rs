@@ -51,6 +51,7 @@ pub(crate) fn run(plan: &Plan, engines: Engines, bugs: InjectedBugs) -> Result<C
     let set_up = |mut machine: Machine| {
         machine.bugs = bugs;
         machine.choose_engine(engines);
+        machine.choose_relays(plan.seed);
         machine.set_num_tokens(1);
         machine.options.balancing.load_interval = 2 * SECOND;
         let options = &mut machine.options.config.options;

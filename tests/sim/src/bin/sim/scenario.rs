@@ -72,6 +72,9 @@ pub(crate) trait Workload: Default {
     /// Whether the nodes ask for passwords.
     const HAS_LOGINS: bool = false;
 
+    /// Whether some seeds have relays, with which a node learns of a broken link only when it uses that.
+    const MAY_HAVE_RELAYS: bool = true;
+
     /// Whether all scenarios repair all the time, and not only a third.
     const ALWAYS_REPAIRS: bool = false;
 
@@ -147,6 +150,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 machine.bugs = config.bugs;
                 machine.choose_engine(config.engines);
                 machine.set_num_tokens(NUM_TOKENS);
+                if W::MAY_HAVE_RELAYS {
+                    machine.choose_relays(config.seed);
+                }
                 let options = &mut machine.options.config.options;
                 (
                     options.auto_repair_enabled,
