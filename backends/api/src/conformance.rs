@@ -15,6 +15,7 @@ mod concurrency;
 mod durability;
 mod engine_under_test;
 mod errors;
+mod files;
 mod fixtures;
 mod ingest;
 mod lifecycle;
@@ -112,6 +113,11 @@ macro_rules! for_each_optional_check {
             properties_cover_every_entry "C39" Merge operands,
             ranges_are_compressed_as_asked "C40" RangeOptions range_options,
             changed_options_change_no_value "C40" RangeOptions range_options,
+            an_import_reads_as_its_export "C41 C42" Files files,
+            an_export_has_only_its_range "C41" Files files,
+            an_import_replaces_its_range_below_its_ingest "C42" Files files,
+            bad_chunks_are_refused "C42" Files files,
+            an_unfinished_import_leaves_nothing "C42" Files files,
         }
     };
 }

@@ -101,6 +101,13 @@
 //!   misses no SSTable of its range.
 //! - **C40 range options**: data is written with the options of its range, and is read whatever they are now. The key space is
 //!   split only at the keys that the hooks name, where their options change, and at the bounds of discarded and lost ranges.
+//! - **C41 export**: an export has every stored version of the keys in its range that a snapshot of
+//!   that moment would read, whatever happens afterwards. Its chunks have no key outside the range,
+//!   and a range with lost keys is refused.
+//! - **C42 import**: a chunk that is damaged, truncated, out of order or of another transfer is
+//!   refused. Nothing is visible before the `finish` of the import's ingest, which keeps C9 to C12.
+//!   The range then reads as it did in the export, under the import's prefix and below the entries of
+//!   that ingest. No key outside of it changes unless the ingest has it, and C39 holds for the files.
 //!
 //! # Less than everything
 //!

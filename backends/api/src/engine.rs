@@ -3,6 +3,8 @@
 //! Every method may be called from any thread at any time (C17) and may block for the disk.
 //! The clause numbers refer to [`contract`](crate::contract).
 
+pub(crate) mod files;
+
 use std::ops::{Bound, ControlFlow, Range};
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
+use self::files::{Export, FileRange, Import};
 use crate::budget::DiskBudget;
 use crate::capability::Capability;
 use crate::error::Error;
@@ -75,6 +78,24 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// [`Error::IngestInProgress`] while another ingest lives (C13), [`Error::Io`], [`Error::Closed`].
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error>;
+
+    /// Begins to read a range as it is stored now, for an engine with the same
+    /// [file format](crate::Factory::file_format) (C41). It does not touch the disk.
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if keys of the range are lost, [`Error::Closed`]. [`Error::Io`], the default,
+    /// without a file format.
+    fn export_range(&self, _range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        Err(Error::no_file_format())
+    }
+
+    /// Begins to receive the chunks of an export (C42). It does not touch the disk.
+    ///
+    /// # Errors
+    /// [`Error::Closed`]. [`Error::Io`], the default, without a file format.
+    fn import_range(&self, _range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        Err(Error::no_file_format())
+    }
 
     /// Declares that nobody will ever read or write a key in `start..end` again (C23).
     ///

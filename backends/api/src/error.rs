@@ -102,6 +102,14 @@ impl Error {
         Self::io("merge an operand", source)
     }
 
+    /// The error of an export or an import in an engine that has neither.
+    #[must_use]
+    pub fn no_file_format() -> Self {
+        let why = "the engine neither exports nor imports files; copy the entries instead";
+        let source = io::Error::new(io::ErrorKind::Unsupported, why);
+        Self::io("move a range as files", source)
+    }
+
     /// Whether a blocking read would have waited for the disk instead.
     #[must_use]
     pub fn is_would_block(&self) -> bool {

@@ -34,6 +34,7 @@ mod range_options;
 pub use budget::DiskBudget;
 pub use bytes::Bytes;
 pub use capability::Capability;
+pub use engine::files::{EntryCheck, Export, FileRange, Import};
 pub use engine::{
     Backlog, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health,
     Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,

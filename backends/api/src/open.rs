@@ -37,6 +37,14 @@ pub trait Factory: Send + Sync {
         false
     }
 
+    /// Names the format in which its engines [export](Engine::export_range) and
+    /// [import](Engine::import_range) ranges (C41, C42); `None` if they do not.
+    ///
+    /// Nodes exchange files only if these names are equal, so a change of the format needs another.
+    fn file_format(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Opens the database in a directory and creates it when there is none (C27).
     ///
     /// # Errors

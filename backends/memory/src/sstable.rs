@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Damage, DiskBudget, Engine, Error,
-    Factory, FilterMemory, GcHooks, Health, Ingest, Ingested, OpenOptions, Progress, ReadOptions,
-    Reclaimed, Snapshot, Stats, VerifyReport,
+    Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Damage, DiskBudget, Engine,
+    EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
+    Ingested, OpenOptions, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use backend_sstable::{Sizes, SstableFactory};
 
@@ -75,6 +75,10 @@ impl Factory for SimulatedSstableFactory {
 
     fn supports_range_options(&self) -> bool {
         self.real().supports_range_options()
+    }
+
+    fn file_format(&self) -> Option<&'static str> {
+        self.real().file_format()
     }
 
     fn open(
@@ -156,6 +160,17 @@ impl Engine for SimulatedEngine {
             ingest: while_alive(&self.files, || self.engine.ingest())?,
             files: self.files.clone(),
             activity: Activity::default(),
+        }))
+    }
+
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        while_alive(&self.files, || self.engine.export_range(range))
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        Ok(Box::new(SimulatedImport {
+            import: while_alive(&self.files, || self.engine.import_range(range))?,
+            files: self.files.clone(),
         }))
     }
 
@@ -247,6 +262,35 @@ impl Engine for SimulatedEngine {
 
     fn close(&self) -> Result<(), Error> {
         self.engine.close()
+    }
+}
+
+struct SimulatedImport {
+    import: Box<dyn Import>,
+    files: MemoryFiles,
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl Import for SimulatedImport {
+    fn cursor(&self) -> Option<&[u8]> {
+        self.import.cursor()
+    }
+
+    fn add(&mut self, chunk: &[u8], check: &mut EntryCheck<'_>) -> Result<(), Error> {
+        while_alive(&self.files, || self.import.add(chunk, check))
+    }
+
+    fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
+        while_alive(&self.files, || self.import.snapshot())
+    }
+
+    fn into_ingest(self: Box<Self>) -> Result<Box<dyn Ingest>, Error> {
+        let Self { import, files } = *self;
+        Ok(Box::new(SimulatedIngest {
+            ingest: while_alive(&files, || import.into_ingest())?,
+            files,
+            activity: Activity::default(),
+        }))
     }
 }
 

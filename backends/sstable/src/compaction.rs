@@ -4,6 +4,7 @@
 //! lock. A large merge goes in steps over key ranges of about one file. Each step is installed by
 //! itself, with the inputs narrowed to what is left, so it needs little free space.
 
+mod block_copy;
 pub(crate) mod claims;
 mod dead_files;
 mod discards;
@@ -25,7 +26,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use backend::{CompactionGoal, DiskBudget, Error, Progress, Reclaimed};
 use parking_lot::Mutex;
 
-use self::claims::Claims;
+use self::claims::{Area, Claim, Claims};
 use self::discards::Discards;
 use self::jobs::{Job, Reason, Scene, Step};
 use self::planner::{Planner, Stage, Work};
@@ -80,6 +81,11 @@ impl Compactor {
     ) -> Result<Reclaimed, Error> {
         self.discards
             .add(state, &self.claims, KeyRange::new(start, end))
+    }
+
+    /// Cancels the steps in a range, and lets none begin there while the claim lives.
+    pub(crate) fn seize(&self, range: &KeyRange) -> Claim<'_> {
+        self.claims.seize(Area::all_runs(range.clone()))
     }
 
     pub(crate) fn pending_discards(&self) -> u64 {

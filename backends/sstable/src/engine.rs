@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::{
-    Backlog, CacheLookups, CompactionGoal, Damage, DiskBudget, Engine, Error, FilterMemory, Health,
-    Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
+    Backlog, CacheLookups, CompactionGoal, Damage, DiskBudget, Engine, Error, Export, FileRange,
+    FilterMemory, Health, Import, Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats,
+    VerifyReport,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -16,6 +17,7 @@ use crate::compaction::Compactor;
 use crate::ingest::{IngestCounts, SstableIngest};
 use crate::sizes::{INGEST_REMOVALS, RUNS_LIMIT};
 use crate::state::{State, estimate};
+use crate::transfer::{SstableExport, SstableImport};
 use crate::version::{Loss, Version, VirtualSstable};
 use crate::view::OnLoss;
 use crate::{checkpoint, verify};
@@ -23,7 +25,7 @@ use crate::{checkpoint, verify};
 /// An open database.
 pub(crate) struct SstableEngine {
     state: Arc<State>,
-    compactor: Compactor,
+    compactor: Arc<Compactor>,
     ingests: Arc<Mutex<IngestCounts>>,
     compactions: AtomicU64,
     compaction_written_bytes: AtomicU64,
@@ -33,7 +35,7 @@ impl SstableEngine {
     pub(crate) fn new(state: State) -> Self {
         Self {
             state: Arc::new(state),
-            compactor: Compactor::default(),
+            compactor: Arc::default(),
             ingests: Arc::default(),
             compactions: AtomicU64::new(0),
             compaction_written_bytes: AtomicU64::new(0),
@@ -143,7 +145,18 @@ impl Engine for SstableEngine {
             self.compact(CompactionGoal::Due).ok();
         }
         self.state.remove_newest_unused_files(INGEST_REMOVALS);
-        Ok(Box::new(SstableIngest::begin(&self.state, &self.ingests)?))
+        let ingest = SstableIngest::begin(&self.state, &self.ingests, None)?;
+        Ok(Box::new(ingest))
+    }
+
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        let version = self.state.version()?;
+        Ok(Arc::new(SstableExport::begin(&version, range)?))
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        let import = SstableImport::begin(&self.state, &self.ingests, &self.compactor, range)?;
+        Ok(Box::new(import))
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {

@@ -10,6 +10,7 @@ use crate::hooks::Hooks;
 use crate::open::open;
 use crate::real_files::RealFileSystem;
 use crate::sizes::Sizes;
+use crate::transfer::FILE_FORMAT;
 
 /// Opens databases of the engine `sstable`. The default uses real files.
 #[derive(Clone, Debug)]
@@ -55,6 +56,10 @@ impl Factory for SstableFactory {
 
     fn supports_range_options(&self) -> bool {
         true
+    }
+
+    fn file_format(&self) -> Option<&'static str> {
+        Some(FILE_FORMAT)
     }
 
     fn open(

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::output::Output;
+use crate::replacement::Replacement;
 use crate::state::State;
 use crate::table::{Kind, Purpose};
 
@@ -27,12 +28,15 @@ pub(crate) struct SstableIngest {
     /// group has been split since.
     group_end: Option<Bytes>,
     taken: Ingested,
+    /// The files that are installed with it, if it ends an import.
+    replacement: Option<Replacement>,
 }
 
 impl SstableIngest {
     pub(crate) fn begin(
         state: &Arc<State>,
         counts: &Arc<Mutex<IngestCounts>>,
+        replacement: Option<Replacement>,
     ) -> Result<Self, Error> {
         // A close holds this lock, and so never finds an ingest that has just begun.
         let mut locked = counts.lock();
@@ -44,6 +48,7 @@ impl SstableIngest {
             output: Some(Output::new(state, Purpose::Ingest)),
             group_end: None,
             taken: Ingested::default(),
+            replacement,
         })
     }
 
@@ -116,8 +121,11 @@ impl Ingest for SstableIngest {
 
     fn finish(mut self: Box<Self>) -> Result<Ingested, Error> {
         let mut output = self.output.take().ok_or(Error::IngestFailed)?;
-        if self.taken != Ingested::default() {
+        if self.taken != Ingested::default() || self.replacement.is_some() {
             let installed = output.finish().and_then(|sstables| {
+                if let Some(replacement) = &self.replacement {
+                    return replacement.install(&self.state, sstables);
+                }
                 self.state.install_and_keep_files(|change| {
                     let run = change.version().next_run();
                     sstables.iter().for_each(|sstable| change.add(run, sstable));
@@ -136,7 +144,7 @@ impl Ingest for SstableIngest {
 
 impl Drop for SstableIngest {
     fn drop(&mut self) {
-        self.output = None;
+        (self.output, self.replacement) = (None, None);
         self.counts.lock().living -= 1;
     }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //!   ingest, compaction ──► output ──► table        new files of SSTables
 //!                      ──► state::install ──► change ──► version, manifest
+//!   transfer ──► output, replacement               ranges that move as stored blocks
 //!   snapshot ──► point_read, scan ──► version ──► table, cache
 //! ```
 //!
@@ -28,6 +29,7 @@ mod open;
 mod output;
 mod point_read;
 mod real_files;
+mod replacement;
 mod salvage;
 mod scan;
 mod sizes;
@@ -35,6 +37,7 @@ mod snapshot;
 mod state;
 mod strategy;
 mod table;
+mod transfer;
 mod verify;
 mod version;
 mod view;
@@ -46,3 +49,5 @@ pub use manifest::fuzz as fuzz_manifest;
 pub use real_files::RealFileSystem;
 pub use sizes::Sizes;
 pub use table::fuzz_table;
+#[doc(hidden)]
+pub use transfer::fuzz_chunk;

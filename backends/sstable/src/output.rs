@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{Compression, Error, MAX_PROPERTIES_BYTES, PropertyCollector, RangeOptions};
 use bytes::Bytes;
 
+use crate::block::copied::CopiedBlock;
 use crate::sizes::INGEST_REMOVALS;
 use crate::state::State;
 use crate::table::{Descriptor, Kind, Purpose, Table, TableFile, TableWriter};
@@ -27,6 +28,8 @@ pub(crate) struct Output {
     created: Vec<Arc<TableFile>>,
     sstables: Vec<VirtualSstable>,
     ended_files_bytes: u64,
+    /// Its drop leaves the removal of files to others.
+    is_import: bool,
 }
 
 struct OpenFile {
@@ -48,7 +51,15 @@ impl Output {
             created: Vec::new(),
             sstables: Vec::new(),
             ended_files_bytes: 0,
+            is_import: false,
         }
+    }
+
+    /// As for an ingest, but dropping it only retires its files, since that may happen on any thread.
+    pub(crate) fn of_import(state: &Arc<State>) -> Self {
+        let mut output = Self::new(state, Purpose::Ingest);
+        output.is_import = true;
+        output
     }
 
     /// Whether the SSTables from now on are the last run of their keys. Call it between SSTables.
@@ -92,6 +103,41 @@ impl Output {
             collector.add(key, (kind != Kind::DELETE).then_some(value));
         }
         Ok(())
+    }
+
+    /// Adds a data block of another SSTable as it is stored, and begins a file and an SSTable as
+    /// needed. The caller ends that before any other blocks or entries. `check` sees each entry first.
+    pub(crate) fn add_block(
+        &mut self,
+        block: &CopiedBlock<'_>,
+        mut check: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let open = match &mut self.open {
+            Some(open) => open,
+            None => {
+                let open = self.begin_file()?;
+                self.open.insert(open)
+            }
+        };
+        let is_in_range = |end: &Vec<u8>| block.first_key < *end;
+        let known = self.options.as_ref();
+        if !known.is_some_and(|(_, end)| end.as_ref().is_none_or(is_in_range)) {
+            let (options, _) = self
+                .options
+                .insert(self.state.hooks.options(&block.first_key));
+            open.writer.set_options(options);
+        }
+        if let (Some(hooks), None) = (&self.state.hooks.properties, &open.collector) {
+            open.collector = Some(hooks.collector());
+        }
+        let collector = &mut open.collector;
+        open.writer.add_block(block, |key, kind, value| {
+            check(key, kind, value)?;
+            if let Some(collector) = collector.as_mut() {
+                collector.add(key, (kind != Kind::DELETE).then_some(value));
+            }
+            Ok(())
+        })
     }
 
     /// Whether a range should begin an SSTable, which lets it train a dictionary for Zstandard.
@@ -171,6 +217,11 @@ impl Output {
         Ok(&self.sstables)
     }
 
+    /// The SSTables that [`Self::finish`] has lent.
+    pub(crate) fn sstables(&self) -> &[VirtualSstable] {
+        &self.sstables
+    }
+
     fn begin_file(&mut self) -> Result<OpenFile, Error> {
         self.state.ensure_manifest()?;
         let files = &self.state.files;
@@ -198,6 +249,7 @@ impl Drop for Output {
         self.open = None;
         self.sstables.clear();
         let removals = match self.purpose {
+            Purpose::Ingest if self.is_import => 0,
             Purpose::Ingest => self.created.len() + INGEST_REMOVALS,
             Purpose::Compaction => usize::MAX,
         };

@@ -3,6 +3,7 @@
 //! A [`TableWriter`] appends SSTables to a file, and returns a [`Descriptor`] of each for the manifest. A [`Table`] reads one
 //! of them through its [`TableFile`], and all share a [`TableCache`].
 
+mod blocks;
 mod cursor;
 mod descriptor;
 mod file;
@@ -20,6 +21,7 @@ mod verify;
 mod walk;
 mod writer;
 
+pub(crate) use self::blocks::BlockReader;
 pub(crate) use self::cursor::Cursor;
 pub(crate) use self::descriptor::Descriptor;
 pub(crate) use self::file::TableFile;

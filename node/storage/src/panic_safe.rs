@@ -13,9 +13,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
-    FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot,
-    Stats, VerifyReport,
+    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine,
+    EntryCheck, Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
+    ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 pub(crate) use node_layout::panic::{catch_panic, panicked};
@@ -63,6 +63,16 @@ impl Engine for PanicSafeEngine {
         Ok(Box::new(PanicSafeIngest(Some(catch_panic(|| {
             self.0.ingest()
         })?))))
+    }
+
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        let export = catch_panic(|| self.0.export_range(range))?;
+        Ok(Arc::new(PanicSafeExport(export)))
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        let import = catch_panic(|| self.0.import_range(range))?;
+        Ok(Box::new(PanicSafeImport(import)))
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
@@ -170,6 +180,37 @@ impl Snapshot for NoSnapshot {
 
     fn scan(&self, _: Bound<&[u8]>, _: Bound<&[u8]>, _: Direction) -> Result<Box<dyn Scan>, Error> {
         Err(panicked(&self.0))
+    }
+}
+
+struct PanicSafeExport(Arc<dyn Export>);
+
+impl Export for PanicSafeExport {
+    fn read(&self, cursor: &[u8], bytes: usize) -> Result<Vec<u8>, Error> {
+        catch_panic(|| self.0.read(cursor, bytes))
+    }
+}
+
+struct PanicSafeImport(Box<dyn Import>);
+
+impl Import for PanicSafeImport {
+    fn cursor(&self) -> Option<&[u8]> {
+        // After a panic it seems complete, and then refuses to be installed.
+        catch_panic(|| Ok(self.0.cursor())).ok()?
+    }
+
+    fn add(&mut self, chunk: &[u8], check: &mut EntryCheck<'_>) -> Result<(), Error> {
+        catch_panic(|| self.0.add(chunk, check))
+    }
+
+    fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
+        catch_panic(|| self.0.snapshot())
+    }
+
+    fn into_ingest(self: Box<Self>) -> Result<Box<dyn Ingest>, Error> {
+        let Self(import) = *self;
+        let ingest = catch_panic(|| import.into_ingest())?;
+        Ok(Box::new(PanicSafeIngest(Some(ingest))))
     }
 }
 

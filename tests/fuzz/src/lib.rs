@@ -41,7 +41,10 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "properties" => node_storage::fuzz_properties(bytes),
         "compression" => node_storage::fuzz_compression(bytes),
         "manifest" => backend_sstable::fuzz_manifest(bytes),
-        "sstable" => backend_sstable::fuzz_table(bytes),
+        "sstable" => {
+            backend_sstable::fuzz_table(bytes);
+            backend_sstable::fuzz_chunk(bytes);
+        }
         "dsl" => clients::dsl(bytes),
         "lsp" => schema_dsl::lsp::fuzz(bytes),
         _ => panic!("the targets are the files in `corpus`"),

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
     Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Direction, DiskBudget, Engine, Entry,
-    Error, Factory, FilterMemory, GcHooks, Health, Ingest, Ingested, OpenOptions, Progress,
-    Reclaimed, Scan, Snapshot, SstableVisitor, Stats, VerifyReport,
+    EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
+    Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
+    VerifyReport,
 };
 
 /// What it does to a call.
@@ -131,6 +132,10 @@ impl Factory for FaultInjectingFactory {
         self.inner.supports_range_options()
     }
 
+    fn file_format(&self) -> Option<&'static str> {
+        self.inner.file_format()
+    }
+
     fn open(
         &self,
         options: &OpenOptions,
@@ -191,6 +196,20 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
         Ok(Box::new(FaultInjectingEngine {
             inner: self.fault_plan.call(|| self.inner.ingest())?,
+            fault_plan: Arc::clone(&self.fault_plan),
+        }))
+    }
+
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        Ok(Arc::new(FaultInjectingEngine {
+            inner: self.fault_plan.call(|| self.inner.export_range(range))?,
+            fault_plan: Arc::clone(&self.fault_plan),
+        }))
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        Ok(Box::new(FaultInjectingEngine {
+            inner: self.fault_plan.call(|| self.inner.import_range(range))?,
             fault_plan: Arc::clone(&self.fault_plan),
         }))
     }
@@ -335,5 +354,33 @@ impl Ingest for FaultInjectingEngine<Box<dyn Ingest>> {
     fn abort(self: Box<Self>) {
         let Self { fault_plan, inner } = *self;
         fault_plan.call_infallible(|| inner.abort());
+    }
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl Export for FaultInjectingEngine<Arc<dyn Export>> {
+    fn read(&self, cursor: &[u8], bytes: usize) -> Result<Vec<u8>, Error> {
+        self.fault_plan.call(|| self.inner.read(cursor, bytes))
+    }
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl Import for FaultInjectingEngine<Box<dyn Import>> {
+    fn cursor(&self) -> Option<&[u8]> {
+        self.inner.cursor()
+    }
+
+    fn add(&mut self, chunk: &[u8], check: &mut EntryCheck<'_>) -> Result<(), Error> {
+        self.fault_plan.call(|| self.inner.add(chunk, check))
+    }
+
+    fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
+        self.fault_plan.call(|| self.inner.snapshot())
+    }
+
+    fn into_ingest(self: Box<Self>) -> Result<Box<dyn Ingest>, Error> {
+        let Self { fault_plan, inner } = *self;
+        let inner = fault_plan.call(|| inner.into_ingest())?;
+        Ok(Box::new(FaultInjectingEngine { fault_plan, inner }))
     }
 }

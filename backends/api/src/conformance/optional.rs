@@ -13,6 +13,8 @@ pub enum Feature {
     Merge,
     /// [`Factory::supports_range_options`].
     RangeOptions,
+    /// [`Factory::file_format`].
+    Files,
 }
 
 impl Feature {
@@ -23,6 +25,7 @@ impl Feature {
             Self::Concurrency => factory.supports_concurrency(),
             Self::Merge => factory.supports_merge(),
             Self::RangeOptions => factory.supports_range_options(),
+            Self::Files => factory.file_format().is_some(),
         }
     }
 
@@ -33,6 +36,7 @@ impl Feature {
             Self::Concurrency => "concurrent ingests and compactions",
             Self::Merge => "merge operands",
             Self::RangeOptions => "range options",
+            Self::Files => "the export and import of files",
         }
     }
 }

@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::ops::{ControlFlow, Range};
 
 use backend::{Bytes, MAX_KEY_BYTES, Visitor};
+use bytes::BytesMut;
 
 use crate::block::input::{Malformed, common_prefix, narrow, put_length, take, take_length};
 
@@ -295,6 +296,25 @@ impl<'a> DataBlock<'a> {
         }
         Ok((Self::entry_at(self.entries, 0)?.suffix.to_vec(), key))
     }
+}
+
+/// Makes all keys of a block begin with `space`. They share their first four bytes, so only the
+/// restart points store those. A block that nobody else holds is not copied.
+pub(crate) fn replace_space(block: Bytes, space: [u8; 4]) -> Result<Bytes, Malformed> {
+    let mut block = BytesMut::from(block);
+    let entries_end = DataBlock::parse(&block)?.entries.len();
+    let (entries, restarts) = block.split_at_mut(entries_end);
+    let (_count, restarts) = restarts.as_chunks::<4>().0.split_last().ok_or(Malformed)?;
+    for restart in restarts {
+        let entry = DataBlock::entry_at(entries, u32::from_le_bytes(*restart) as usize)?;
+        if entry.shared > 0 {
+            return Err(Malformed);
+        }
+        let key = entry.value.start - entry.suffix.len()..entry.value.start;
+        let front = entries.get_mut(key).and_then(|key| key.first_chunk_mut());
+        *front.ok_or(Malformed)? = space;
+    }
+    Ok(block.freeze())
 }
 
 /// A position in a block that it holds. Each move returns whether it found an entry, and else stays on one.

@@ -138,7 +138,7 @@ impl Dictionary {
 
 /// The dictionary of a stored SSTable, as reads keep it.
 pub(crate) struct LoadedDictionary {
-    pub(super) bytes: Bytes,
+    pub(crate) bytes: Bytes,
     /// The decoding tables of a trained dictionary. Building them costs more than decoding a block.
     pub(super) tables: Option<DDict<'static>>,
 }

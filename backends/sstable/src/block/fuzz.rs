@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use backend::Bytes;
 
-use crate::block::data::{DataBlock, DataCursor};
+use crate::block::data::{DataBlock, DataCursor, replace_space};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::{Filter, hash_key};
 use crate::block::frame::{self, HEADER_BYTES, Part, Seed};
@@ -18,6 +18,9 @@ pub(crate) fn blocks(bytes: &[u8]) {
     let key = bytes.get(bytes.len() / 2..).unwrap_or_default();
     let key = key.get(..4).unwrap_or(key);
     let _ = data(bytes, key);
+    if let Ok(block) = replace_space(Bytes::copy_from_slice(bytes), [1, 2, 3, 4]) {
+        let _ = data(&block, key);
+    }
     if let Ok(block) = split::decode(bytes) {
         let _ = data(&block, key);
     }

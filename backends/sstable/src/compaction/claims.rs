@@ -2,7 +2,8 @@
 //!
 //! Only the holder of a claim changes the entries that its runs have in its keys, and it releases the
 //! claim after its install. So what it reads once it has the claim is what it replaces. Splits
-//! change no entry and need none. A discard takes its claim by force, and cancels the others.
+//! change no entry and need none. A discard or an import takes its claim by force, and cancels the
+//! others.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

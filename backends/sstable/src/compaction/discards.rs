@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::claims::{Area, Claims};
 use super::jobs::{Job, Jobs, Reason, Scene, Step};
+use super::step::Limit;
 use crate::key_range::{KeyRange, successor};
 use crate::state::State;
 use crate::version::{Loss, Version, VirtualSstable};
@@ -106,9 +107,13 @@ impl Discards {
     /// The next rewrite of a shared SSTable. It forgets the ranges that need none.
     pub(super) fn next_step<'c>(&self, scene: &Scene<'_, 'c>, jobs: &Jobs) -> Option<Step<'c>> {
         let reason = Reason::DeadBytes;
-        self.find_shared(scene.version, |area| {
+        let mut step = self.find_shared(scene.version, |area| {
             jobs.first_step(scene, &Job { area, reason }).0
-        })
+        })?;
+        if let Limit::CutAt(bytes) = step.limit {
+            step.limit = Limit::CopyUpTo(bytes);
+        }
+        Some(step)
     }
 
     pub(super) fn forget_finished(&self, version: &Version) {

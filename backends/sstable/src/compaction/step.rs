@@ -5,6 +5,7 @@ use std::sync::Arc;
 use backend::{Error, Gc, Progress};
 use bytes::Bytes;
 
+use super::block_copy;
 use super::claims::{Area, Claim};
 use super::inputs::Inputs;
 use super::others::{OthersOfKey, Surroundings};
@@ -27,6 +28,8 @@ pub(super) enum Limit {
     Move,
     /// It ends at the first key after this many bytes.
     CutAt(u64),
+    /// The same for one run that only has to lose discarded keys, so its blocks may stay as they are.
+    CopyUpTo(u64),
     /// It is given up beyond this many bytes, since only the whole step frees its inputs.
     Whole(u64),
 }
@@ -41,7 +44,7 @@ pub(super) enum Outcome {
     },
     /// It has outgrown [`Limit::Whole`].
     TooLarge,
-    /// A discard or damage has come between.
+    /// A discard, an import or damage has come between.
     Outdated,
 }
 
@@ -79,8 +82,17 @@ pub(super) fn run(
         (sstables, None)
     } else {
         output.set_last_run(is_last);
-        let inputs = Inputs::new(runs, state.hooks.merge.clone())?;
-        let cut = merge(state, claim, area, is_last, limit, inputs, &mut output)?;
+        let cut = if let (Limit::CopyUpTo(bytes), [(_, sstables)]) = (limit, runs.as_slice())
+            && block_copy::is_worthwhile(sstables, bytes)
+        {
+            let cut = block_copy::copy(sstables, claim, bytes, &mut output)?;
+            // They would keep their files from being removed after the install.
+            drop(runs);
+            cut
+        } else {
+            let inputs = Inputs::new(runs, state.hooks.merge.clone())?;
+            merge(state, claim, area, is_last, limit, inputs, &mut output)?
+        };
         if claim.is_cancelled() {
             return Ok(Outcome::Outdated);
         }
@@ -107,7 +119,7 @@ pub(super) fn run(
             .for_each(|sstable| change.add(oldest, sstable));
         let progress = match limit {
             Limit::Move => EDITED,
-            Limit::CutAt(_) | Limit::Whole(_) => Progress::Worked {
+            Limit::CutAt(_) | Limit::CopyUpTo(_) | Limit::Whole(_) => Progress::Worked {
                 read_bytes,
                 written_bytes: bytes,
             },
@@ -173,7 +185,7 @@ fn merge(
     output: &mut Output,
 ) -> Result<Option<Bytes>, Error> {
     let bytes_max = match limit {
-        Limit::CutAt(bytes) | Limit::Whole(bytes) => bytes,
+        Limit::CutAt(bytes) | Limit::CopyUpTo(bytes) | Limit::Whole(bytes) => bytes,
         Limit::Move => unreachable!("a move writes nothing"),
     };
     let mut hooks = state.hooks.gc.run(is_last);

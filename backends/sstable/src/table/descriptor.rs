@@ -17,6 +17,7 @@ const LAST_RUN: u8 = 1;
 const HAS_EXTRACTOR: u8 = 2;
 const HAS_DICTIONARY: u8 = 4;
 const KNOWS_HEADERS: u8 = 8;
+const RENAMED: u8 = 16;
 
 /// What the manifest keeps of an SSTable, so that startup opens no file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,6 +47,8 @@ pub(crate) struct Descriptor {
     pub(crate) top_index: Handle,
     /// The two copies of its compression dictionary.
     pub(crate) dictionaries: Option<[Handle; 2]>,
+    /// Its data blocks were written for another space, which a reader replaces by that of the first key.
+    pub(crate) is_renamed: bool,
 }
 
 impl Descriptor {
@@ -59,12 +62,20 @@ impl Descriptor {
         self.counts.get(usize::from(kind.0)).copied().unwrap_or(0)
     }
 
+    /// The first four bytes of all its keys, if its data blocks store others.
+    #[inline]
+    pub(crate) fn renamed_to(&self) -> Option<[u8; 4]> {
+        let space = self.first_key.first_chunk();
+        space.filter(|_| self.is_renamed).copied()
+    }
+
     /// Appends it to a manifest record.
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         let flags = u8::from(self.is_last_run) * LAST_RUN
             + u8::from(self.extractor.is_some()) * HAS_EXTRACTOR
             + u8::from(self.dictionaries.is_some()) * HAS_DICTIONARY
-            + u8::from(self.headers.is_some()) * KNOWS_HEADERS;
+            + u8::from(self.headers.is_some()) * KNOWS_HEADERS
+            + u8::from(self.is_renamed) * RENAMED;
         out.extend_from_slice(&[VERSION, flags, self.extractor.unwrap_or(0)]);
         out.extend_from_slice(&self.salt.to_le_bytes());
         let places = [
@@ -102,7 +113,7 @@ impl Descriptor {
 
     fn take(input: &mut &[u8]) -> Result<Self, Malformed> {
         let [version, flags, extractor] = [take_byte(input)?, take_byte(input)?, take_byte(input)?];
-        let known = LAST_RUN | HAS_EXTRACTOR | HAS_DICTIONARY | KNOWS_HEADERS;
+        let known = LAST_RUN | HAS_EXTRACTOR | HAS_DICTIONARY | KNOWS_HEADERS | RENAMED;
         if version != VERSION || flags & !known != 0 {
             return Err(Malformed);
         }
@@ -112,6 +123,7 @@ impl Descriptor {
         };
         Ok(Self {
             is_last_run: flags & LAST_RUN != 0,
+            is_renamed: flags & RENAMED != 0,
             extractor: (flags & HAS_EXTRACTOR != 0).then_some(extractor),
             salt: u64::from_le_bytes(take(input, 8)?.try_into().map_err(|_| Malformed)?),
             offset: take_varint(input)?,

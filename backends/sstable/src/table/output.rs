@@ -2,7 +2,7 @@
 
 use backend::Error;
 
-use crate::block::frame::{Handle, Part, Payload, Seed};
+use crate::block::frame::{Handle, Part, Payload, Seed, seal};
 use crate::file_system::WriteFile;
 
 /// The buffer is written when it has this much.
@@ -44,6 +44,19 @@ impl Output {
     pub(super) fn put_block(&mut self, part: Part, payload: Payload<'_>) -> Result<Handle, Error> {
         let offset = self.table_end();
         payload.put(&mut self.buffer, part, Seed::new(self.table.1, offset));
+        self.end_block(offset)
+    }
+
+    /// Appends a block of another SSTable, with the checksums of its new place.
+    pub(super) fn put_frame(&mut self, frame: &[u8]) -> Result<Handle, Error> {
+        let (offset, start) = (self.table_end(), self.buffer.len());
+        self.buffer.extend_from_slice(frame);
+        let seed = Seed::new(self.table.1, offset);
+        seal(self.buffer.split_at_mut(start).1, seed);
+        self.end_block(offset)
+    }
+
+    fn end_block(&mut self, offset: u64) -> Result<Handle, Error> {
         let length = self.table_end() - offset;
         if self.buffer.len() >= WRITE_BYTES {
             self.flush()?;

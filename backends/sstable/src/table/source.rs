@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::{Bytes, Error};
 
+use crate::block::data::replace_space;
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::Filter;
 use crate::block::frame::{self, BLOCK_BYTES_MAX, Fault, HEADER_BYTES, Handle, Part, Seed};
@@ -173,11 +174,19 @@ impl Source {
             Part::Data | Part::Footer | Part::Dictionary => Ok(()),
         };
         parsed.map_err(|fault| self.fault(part, offset, fault))?;
-        Ok(block)
+        match self.descriptor.renamed_to() {
+            Some(space) if part == Part::Data => {
+                replace_space(block, space).map_err(|fault| self.fault(part, offset, fault))
+            }
+            Some(_) | None => Ok(block),
+        }
     }
 
     /// The compression dictionary, from the block cache or either copy; `None` if both are damaged.
-    fn dictionary(&self, nonblocking: bool) -> Result<Option<Arc<LoadedDictionary>>, Error> {
+    pub(super) fn dictionary(
+        &self,
+        nonblocking: bool,
+    ) -> Result<Option<Arc<LoadedDictionary>>, Error> {
         let Some([first, second]) = self.descriptor.dictionaries else {
             return Ok(None);
         };

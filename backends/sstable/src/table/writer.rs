@@ -7,7 +7,8 @@ use backend::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::block::data::{DataBuilder, Kind};
+use crate::block::copied::CopiedBlock;
+use crate::block::data::{DataBlock, DataBuilder, Kind};
 use crate::block::encoder::{BUFFER_BYTES_KEPT, Encoder};
 use crate::block::filter::{FilterSize, hash_key, hash_prefix};
 use crate::block::frame::{Codec, Handle, Part, Payload};
@@ -93,6 +94,8 @@ pub(crate) struct TableWriter {
     last_key: Vec<u8>,
     block: OpenBlock,
     encoder: Encoder,
+    /// The dictionary of the open SSTable, if its blocks are copied ones that need it.
+    copied_dictionary: Option<Bytes>,
     filter: OpenFilter,
     index: IndexBuilder,
     index_separator: Vec<u8>,
@@ -129,6 +132,7 @@ impl TableWriter {
                 space: None,
             },
             encoder: Encoder::default(),
+            copied_dictionary: None,
             filter: OpenFilter {
                 hashes: Vec::new(),
                 size,
@@ -168,8 +172,6 @@ impl TableWriter {
         if key.get(common) <= self.last_key.get(common) {
             return Err(Error::OutOfOrder);
         }
-        let prefix = prefix_of(key, self.extractor);
-        let is_same_partition = prefix.is_some_and(|prefix| (1..=common).contains(&prefix.len()));
         if self.last_key.is_empty() {
             self.begin_table(key);
         } else if self.is_block_full(key.len() - common + value.len()) {
@@ -178,6 +180,64 @@ impl TableWriter {
         if self.block.builder.entries() == 0 {
             self.begin_block(key);
         }
+        self.block.builder.add(key, common, kind, value);
+        self.count_entry(key, common, kind, value)
+    }
+
+    /// Adds a data block of another SSTable as it is stored, and begins an SSTable if none is open.
+    /// All blocks of that must come from the same one. `visit` sees each entry first.
+    ///
+    /// # Errors
+    /// [`Error::OutOfOrder`] within one SSTable, [`Error::Io`], or that of `visit`.
+    pub(crate) fn add_block(
+        &mut self,
+        block: &CopiedBlock<'_>,
+        mut visit: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let has_own_entries = self.block.builder.entries() > 0;
+        assert!(!has_own_entries, "a copied block follows other entries");
+        if block.first_key <= self.last_key {
+            return Err(Error::OutOfOrder);
+        }
+        if self.last_key.is_empty() {
+            self.begin_table(&block.first_key);
+            self.table.is_renamed = block.is_renamed;
+        }
+        separator(&self.last_key, &block.first_key).clone_into(&mut self.block.separator);
+        let mut outcome = Ok(());
+        let add = |key: &[u8], kind: Kind, value: &[u8]| {
+            if outcome.is_ok() {
+                let common = common_prefix(&self.last_key, key);
+                outcome = visit(key, kind, value)
+                    .and_then(|()| self.count_entry(key, common, kind, value));
+            }
+        };
+        let entries = DataBlock::parse(&block.plain);
+        let visited = entries.and_then(|entries| entries.for_each(&mut Vec::new(), add));
+        assert!(visited.is_ok(), "a copied block was not checked");
+        outcome?;
+        if let (Some(dictionary), None) = (block.dictionary, self.table.dictionaries) {
+            let payload = Payload::plain(dictionary);
+            let first = self.output.put_block(Part::Dictionary, payload)?;
+            self.table.dictionaries = Some([first; 2]);
+            self.copied_dictionary = Some(dictionary.clone());
+        }
+        let handle = self.output.put_frame(block.frame)?;
+        self.index_block(handle)
+    }
+
+    /// Enters an entry into the descriptor and the filter.
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a flush calls it for each row")]
+    fn count_entry(
+        &mut self,
+        key: &[u8],
+        common: usize,
+        kind: Kind,
+        value: &[u8],
+    ) -> Result<(), Error> {
+        let prefix = prefix_of(key, self.extractor);
+        let is_same_partition = prefix.is_some_and(|prefix| (1..=common).contains(&prefix.len()));
         let header = prefix.and_then(|prefix| header_number(key, prefix));
         if let (Some(number), Some(headers)) = (header, &mut self.table.headers) {
             let first = if headers.is_empty() {
@@ -188,7 +248,6 @@ impl TableWriter {
             *headers = first..number + 1;
         }
         self.add_to_filter(key, prefix, is_same_partition)?;
-        self.block.builder.add(key, common, kind, value);
         *self
             .table
             .counts
@@ -228,11 +287,14 @@ impl TableWriter {
         if self.last_key.is_empty() {
             return Ok(None);
         }
-        self.finish_block()?;
+        if self.block.builder.entries() > 0 {
+            self.finish_block()?;
+        }
         self.finish_index_partition()?;
         self.finish_filter_partition()?;
+        let copied = self.copied_dictionary.take();
         if let Some([_, second]) = &mut self.table.dictionaries {
-            let dictionary = Payload::plain(self.encoder.dictionary());
+            let dictionary = Payload::plain(copied.as_deref().unwrap_or(self.encoder.dictionary()));
             *second = self.output.put_block(Part::Dictionary, dictionary)?;
         }
         let top = TopIndex::encode(&mut self.index_partitions, &mut self.filter_partitions);
@@ -308,6 +370,11 @@ impl TableWriter {
         plain.clear();
         plain.shrink_to(BUFFER_BYTES_KEPT);
         self.scratch = plain;
+        self.index_block(handle)
+    }
+
+    /// Enters the data block that was written last into the index.
+    fn index_block(&mut self, handle: Handle) -> Result<(), Error> {
         if self.index.blocks() == 0 {
             self.index_separator.clone_from(&self.block.separator);
         }

@@ -13,3 +13,4 @@ mod faulty_files;
 mod golden;
 mod model;
 mod support;
+mod transfer;

@@ -8,8 +8,8 @@ use std::sync::atomic::AtomicBool;
 
 use backend::{
     Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry,
-    Error, FilterMemory, Health, Ingest, Ingested, Progress, ReadOptions, Reclaimed, Scan,
-    Snapshot, SstableVisitor, Stats, VerifyReport, Visitor,
+    Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
+    ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats, VerifyReport, Visitor,
 };
 use cql_types::Space;
 
@@ -102,6 +102,15 @@ impl Engine for CompressingEngine {
 
     fn mark_restored(&self, lost: &Range<Vec<u8>>, restored: &Range<Vec<u8>>) -> Result<(), Error> {
         self.engine.mark_restored(lost, restored)
+    }
+
+    /// A node that compresses rows sends no files, since another lacks its dictionaries.
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        self.engine.export_range(range)
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        self.engine.import_range(range)
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
