@@ -141,6 +141,16 @@ pub enum InjectedBug {
     PurgePendingSpace,
     /// A stream imports its rows after its session was closed.
     IgnoreClosedSession,
+    /// Streamed files replace the rows that their receiver has of the range.
+    FilesReplaceOwnRows,
+    /// Streamed files are installed without a range lock, so a concurrent flush is replaced too.
+    FilesWithoutRangeLock,
+    /// The partition and range tombstones of streamed files get no entry in the tombstone GC index.
+    FilesWithoutTombstoneIndex,
+    /// A table with an attached index takes streamed files, which have no postings.
+    FilesWithoutPostings,
+    /// The files of another replica stand in for the rows of the source whose files were refused.
+    SkipSourceOfRefusedFiles,
     /// While a tablet is written to two sets of replicas, a quorum read counts only the old one.
     ReadOneReplicaSet,
     /// The commit log replay drops the writes of a tablet that is still arriving.

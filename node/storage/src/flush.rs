@@ -26,6 +26,7 @@ mod completion;
 mod copy;
 mod dictionaries;
 mod erase;
+mod file_install;
 mod index_build;
 mod index_host;
 mod job;
@@ -35,6 +36,7 @@ mod memtable;
 mod metadata;
 mod partition;
 mod range_locks;
+mod received_files;
 mod shadow;
 mod sink;
 mod tombstone_gc;
@@ -43,6 +45,8 @@ mod workers;
 
 pub(crate) use copy::CopiedRows;
 pub(crate) use metadata::MetadataChange;
+pub use received_files::FileImportError;
+pub(crate) use received_files::{FileEntries, ReceivedFiles};
 use tombstone_gc::GcNotes;
 pub(crate) use workers::FlushWorkers;
 

@@ -21,6 +21,7 @@
 //! | `flush` | the flush workers, which write memtables to the engine (`flush/memtable.rs`) and run tombstone GC; their range locks |
 //! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
 //! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
+//! | `export`, `import`, `file_stream` | ranges that leave or arrive, as rows or as the engine's files |
 //! | `range_options`, `tablets` | the table options and tablet boundaries that an engine follows |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
@@ -63,6 +64,7 @@ mod disk;
 mod estimate;
 mod expiry;
 mod export;
+mod file_stream;
 mod flush;
 mod import;
 mod incomplete_rows;
@@ -112,6 +114,8 @@ pub use disk::{DiskSpace, DiskState, DiskStatus, Reserve};
 pub use error::{StorageError, WriteError};
 pub use estimate::{Estimate, FirstTokens, Sample};
 pub use export::{ExportChunk, ExportCursor, SmallRows, export_snapshot};
+pub use file_stream::{FileExport, FileImport, FileStorage};
+pub use flush::FileImportError;
 pub use import::ImportBatch;
 pub use index::catalog::IndexStatus;
 pub use large_data::record::{LARGE_DATA_LOGGER, LargeKind, LargeRecord, LargeThresholds};

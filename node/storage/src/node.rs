@@ -66,6 +66,8 @@ pub(crate) struct Node {
     pub(crate) has_range_options: bool,
     /// Whether Zstandard is applied to each row. An engine that merges or compresses by itself needs plain rows.
     pub(crate) compresses_rows: bool,
+    /// The format of the engine's files, if other nodes can take them.
+    pub(crate) file_format: Option<&'static str>,
     pub(crate) compression: Arc<CompressionCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) table_activity: TableActivity,
@@ -209,6 +211,8 @@ impl Node {
             ranges: Arc::clone(&hooks.ranges),
             has_range_options: factory.supports_range_options(),
             compresses_rows: !factory.supports_range_options() && !factory.supports_merge(),
+            // Without properties, a flush would not know what the files have.
+            file_format: factory.file_format().filter(|_| factory.supports_merge()),
             compression,
             counters,
             flush_workers,

@@ -1,5 +1,6 @@
 //! Where a node keeps its data, and what it may use for it.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use backend::Factory;
@@ -33,6 +34,9 @@ pub struct StorageOptions {
     pub local_segment_bytes: u64,
     /// About how long the parts of large rows are; less than [`PART_BYTES`] in simulations only.
     pub part_bytes: usize,
+    /// The bytes on disk below which a range is sent as rows, and up to which one part of it is sent
+    /// as files. Only simulations change them.
+    pub streamed_file_bytes: RangeInclusive<u64>,
     /// The disk space that is kept for getting out of a full disk.
     pub reserve: Reserve,
     /// Logs of earlier runs that are replayed although acknowledged writes are missing in them. Their files stay, under
@@ -54,6 +58,7 @@ impl StorageOptions {
             log: LogOptions::default(),
             local_segment_bytes: LOCAL_SEGMENT_BYTES,
             part_bytes: PART_BYTES,
+            streamed_file_bytes: (256 << 10)..=(256 << 20),
             reserve: Reserve::Off,
             start_without: Vec::new(),
         }

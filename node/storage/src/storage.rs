@@ -16,6 +16,7 @@ use crate::disk::DiskSpace;
 use crate::error::StorageError;
 use crate::estimate::{Sample, disk_bytes, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
+use crate::file_stream::FileStorage;
 use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
 use crate::large_data::record::{LargeRecord, LargeThresholds};
@@ -315,6 +316,12 @@ impl Storage {
         small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
         export(&*self.node.engine, table, range, from, bytes, small_rows)
+    }
+
+    /// What it takes to send and receive ranges as files.
+    #[must_use]
+    pub fn for_files(&self) -> FileStorage {
+        FileStorage(Arc::clone(&self.node))
     }
 
     /// What repair needs of it.

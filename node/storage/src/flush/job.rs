@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 use super::copy::{CopiedRows, RowCopy};
 use super::dictionaries::Training;
 use super::erase::EraseOutdated;
+use super::file_install::FileJob;
 use super::index_build::{IndexBuilder, SliceJob, SlicePlan};
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
@@ -24,6 +25,7 @@ use crate::space::SpaceRange;
 pub(super) enum Job {
     Flush(Arc<Memtable>),
     Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
+    Files(Box<FileJob>),
     Store(MetadataChange),
     EraseOutdated(Range<Vec<u8>>),
     TrainDictionary,
@@ -46,8 +48,12 @@ impl Job {
             Self::IndexSlice(..) if injected_bug!(context.bugs, IndexWithoutFlushWait) => {
                 LockSet::default()
             }
+            Self::Files(_) if injected_bug!(context.bugs, FilesWithoutRangeLock) => {
+                LockSet::default()
+            }
             Self::Flush(memtable) => LockSet::of_tokens(memtable.tokens()),
             Self::Copy(rows, _) => LockSet::of_ranges(rows.ranges()),
+            Self::Files(job) => LockSet::of_ranges([job.files.range]),
             Self::Store(change) => change.lock_set(),
             Self::EraseOutdated(keys) => {
                 LockSet::between(token_of(&keys.start), token_of(&keys.end))
@@ -72,9 +78,11 @@ impl Job {
         match self {
             Self::Flush(memtable) => Some(memtable.bytes() as u64),
             // Imports are refused before the node is full.
-            Self::Copy(..) | Self::Store(_) | Self::EraseOutdated(_) | Self::TrainDictionary => {
-                Some(0)
-            }
+            Self::Copy(..)
+            | Self::Files(_)
+            | Self::Store(_)
+            | Self::EraseOutdated(_)
+            | Self::TrainDictionary => Some(0),
             Self::TombstoneGc(..) | Self::IndexSlice(..) => None,
         }
     }
@@ -84,6 +92,7 @@ impl Job {
         match self {
             Self::Flush(memtable) => Box::new(MemtableFlush::new(memtable, context)),
             Self::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, context)),
+            Self::Files(job) => Box::new(job.begin(context)),
             Self::Store(change) => Box::new(change),
             Self::EraseOutdated(keys) => Box::new(EraseOutdated::new(keys, context)),
             Self::TrainDictionary => Box::new(Training),

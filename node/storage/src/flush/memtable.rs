@@ -66,11 +66,25 @@ enum Purging {
 
 impl MemtableFlush {
     pub(super) fn new(memtable: Arc<Memtable>, context: &FlushContext) -> Self {
+        Self::with_sink(memtable, Sink::new(context), context)
+    }
+
+    /// For rows that the engine has had before, and so need no position of a log. It purges nothing,
+    /// since it cannot begin again with this sink.
+    pub(super) fn onto_files(memtable: Arc<Memtable>, sink: Sink, context: &FlushContext) -> Self {
+        Self {
+            stage: Stage::Rows,
+            purging: Purging::Off,
+            ..Self::with_sink(memtable, sink, context)
+        }
+    }
+
+    fn with_sink(memtable: Arc<Memtable>, sink: Sink, context: &FlushContext) -> Self {
         Self {
             memtable,
             rules: context.spaces.rules(),
             now: context.clock.purge_seconds(),
-            sink: Sink::new(context),
+            sink,
             stage: Stage::Start,
             purging: Purging::Allowed,
             cursor: Cursor::START,

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use backend::{Engine, ReadOptions};
+use backend::{Engine, Ingest, ReadOptions};
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
 use cql_types::{Space, WriteTime};
@@ -107,6 +107,26 @@ impl Sink {
     pub(super) fn new(context: &FlushContext) -> Self {
         let reader = Reader::for_flush(&*context.engine);
         let has_losses = context.spaces.check_losses(&*context.engine);
+        Self::with_reader(context, reader, has_losses)
+    }
+
+    /// Merges with the files of an import, which `reader` reads, and writes to the ingest that ends
+    /// it. `changed` has their keys.
+    pub(super) fn onto_files(
+        context: &FlushContext,
+        reader: Reader,
+        ingest: Box<dyn Ingest>,
+        changed: ChangedKeys,
+    ) -> Self {
+        Self {
+            bypassing: Some(reader.clone()),
+            writer: Some(Writer::new(ingest, reader.clone())),
+            changed,
+            ..Self::with_reader(context, reader, false)
+        }
+    }
+
+    fn with_reader(context: &FlushContext, reader: Reader, has_losses: bool) -> Self {
         let postings = PostingsBuffer::new(&context.indexes, context.bugs);
         let operands = (context.statistics.supports_merge && !has_losses).then(|| {
             let thresholds = context.statistics.large_data.lock().thresholds();

@@ -16,10 +16,12 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::FlushContext;
 use super::completion::Completion;
 use super::copy::CopiedRows;
+use super::file_install::FileJob;
 use super::index_build::IndexBuilder;
 use super::job::Job;
 use super::metadata::MetadataChange;
 use super::range_locks::RangeLocks;
+use super::received_files::{FileImportError, ReceivedFiles};
 use super::tombstone_gc::TombstoneGc;
 use super::worker::FlushLoop;
 use crate::cpu_priority::CpuPriority;
@@ -213,6 +215,31 @@ impl FlushWorkers {
         let job = Job::Copy(rows, Box::new((large, sender)));
         self.run(self.0.least_busy(), job).await?;
         filled.await.map_err(|_| StorageError::Stopped)
+    }
+
+    /// Installs the files of another node below this node's rows, which pass through `memtable`;
+    /// durable and visible when it returns.
+    pub(crate) async fn install_files(
+        &self,
+        files: ReceivedFiles,
+        memtable: Memtable,
+    ) -> Result<(), FileImportError> {
+        let (declined, why) = oneshot::channel();
+        let job = Job::Files(Box::new(FileJob {
+            files,
+            memtable,
+            declined,
+        }));
+        match self.run(self.0.least_busy(), job).await {
+            Ok(()) => why
+                .await
+                .map_or(Ok(()), |why| Err(FileImportError::NeedsRows(why))),
+            // Rows are merged with what is left.
+            Err(error) if error.is_damage_or_loss() => {
+                Err(FileImportError::NeedsRows("it is damaged on this node"))
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Changes entries of the store; durable when it returns.

@@ -86,11 +86,7 @@ impl OperandRule {
         self.stretch_end = (position | STRETCH_MASK) + 1;
         self.steps.clear();
         // Postings follow from the difference of the older and the newer row.
-        let is_indexed = self.indexes.has_postings(space)
-            || self
-                .indexes
-                .table(space)
-                .is_some_and(|table| attached(table).next().is_some());
+        let is_indexed = is_indexed(&self.indexes, space);
         let (start, end) = (key_at(position), key_at(self.stretch_end));
         let (steps, bugs) = (&mut self.steps, self.bugs);
         let is_known = !is_indexed
@@ -104,6 +100,12 @@ impl OperandRule {
         self.stored_bytes_max = if is_known { 0 } else { i64::MAX };
         self.steps.sort_unstable_by(|a, b| b.cmp(a));
     }
+}
+
+/// Whether the rows of a space have postings, or are about to get them.
+pub(crate) fn is_indexed(indexes: &Indexes, space: Space) -> bool {
+    let table = indexes.table(space);
+    indexes.has_postings(space) || table.is_some_and(|table| attached(table).next().is_some())
 }
 
 fn add_steps(

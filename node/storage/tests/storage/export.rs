@@ -22,7 +22,7 @@ fn value(rng: &mut SeededRng) -> Option<String> {
     (!rng.one_in(8)).then(|| rng.below(10).to_string().repeat(rng.index(most)))
 }
 
-fn random_batch(rng: &mut SeededRng, time: i64) -> Batch {
+pub(crate) fn random_batch(rng: &mut SeededRng, time: i64) -> Batch {
     let ck = number(rng, ROWS);
     let write = match rng.below(400) {
         0 => Write::DeletePartition,
@@ -49,7 +49,7 @@ fn random_batch(rng: &mut SeededRng, time: i64) -> Batch {
     }
 }
 
-async fn write(instances: &[&Instance], batches: &[Batch]) {
+pub(crate) async fn write(instances: &[&Instance], batches: &[Batch]) {
     for instance in instances {
         let now = instance.env.clock.expiry_seconds().0;
         let mutations = batches

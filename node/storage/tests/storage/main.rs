@@ -20,6 +20,7 @@ mod directories;
 mod estimates;
 mod expiry;
 mod export;
+mod file_streams;
 mod flush_workers;
 mod garbage;
 mod golden;
