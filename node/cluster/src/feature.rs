@@ -57,6 +57,8 @@ cluster_features! {
     DigestReads = "digest_reads",
     /// Replicas evaluate the filters for which `Filter::is_extended` holds.
     ExtendedFilters = "extended_filters",
+    /// The source of a stream sends the blocks of its data files on request.
+    FileStreams = "file_streams",
     /// Nodes tell a full disk from other overloads in the response to a write.
     FullDiskStatus = "full_disk_status",
     /// Replicas accept hints.

@@ -479,6 +479,9 @@ options! {
         murmur3_partitioner_ignore_msb_bits: u8 = 12, AtStart, in 0..=63;
         /// Maximum throughput of this node's tablet streams, repairs, backups and restores, in MiB per second; 0 means unthrottled.
         stream_io_throughput_mb_per_sec: u32 = 0, Yes, in 0..=1_048_576;
+        /// Lets this node receive tablets as the blocks of data files, which takes less CPU time than their rows.
+        /// Small tablets, tables with indexes or views, and nodes with different storage engines use rows anyway.
+        enable_file_stream: bool = true, Yes;
         /// Percentage of the shards' time that background jobs, such as repairs, streams, backups and index builds, may take together while clients keep the node busy; 0 means no limit.
         /// See `docs/operations/background-jobs.md`.
         background_work_limit_percent: u32 = 25, Yes, in 0..=100;

@@ -29,6 +29,9 @@ use crate::replica_status::ranges_to_clean;
 /// Between two looks at what an operator waits for; some look at all tablets.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 
+/// The same for the progress of a cleanup, which is cheap to read and often takes under a second.
+const CLEANUP_POLL_PERIOD: Duration = Duration::from_millis(20);
+
 /// A cleanup that has freed nothing for so long compacts everything, which also reports why the engine cannot.
 const CLEANUP_STALL: Duration = Duration::from_secs(60);
 
@@ -222,7 +225,7 @@ pub async fn cleanup(node: &OperationContext, is_global: bool) -> Result<(), Adm
             })?;
             stall = Deadline::after(CLEANUP_STALL);
         }
-        tokio::time::sleep(POLL_PERIOD).await;
+        tokio::time::sleep(CLEANUP_POLL_PERIOD).await;
         let now = progress();
         if now.0 < last.0 || now.1 < last.1 {
             stall = Deadline::after(CLEANUP_STALL);

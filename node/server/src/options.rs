@@ -89,6 +89,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
         large_responses: large_responses(config),
         balancing: BalancerOptions {
             stream_bytes_per_second: u64::from(options.stream_io_throughput_mb_per_sec) << 20,
+            receives_files: options.enable_file_stream,
             target_tablet_bytes: options.target_tablet_size_in_bytes,
             load_interval: Duration::from_secs(
                 options.tablet_load_stats_refresh_interval_in_seconds.into(),

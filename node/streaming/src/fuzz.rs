@@ -6,7 +6,7 @@ use node_rpc::body;
 use node_storage::{ExportCursor, StoredRows};
 
 use crate::compare::missing;
-use crate::message::{ChunkRequest, Flush, Known, decode_chunk, encode_chunk};
+use crate::message::{ChunkRequest, Flush, Known, decode_chunk, decode_offer, encode_chunk};
 
 fn request() -> ChunkRequest {
     ChunkRequest {
@@ -22,6 +22,7 @@ fn request() -> ChunkRequest {
         row_format: Some(StoredRows::FORMAT),
         member: None,
         known: None,
+        files: None,
     }
 }
 
@@ -37,7 +38,7 @@ fn known(bytes: &[u8]) -> Known {
     }
 }
 
-/// Reads any bytes as a request, as hashes and as a chunk. What is accepted must survive another
+/// Reads any bytes as a request, hashes, an offer and a chunk. What is accepted must survive another
 /// encoding, and a source must find only hashes that it has.
 ///
 /// # Panics
@@ -45,6 +46,9 @@ fn known(bytes: &[u8]) -> Known {
 pub fn stream(bytes: &[u8]) {
     let found = missing(1..=8, &known(bytes)).unwrap_or_default();
     assert!(found.iter().all(|hash| (1..=8).contains(hash)));
+    if let Ok(offer) = decode_offer(bytes, Token(-9), Token(9)) {
+        assert!(offer.last.abs() <= 9, "an offer leaves its range");
+    }
     if let Ok(asked) = body::from_bytes::<ChunkRequest>(bytes) {
         assert_eq!(body::from_bytes(&body::to_bytes(&asked)).ok(), Some(asked));
     }
@@ -71,7 +75,7 @@ mod tests {
     use node_storage::ExportChunk;
 
     use super::*;
-    use crate::message::ChunkError;
+    use crate::message::{ChunkError, FileRequest, FileStep, Offer};
 
     fn chunk(table: u128, next: Option<ExportCursor>) -> Vec<u8> {
         let key = PartitionKey::from_components(&[b"key"]).unwrap();
@@ -137,11 +141,35 @@ mod tests {
         ));
     }
 
+    fn offer(last: i64) -> Vec<u8> {
+        let bytes = Some(7);
+        body::to_bytes(&Offer { last, bytes })
+    }
+
+    #[test]
+    fn an_offer_of_other_tokens_is_refused() {
+        let decode = |last| decode_offer(&offer(last), Token(1), Token(2)).map(|offer| offer.last);
+        assert!(matches!([1, 2].map(decode), [Ok(1), Ok(2)]));
+        assert!(matches!(
+            [0, 3].map(decode),
+            [Err(ChunkError::Foreign), Err(ChunkError::Foreign)]
+        ));
+    }
+
     #[test]
     fn damaged_messages_are_refused_or_survive_an_encoding() {
         let samples = [
             chunk(7, Some(ExportCursor::before(Token(3)))),
             body::to_bytes(&request()),
+            offer(3),
+            body::to_bytes(&ChunkRequest {
+                files: Some(FileRequest {
+                    receiver: 2,
+                    part: 3,
+                    step: FileStep::Read(vec![4].into()),
+                }),
+                ..request()
+            }),
             body::to_bytes(&ChunkRequest {
                 known: Some(known(&[2; 37])),
                 ..request()

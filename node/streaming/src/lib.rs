@@ -6,11 +6,14 @@
 //!           imports them, and reports the session as done to the leader of group 0
 //! ```
 //!
-//! The receiver pulls, so the source keeps no cursor, and no stream can leak. A stream holds no version of the topology, so it
+//! The receiver pulls, so the source keeps no cursor. A stream holds no version of the topology, so it
 //! delays no barrier. It ends when its session is closed, and imports nothing afterwards.
 //!
 //! A new replica copies its nearest source. Any other source sends only what the receiver lacks, which the two find by
 //! comparing hashes.
+//!
+//! Between engines with the same file format, that copy consists of the stored blocks of the source's SSTables. The source
+//! then keeps the files of one part of the tablet, until the next part, the end of the session or a timeout.
 //!
 //! The rows of a table with views take the write path instead of an import, and derive view updates where they meet others.
 //!
@@ -22,6 +25,8 @@
 
 mod compare;
 mod copy;
+mod exports;
+mod file_source;
 #[doc(hidden)]
 pub mod fuzz;
 mod job;

@@ -42,6 +42,57 @@ pub(crate) struct ChunkRequest {
     /// [`RepairChunk`](node_storage::RepairChunk). It needs the cluster feature `stream_comparison`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) known: Option<Known>,
+    /// Asks for files instead of rows, from the token of the cursor on. It needs the cluster feature
+    /// `file_streams`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) files: Option<FileRequest>,
+}
+
+/// A step in the transfer of one part of a tablet as files.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FileRequest {
+    /// The host ID of the receiver, for which a source keeps one export in each session.
+    pub(crate) receiver: u128,
+    /// The ID that the receiver has given this part.
+    pub(crate) part: u64,
+    pub(crate) step: FileStep,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FileStep {
+    /// Begins an export of about `bytes`, which ends at the token `until` or before. The response is
+    /// an [`Offer`] in CBOR.
+    Open {
+        format: String,
+        until: i64,
+        bytes: u64,
+    },
+    /// Reads it at a cursor of the engine. The response is the engine's chunk, or is empty if the
+    /// export is gone or cannot be read.
+    Read(ByteBuf),
+}
+
+/// The part that a source has chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Offer {
+    /// Its last token.
+    pub(crate) last: i64,
+    /// About its bytes on disk; `None` if it is to be pulled as rows.
+    pub(crate) bytes: Option<u64>,
+}
+
+/// What the engines of both nodes know a part by.
+pub(crate) fn transfer_id(session: Uuid, part: u64) -> u128 {
+    session.as_u128() ^ u128::from(part)
+}
+
+/// Reads the response to [`FileStep::Open`] for the tokens `first..=until`.
+pub(crate) fn decode_offer(bytes: &[u8], first: Token, until: Token) -> Result<Offer, ChunkError> {
+    let offer: Offer = body::from_bytes(bytes).map_err(ChunkError::Offer)?;
+    if !(first.0..=until.0).contains(&offer.last) {
+        return Err(ChunkError::Foreign);
+    }
+    Ok(offer)
 }
 
 /// The fragments that the receiver has from the cursor of its request on.
@@ -108,6 +159,8 @@ pub(crate) enum ChunkError {
     Truncated,
     #[error("its cursor is malformed: {0}")]
     Cursor(#[from] BadBody),
+    #[error("its offer of files is malformed: {0}")]
+    Offer(BadBody),
     #[error("a mutation is malformed: {0}")]
     Mutation(#[from] DecodeError),
     #[error(transparent)]

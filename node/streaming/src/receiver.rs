@@ -1,5 +1,7 @@
 //! Pulls the tablets that a shard must receive, and reports their sessions as done or failed.
 
+mod files;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,10 +20,13 @@ use node_rpc::{CallError, Peer, Peers, RemoteError, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
+use self::files::CopiedFiles;
 use crate::compare::Comparison;
 use crate::copy::{CoverTime, TabletCopy};
 use crate::job::StreamJob;
-use crate::message::{ChunkError, ChunkRequest, Known, LOSS_PREFIX, decode_chunk, schema_time};
+use crate::message::{
+    ChunkError, ChunkRequest, FileStep, Known, LOSS_PREFIX, decode_chunk, schema_time,
+};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
 use crate::write::write_rows;
 
@@ -108,6 +113,8 @@ pub struct StreamReceiver {
     pub progress: Published<LocalProgress>,
     /// The bytes per second that the node may receive now; 0 is no limit.
     pub rate: Box<dyn Fn() -> u64>,
+    /// Whether the node may ask for files now.
+    pub takes_files: Box<dyn Fn() -> bool>,
     /// Asked before each import.
     pub free_space: FreeSpace,
 }
@@ -139,7 +146,8 @@ impl StreamReceiver {
             tokio::join!(
                 self.receive_in_turn(&postponed),
                 self.receive_in_turn(&postponed),
-                self.forget_closed_sessions()
+                self.forget_closed_sessions(),
+                self.expire_exports()
             );
         }
     }
@@ -373,6 +381,14 @@ impl StreamReceiver {
         }
     }
 
+    /// One shard does it for all.
+    async fn expire_exports(&self) {
+        if self.shard == ShardId(0) {
+            let exports = self.streams.exports();
+            exports.expire(&self.states, &self.env.clock).await;
+        }
+    }
+
     /// All streams of a node together take a quarter of what its memtables may.
     fn batch_bytes(&self) -> u64 {
         let streams = 2 * u64::from(self.states.load().local.shards);
@@ -412,7 +428,12 @@ impl Stream<'_> {
                 self.import().await?;
             }
             for is_paxos_state in parts {
-                self.pull(index, *is_paxos_state).await?;
+                let copied = if index == 0 && !*is_paxos_state {
+                    self.pull_files().await?
+                } else {
+                    CopiedFiles::default()
+                };
+                self.pull(index, *is_paxos_state, &copied).await?;
             }
         }
         self.import().await?;
@@ -460,36 +481,49 @@ impl Stream<'_> {
         }
     }
 
-    /// Copies the Paxos state or the rows of one source.
-    async fn pull(&mut self, index: usize, is_paxos_state: bool) -> Result<(), ReceiveError> {
+    /// Asks for the rows from a cursor on, in a chunk that suits the rate.
+    fn request(&self, cursor: ExportCursor, is_paxos_state: bool, rate: u64) -> ChunkRequest {
+        let job = &self.job;
+        // A throttled stream takes small steps, so that a new rate soon counts.
+        let bytes = CHUNK_BYTES
+            .min(self.receiver.batch_bytes() / 2)
+            .min(if rate == 0 { u64::MAX } else { rate / 4 });
+        ChunkRequest {
+            session: job.session.as_u128(),
+            table: job.table.0.as_u128(),
+            first: job.first.0,
+            last: job.last.0,
+            truncation: job.truncation.0,
+            schema_time: None,
+            is_paxos_state,
+            cursor: cursor.into(),
+            bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
+            // The Paxos state may have to be changed on its way in.
+            row_format: (!is_paxos_state && !job.has_views).then_some(StoredRows::FORMAT),
+            member: job.members.map(|(_, source)| source),
+            known: None,
+            files: None,
+        }
+    }
+
+    /// Copies the Paxos state of one source, or those of its rows that files have not brought.
+    async fn pull(
+        &mut self,
+        index: usize,
+        is_paxos_state: bool,
+        copied: &CopiedFiles,
+    ) -> Result<(), ReceiveError> {
         let (receiver, job) = (self.receiver, Arc::clone(&self.job));
         let Some(&source) = job.sources.get(index) else {
             unreachable!("a stream has no source {index}")
         };
-        let mut comparison = self.compares(index).then(Comparison::new);
+        // The files of another replica have most rows of the source, as those of a first source do.
+        let compares = self.compares(index + usize::from(copied.has_other_replica));
+        let mut comparison = compares.then(Comparison::new);
         let mut next = Some(ExportCursor::before(job.first));
-        while let Some(cursor) = next {
+        while let Some(cursor) = next.and_then(|next| copied.skip(next, job.last)) {
             let (rate, batch_bytes) = ((receiver.rate)(), receiver.batch_bytes());
-            // A throttled stream takes small steps, so that a new rate soon counts.
-            let bytes =
-                CHUNK_BYTES
-                    .min(batch_bytes / 2)
-                    .min(if rate == 0 { u64::MAX } else { rate / 4 });
-            let mut request = ChunkRequest {
-                session: job.session.as_u128(),
-                table: job.table.0.as_u128(),
-                first: job.first.0,
-                last: job.last.0,
-                truncation: job.truncation.0,
-                schema_time: None,
-                is_paxos_state,
-                cursor: cursor.clone().into(),
-                bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
-                // The Paxos state may have to be changed on its way in.
-                row_format: (!is_paxos_state && !job.has_views).then_some(StoredRows::FORMAT),
-                member: job.members.map(|(_, source)| source),
-                known: None,
-            };
+            let mut request = self.request(cursor.clone(), is_paxos_state, rate);
             if let Some(current) = comparison {
                 request.known = self.known(current, &request).await?;
                 if request.known.is_none() {
@@ -543,6 +577,8 @@ impl Stream<'_> {
     async fn fetch(&self, source: HostId, request: &ChunkRequest) -> Result<Bytes, ReceiveError> {
         let (receiver, mut request) = (self.receiver, request.clone());
         let (mut retries, mut refusals) = (0, 0);
+        let step = request.files.as_ref().map(|files| &files.step);
+        let fetches_chunk = !matches!(step, Some(FileStep::Open { .. }));
         loop {
             let state = receiver.states.load();
             // With each attempt, since one that was refused for an older version succeeds when this node has caught up.
@@ -559,7 +595,9 @@ impl Stream<'_> {
                 host_id: Some(source),
             });
             drop(state);
-            if let (Ok(()), Some(peer)) = (receiver.env.injections.pass(BEFORE_FETCH).await, peer) {
+            let may_ask =
+                !fetches_chunk || receiver.env.injections.pass(BEFORE_FETCH).await.is_ok();
+            if let Some(peer) = peer.filter(|_| may_ask) {
                 match receiver
                     .peers
                     .call(
@@ -595,8 +633,9 @@ impl Stream<'_> {
             }
             receiver.streams.counters().retries.add(1);
             retries += 1;
-            // Another member may lead by now, and offers its own snapshot.
-            if self.job.members.is_some() && retries > 1 {
+            // Another member may lead by now, and offers its own snapshot. Nor does a stream wait for
+            // a replica that only stands in for a source.
+            if (self.job.members.is_some() || !self.job.sources.contains(&source)) && retries > 1 {
                 return Err(ReceiveError::SourceSilent);
             }
             if retries - refusals >= RETRIES_BEFORE_YIELDING {
@@ -660,19 +699,24 @@ impl Stream<'_> {
         let env = &self.receiver.env;
         let decoding = offload(&env.spawn, "decode a chunk", add);
         let (batch, to_write, next, newest) = self.job.pace(env, decoding).await??;
-        // The replica raises its last write time before it stores the rows. Otherwise it could lead
-        // after a crash, and assign times that these rows shadow.
+        self.cover_time(newest).await?;
+        self.batch = Some(batch);
+        if !to_write.is_empty() {
+            self.write(to_write).await?;
+        }
+        Ok(next)
+    }
+
+    /// A strongly consistent replica raises its last write time before it stores rows. Otherwise it
+    /// could lead after a crash, and assign times that these rows shadow.
+    async fn cover_time(&mut self, newest: Option<WriteTime>) -> Result<(), ReceiveError> {
         if let Some((cover, time)) = self.cover.zip(newest).filter(|_| newest > self.covered) {
             if !cover(time).await {
                 return Err(ReceiveError::SessionClosed);
             }
             self.covered = newest;
         }
-        self.batch = Some(batch);
-        if !to_write.is_empty() {
-            self.write(to_write).await?;
-        }
-        Ok(next)
+        Ok(())
     }
 
     async fn write(&self, mutations: Vec<Mutation>) -> Result<(), ReceiveError> {
@@ -699,7 +743,8 @@ impl Stream<'_> {
         })
         .await?;
         // Half of the reserve, so that the balancer stops first.
-        if let Some(free) = free.filter(|free| *free < NodeLoad::RESERVE_BYTES / 2 + bytes as u64) {
+        let needed = (NodeLoad::RESERVE_BYTES / 2).saturating_add(bytes as u64);
+        if let Some(free) = free.filter(|free| *free < needed) {
             return Err(ReceiveError::DiskFull(free));
         }
         Ok(())

@@ -17,6 +17,7 @@ use node_storage::{ExportCursor, SmallRows, SpaceRange, Storage, StorageError, S
 
 use crate::compare;
 use crate::copy::TabletCopy;
+use crate::file_source::{BAD_FILE, FileSource};
 use crate::job::StreamJob;
 use crate::message::{ChunkRequest, Flush, LOSS_PREFIX, encode_chunk, schema_time};
 use crate::streams::Streams;
@@ -59,7 +60,7 @@ pub struct StreamSource {
     pub states: Arc<Published<ClusterState>>,
     /// All shards of the node: any may have unflushed rows of a tablet.
     pub shards: Vec<ShardHandle>,
-    /// For the counters.
+    /// For the counters and the open exports.
     pub streams: Streams,
 }
 
@@ -67,6 +68,7 @@ impl StreamSource {
     /// Adds its verb to the handlers of a shard.
     #[must_use]
     pub fn register_handlers(self, handlers: Handlers) -> Handlers {
+        self.env.injections.register(&[BAD_FILE]);
         let source = Rc::new(self);
         handlers.with(&verb::STREAM, move |Request { body, .. }| {
             let source = Rc::clone(&source);
@@ -108,7 +110,19 @@ impl StreamSource {
         } else {
             SmallRows::Decoded
         };
+        let (streams, own_job) = (self.streams.clone(), job.clone());
         let export = move || {
+            if let Some(files) = &request.files {
+                let source = FileSource {
+                    env: &env,
+                    storage: storage.for_files(),
+                    exports: streams.exports(),
+                    job: &own_job,
+                    request: files,
+                };
+                let first = cursor.token;
+                return Ok(source.respond(SpaceRange { first, ..range }, bytes));
+            }
             if let Some(known) = &request.known {
                 return compare::respond((&env, &storage), (&request, known), range, bytes);
             }
@@ -215,10 +229,11 @@ impl StreamSource {
                     },
                 ),
             };
+            // Any replica stands in for a source whose files were refused.
             if let Some(job) = job
                 && (job.session.as_u128(), job.truncation.0)
                     == (request.session, request.truncation)
-                && job.is_source
+                && (job.is_source || job.is_replica && request.files.is_some())
             {
                 return job;
             }

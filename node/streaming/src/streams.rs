@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cql_types::{HostId, TableId, Token, Uuid};
 use node_env::{Metric, NodeClock, metrics};
 use parking_lot::Mutex;
+
+use crate::exports::Exports;
 
 /// A stream that this node receives.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,6 +39,10 @@ node_env::counters! {
         sent_bytes: node_env::Counter = "messina_streaming_sent_bytes_total",
         /// Bytes of this node's rows that streams have compared with a source by hashes, instead of receiving them.
         compared_bytes: node_env::Counter = "messina_streaming_compared_bytes_total",
+        /// Bytes of tablets that were received as files and installed.
+        file_bytes: node_env::Counter = "messina_streaming_file_bytes_total",
+        /// Files from other nodes that were refused as damaged, truncated or foreign.
+        refused_files: node_env::Counter = "messina_streaming_refused_files_total",
         /// Tablets received completely.
         completed: node_env::Counter = "messina_streaming_completed_total",
         /// Requests for a chunk that failed and were repeated.
@@ -56,6 +63,9 @@ struct Shared {
     flushed: Mutex<BTreeSet<Uuid>>,
     /// Held during that flush, so that requests that arrive together share it.
     flushing: tokio::sync::Mutex<()>,
+    exports: Exports,
+    /// How many parts this node has asked for as files.
+    parts: AtomicU64,
 }
 
 /// The streams of a node; a clone is the same.
@@ -79,6 +89,8 @@ impl Streams {
             paid_at: Mutex::default(),
             flushed: Mutex::default(),
             flushing: tokio::sync::Mutex::default(),
+            exports: Exports::default(),
+            parts: AtomicU64::new(0),
         }))
     }
 
@@ -111,12 +123,23 @@ impl Streams {
         let now = metrics! {
             /// Tablets that this node is receiving.
             Gauge "messina_streaming_active" = self.0.active.lock().len(),
+            /// Parts of tablets whose files this node keeps while it sends them.
+            Gauge "messina_streaming_open_exports" = self.0.exports.count(),
         };
         [now, self.0.counters.counts()].concat()
     }
 
     pub(crate) fn counters(&self) -> &StreamCounters {
         &self.0.counters
+    }
+
+    pub(crate) fn exports(&self) -> &Exports {
+        &self.0.exports
+    }
+
+    /// A number that no earlier call has returned.
+    pub(crate) fn next_part(&self) -> u64 {
+        self.0.parts.fetch_add(1, Ordering::Relaxed)
     }
 
     pub(crate) async fn lock_flushes(&self) -> tokio::sync::MutexGuard<'_, ()> {

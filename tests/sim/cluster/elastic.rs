@@ -3,6 +3,7 @@
 mod availability;
 mod cancellations;
 mod data_centers;
+mod files;
 mod injected_bugs;
 mod last_copy;
 mod load;

@@ -9,6 +9,8 @@ use node_topology::LoadLimits;
 pub struct BalancerOptions {
     /// What the node may receive by streams; 0 is no limit.
     pub stream_bytes_per_second: u64,
+    /// Whether it asks for tablets as files.
+    pub receives_files: bool,
     /// A tablet is split at twice this size, and merged below half of it.
     pub target_tablet_bytes: u64,
     /// How often the node measures its tables.
@@ -32,6 +34,7 @@ impl Default for BalancerOptions {
     fn default() -> Self {
         Self {
             stream_bytes_per_second: 0,
+            receives_files: true,
             target_tablet_bytes: 5 << 30,
             load_interval: Duration::from_secs(60),
             balances_by_load: true,

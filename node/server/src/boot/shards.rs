@@ -390,6 +390,7 @@ fn start_streaming(
     tasks: &TaskGroup,
 ) -> Result<(Handlers, Rc<StreamReceiver>), BootError> {
     let (shard, options) = (replica.shard(), shared.balancing.clone());
+    let file_options = options.clone();
     let receiver = Rc::new(StreamReceiver {
         replica: Rc::clone(replica),
         shard,
@@ -400,6 +401,7 @@ fn start_streaming(
         streams: shared.streams.clone(),
         progress: shared.group0.reports().progress.clone(),
         rate: Box::new(move || options.load().stream_bytes_per_second),
+        takes_files: Box::new(move || file_options.load().receives_files),
         free_space: load::free_space(&shared.env, &shared.storage),
     });
     spawn_until_stopped(tasks, "incoming streams", Rc::clone(&receiver).run())?;

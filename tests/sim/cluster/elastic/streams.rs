@@ -13,7 +13,7 @@ use super::super::Member;
 use super::{Cluster, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet};
 use crate::machine::run;
 
-fn streamed(member: &Member, name: &str) -> u64 {
+pub(super) fn streamed(member: &Member, name: &str) -> u64 {
     let (metrics, name) = (
         member.node.shared.streams.metrics(),
         format!("messina_streaming_{name}"),

@@ -68,6 +68,10 @@ pub(crate) fn set_up(machine: &mut Machine, seed: u64) {
     } else if seed % 3 == 2 {
         (balancing.target_tablet_bytes, balancing.hot_requests) = (16 << 10, 2);
     }
+    // In most, they move as files, and in several parts.
+    if seed % 5 != 4 {
+        machine.options.storage.streamed_file_bytes = 1..=2 << 10;
+    }
     if seed % 4 == 1 {
         machine.options.config.options.internode_compression = InternodeCompression::All;
     }
@@ -552,6 +556,12 @@ async fn disturb_transition(world: &World, rng: &mut SeededRng) {
                     .injections
                     .enable(point, action, times, Parameters::new())
                     .unwrap();
+                if matches!(action, Action::Fail) {
+                    node.env
+                        .injections
+                        .enable("stream_bad_file", action, times, Parameters::new())
+                        .unwrap();
+                }
             }
         }
         2 => {

@@ -54,6 +54,7 @@ pub(crate) fn run(plan: &Plan, engines: Engines, bugs: InjectedBugs) -> Result<C
         machine.choose_relays(plan.seed);
         machine.set_num_tokens(1);
         machine.options.balancing.load_interval = 2 * SECOND;
+        machine.options.storage.streamed_file_bytes = 1..=8 << 10;
         let options = &mut machine.options.config.options;
         options.auto_snapshot = plan.plays(Procedure::Undo);
         options.auto_repair_enabled = plan.has(Feature::AutoRepair);
