@@ -11,6 +11,8 @@ from pathlib import Path
 TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 JIT_THREADS = ("C1 Compiler", "C2 Compiler")
+# The threads of which Messina has more with more shards.
+PARALLEL_THREADS = ("shard ", "offload ", "read ", "log ", "flush-", "compaction-")
 
 
 @dataclass(frozen=True)
@@ -27,6 +29,8 @@ class Usage:
     cpu_s: float
     jit_cpu_s: float
     resident_bytes: int
+    # On Messina's threads that exist once for each node.
+    serial_cpu_s: float = 0
 
 
 def parse_stat(text: str) -> Stat:
@@ -45,6 +49,7 @@ def usage(pids: Collection[int]) -> Usage:
         cpu_s=sum(process.cpu_s for process in processes),
         jit_cpu_s=sum(thread.cpu_s for thread in threads if thread.name.startswith(JIT_THREADS)),
         resident_bytes=sum(process.resident_bytes for process in processes),
+        serial_cpu_s=sum(it.cpu_s for it in threads if not it.name.startswith(PARALLEL_THREADS)),
     )
 
 

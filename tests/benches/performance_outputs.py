@@ -161,7 +161,7 @@ def searches() -> str:
 
 
 def scale_out() -> str:
-    growth = MessinaGrowth(Growth(3, 5, 0, 2, 4, 0.75), 1000, 250, 250, 100)
+    growth = MessinaGrowth(Growth(3, 5, 0, 1, 4, 0.75), 1000, 250, 250, 100)
     latencies = {"at rest": 4, "join": 6, "at rest, 4 nodes": 50, KILL: 900, "replace": None}
     phases = [Phase(name, 1, 1, p99, 7 * (name == KILL), []) for name, p99 in latencies.items()]
     document = {

@@ -118,4 +118,5 @@ def _grow(server: Server, admin: Admin, latte: Latte, script: Script) -> Growth:
         join_cpu_s=join_usage.cpu_s - before.cpu_s,
         cleanup_cpu_s=cleanup_usage.cpu_s - join_usage.cpu_s,
         share=share,
+        join_serial_cpu_s=join_usage.serial_cpu_s - before.serial_cpu_s,
     )

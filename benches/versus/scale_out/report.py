@@ -17,8 +17,9 @@ from versus.scale_out.results import (
 
 GB = 1000 * MB
 DEFAULT_SPEEDUP_MIN = 10
-UNTHROTTLED_SPEEDUP_MIN = 3
-STREAM_CPU_RATIO_MAX = 0.2
+UNTHROTTLED_SPEEDUP_MIN = 15
+STREAM_CPU_RATIO_MAX = 0.05
+SERIAL_SHARE_MAX = 0.05
 P99_RATIO_MAX = 2
 RESIDENT_MAX_MB = 160
 
@@ -57,7 +58,13 @@ def _cpu(result: MessinaGrowth) -> str:
         verdict = _verdict(f"≤ {STREAM_CPU_RATIO_MAX}", cost / load <= STREAM_CPU_RATIO_MAX)
         rows.append([name, *map(number, [result.streamed_bytes / MB, cost, cost / load]), verdict])
     heading = ["Messina, all nodes", "MB of replicas", "CPU, s/GB", "times loading", "target"]
-    return markdown.table(heading, rows)
+    serial = growth.join_serial_cpu_s / growth.join_cpu_s
+    verdict = _verdict(f"≤ {SERIAL_SHARE_MAX:.0%}", serial <= SERIAL_SHARE_MAX)
+    return (
+        f"{markdown.table(heading, rows)}\n\n"
+        f"- The streams sent {number(result.wire_bytes / MB)} MB.\n"
+        f"- Threads that exist once for each node took {serial:.1%} of the join's CPU ({verdict})."
+    )
 
 
 def clients(result: Clients, options: ScaleOutOptions) -> str:

@@ -14,6 +14,8 @@ class Growth:
     cleanup_cpu_s: float
     # The part of the rows that the fourth node has.
     share: float
+    # The part of `join_cpu_s` that Messina spends on threads that exist once for each node.
+    join_serial_cpu_s: float = 0
 
     @property
     def total_s(self) -> float:
