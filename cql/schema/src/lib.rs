@@ -12,8 +12,8 @@
 //! objects come back through [`Schema::from_parts`].
 //!
 //! Cost: finding a table by id or by name is a search in a sorted map; finding a column is a
-//! binary search over a table's columns, by number one array access. A change copies the maps of
-//! one keyspace and the list of all table ids, which only DDL pays.
+//! binary search over a table's columns, by number one array access. A change copies the list of
+//! keyspaces, the types of one of them, and the paths to the tables that it changes.
 //!
 //! Invariants: column numbers are unique within a table for ever, also after DROP and ADD of the
 //! same name; columns are ordered (partition key, clustering key, static by name, regular by name);
@@ -28,6 +28,7 @@ mod index_choice;
 mod keyspace;
 mod mask;
 mod options;
+mod persistent_map;
 mod replication;
 mod schema;
 mod table;
@@ -69,6 +70,7 @@ pub use options::{
     MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, TombstoneGc,
     TombstoneGcMode, speculation_delay,
 };
+pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
 pub use table::{Dependents, Table, TableParts, TablePartsError};

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{TableId, UdtType, Uuid};
-use rpds::RedBlackTreeMapSync;
 
 use crate::keyspace::Keyspace;
+use crate::persistent_map::{MapChange, PersistentMap};
 use crate::table::Table;
 
 /// All keyspaces of a cluster, as of one schema version.
@@ -18,9 +18,12 @@ pub struct Schema {
     inner: Arc<Inner>,
 }
 
+#[derive(Clone)]
 struct Inner {
     keyspaces: BTreeMap<Arc<str>, Arc<Keyspace>>,
-    by_id: RedBlackTreeMapSync<TableId, Arc<Table>>,
+    by_id: PersistentMap<TableId, Table>,
+    /// Those of them that are materialized views or the tables of global indexes.
+    views: PersistentMap<TableId, Table>,
     version: Uuid,
 }
 
@@ -36,26 +39,44 @@ impl Schema {
     /// Of two keyspaces with one name, and of two tables with one id, the later wins.
     #[must_use]
     pub fn from_parts(keyspaces: Vec<Keyspace>, version: Uuid) -> Self {
-        let keyspaces = keyspaces
+        let keyspaces: BTreeMap<Arc<str>, Arc<Keyspace>> = keyspaces
             .into_iter()
             .map(|ks| (Arc::clone(&ks.name), Arc::new(ks)))
             .collect();
-        Self::from_map(keyspaces, version)
-    }
-
-    fn from_map(keyspaces: BTreeMap<Arc<str>, Arc<Keyspace>>, version: Uuid) -> Self {
-        let by_id = keyspaces
+        let by_id: PersistentMap<TableId, Table> = keyspaces
             .values()
             .flat_map(|ks| ks.tables.values())
             .map(|table| (table.id, Arc::clone(table)))
+            .collect();
+        let views = by_id
+            .iter()
+            .filter(|(_, table)| table.view.is_some())
+            .map(|(id, table)| (id, Arc::clone(table)))
             .collect();
         Self {
             inner: Arc::new(Inner {
                 keyspaces,
                 by_id,
+                views,
                 version,
             }),
         }
+    }
+
+    /// Whether both are the same in memory.
+    #[must_use]
+    pub fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.inner, &other.inner)
+    }
+
+    /// The tables that are new, gone or loaded anew since an earlier schema, by id. It costs what
+    /// has changed if this schema was made from that one.
+    #[must_use]
+    pub fn tables_changed_since<'a>(
+        &'a self,
+        before: &'a Self,
+    ) -> Vec<MapChange<'a, TableId, Table>> {
+        self.inner.by_id.changes_since(&before.inner.by_id)
     }
 
     /// The version all nodes compare to see whether they agree.
@@ -71,7 +92,12 @@ impl Schema {
 
     /// All tables, by id.
     pub fn tables(&self) -> impl ExactSizeIterator<Item = &Arc<Table>> {
-        self.inner.by_id.values()
+        self.inner.by_id.iter().map(|(_, table)| table)
+    }
+
+    /// The materialized views and the tables of global indexes, by id.
+    pub fn views(&self) -> impl ExactSizeIterator<Item = &Arc<Table>> {
+        self.inner.views.iter().map(|(_, table)| table)
     }
 
     /// The keyspace of that exact name.
@@ -89,7 +115,7 @@ impl Schema {
     /// The table with that id.
     #[must_use]
     pub fn table_by_id(&self, id: TableId) -> Option<&Arc<Table>> {
-        self.inner.by_id.get(&id)
+        self.inner.by_id.get(id)
     }
 
     /// The materialized views of a table, and the tables of its global indexes.
@@ -117,7 +143,10 @@ impl Schema {
     #[must_use]
     pub fn with_keyspace(&self, keyspace: impl Into<Arc<Keyspace>>, version: Uuid) -> Self {
         let keyspace = keyspace.into();
-        let both = self.keyspace(&keyspace.name).into_iter().chain([&keyspace]);
+        let old = self.keyspace(&keyspace.name);
+        let has_same_tables = old.is_some_and(|old| old.tables.ptr_eq(&keyspace.tables));
+        let both = old.into_iter().chain([&keyspace]);
+        let both = both.filter(|_| !has_same_tables);
         self.with_tables(
             Arc::clone(&keyspace),
             both.flat_map(|one| one.tables.keys()),
@@ -133,35 +162,58 @@ impl Schema {
         names: impl IntoIterator<Item: AsRef<str>>,
         version: Uuid,
     ) -> Self {
-        let (mut keyspaces, mut by_id) = (self.inner.keyspaces.clone(), self.inner.by_id.clone());
+        let mut inner = self.next(version);
         let names = Vec::from_iter(names);
         for old in names
             .iter()
             .filter_map(|name| self.table(&keyspace.name, name.as_ref()))
         {
-            by_id.remove_mut(&old.id);
+            inner.remove_table(old.id);
         }
         for name in names {
             if let Some(new) = keyspace.tables.get(name.as_ref()) {
-                by_id.insert_mut(new.id, Arc::clone(new));
+                inner.insert_table(new);
             }
         }
-        keyspaces.insert(Arc::clone(&keyspace.name), keyspace);
+        inner.keyspaces.insert(Arc::clone(&keyspace.name), keyspace);
         Self {
-            inner: Arc::new(Inner {
-                keyspaces,
-                by_id,
-                version,
-            }),
+            inner: Arc::new(inner),
         }
     }
 
     /// This schema without the keyspace of that name.
     #[must_use]
     pub fn without_keyspace(&self, name: &str, version: Uuid) -> Self {
-        let mut keyspaces = self.inner.keyspaces.clone();
-        keyspaces.remove(name);
-        Self::from_map(keyspaces, version)
+        let mut inner = self.next(version);
+        if let Some(keyspace) = inner.keyspaces.remove(name) {
+            for table in keyspace.tables.values() {
+                inner.remove_table(table.id);
+            }
+        }
+        Self {
+            inner: Arc::new(inner),
+        }
+    }
+
+    fn next(&self, version: Uuid) -> Inner {
+        Inner {
+            version,
+            ..Inner::clone(&self.inner)
+        }
+    }
+}
+
+impl Inner {
+    fn insert_table(&mut self, table: &Arc<Table>) {
+        self.by_id.insert(table.id, Arc::clone(table));
+        if table.view.is_some() {
+            self.views.insert(table.id, Arc::clone(table));
+        }
+    }
+
+    fn remove_table(&mut self, id: TableId) {
+        self.by_id.remove(id);
+        self.views.remove(id);
     }
 }
 
@@ -171,7 +223,7 @@ impl fmt::Debug for Schema {
         f.debug_struct("Schema")
             .field("version", &self.inner.version)
             .field("keyspaces", &self.inner.keyspaces.keys())
-            .field("tables", &self.inner.by_id.size())
+            .field("tables", &self.inner.by_id.len())
             .finish()
     }
 }
