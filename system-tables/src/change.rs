@@ -1,9 +1,10 @@
 //! Pending writes, and their write time.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::marker::PhantomData;
 
-use cql_mutation::{CellRef, Deletion, Liveness, Mutation};
+use cql_mutation::{CellRef, Deletion, Liveness, Mutation, PartitionUpdateBuilder};
 use cql_types::{Seconds, TableId, WriteTime};
 
 use crate::catalog;
@@ -187,6 +188,32 @@ impl<H: Home> Change<H> {
             Some(error) => Err(error),
             None => Ok(self.mutations),
         }
+    }
+}
+
+/// Adds all changes at once. Adding thousands [one by one](Change::add) would take quadratic time.
+impl<H: Home> FromIterator<Self> for Change<H> {
+    fn from_iter<I: IntoIterator<Item = Self>>(changes: I) -> Self {
+        let (mut all, mut indexes) = (Self::new(), BTreeMap::new());
+        let mut builders: Vec<PartitionUpdateBuilder> = Vec::new();
+        for change in changes {
+            all.error = all.error.take().or(change.error);
+            for mut mutation in change.mutations {
+                let update = std::mem::take(&mut mutation.update);
+                let partition = (mutation.table, mutation.key.clone());
+                let index = *indexes.entry(partition).or_insert(builders.len());
+                if let Some(builder) = builders.get_mut(index) {
+                    builder.add(update);
+                } else {
+                    builders.push(PartitionUpdateBuilder::from(update));
+                    all.mutations.push(mutation);
+                }
+            }
+        }
+        for (mutation, builder) in all.mutations.iter_mut().zip(builders) {
+            mutation.update = builder.finish();
+        }
+        all
     }
 }
 

@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::ops::RangeBounds;
 
-use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, Slice, Slices};
+use cql_mutation::{
+    ClusteringKey, Mutation, PARTITION_START, PartitionUpdate, RowBuf, Slice, Slices,
+};
 use cql_types::{PartitionKey, Seconds};
 
 use crate::cells::{CellReader, RowCells, StaticCells};
@@ -106,7 +108,15 @@ impl<H: Home> Table<H> {
         reader: &(impl TableReader + ?Sized),
         key: &impl KeyColumns,
     ) -> Result<Option<S>, TableError> {
-        let opened = self.open(reader, key, Slice::all())?;
+        // A reader may copy all rows that are asked for, and a live static cell needs none of them.
+        let no_rows = Slice {
+            start: PARTITION_START.into(),
+            end: PARTITION_START.into(),
+        };
+        let mut opened = self.open(reader, key, no_rows)?;
+        if !opened.is_live() {
+            opened = self.open(reader, key, Slice::all())?;
+        }
         opened.is_live().then(|| opened.statics()).transpose()
     }
 

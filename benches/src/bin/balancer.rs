@@ -164,7 +164,8 @@ impl Cluster {
                 .build()?;
             let map =
                 tablets_for_new_table(&self.state, &keyspace, &table, &limits, &mut Vec::new())?;
-            tablets = tablets.saturating_sub(map.tablets().len());
+            // A table of this size is cut at the ring.
+            tablets = tablets.saturating_sub(16 * self.loads.len());
             self.state.tablets.set(table.id, Some(map), host(0));
             for load in self.loads.values_mut() {
                 load.table_bytes.insert(table.id, TABLE_BYTES);

@@ -20,6 +20,7 @@ mod load_profile;
 mod load_table;
 mod load_topology;
 mod node_load;
+mod nodes;
 mod raft_group;
 mod reload;
 mod repair;
@@ -32,6 +33,7 @@ mod state;
 mod system_cache;
 mod system_keyspaces;
 mod tablet;
+mod tablets;
 mod token_ranges;
 mod topology;
 mod transition;
@@ -49,6 +51,7 @@ pub use load_profile::{
 };
 pub use load_topology::{CANCELLED, FORCED};
 pub use node_load::NodeLoad;
+pub use nodes::{NodeIter, NodeMap};
 pub use raft_group::{Founding, RaftGroup};
 pub use reload::{Reloaded, reload};
 pub use repair::RepairRecord;
@@ -63,9 +66,10 @@ pub use system_keyspaces::{
     cached_columns, group0_tables, missing_option_defaults, stored_tables, system_keyspace_rows,
 };
 pub use tablet::{
-    RepairTimes, Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens,
-    shard_for_tablet,
+    RepairTimes, Tablet, TabletDiff, TabletIter, TabletList, TabletMap, TabletMapError,
+    TabletReplica, even_last_tokens, shard_for_tablet,
 };
+pub use tablets::{TableDiff, Tablets};
 pub use token_ranges::TokenRanges;
 pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
 pub use transition::{Completeness, ReplicaSets, StreamPlan, Transition};

@@ -10,7 +10,7 @@ use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplica
 
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::raft_group::{Founding, RaftGroup};
-use crate::state::SpaceAssignment;
+use crate::state::{ClusterState, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::tablet::{RepairTimes, Tablet, TabletMap, TabletReplica};
 use crate::topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
@@ -22,16 +22,60 @@ pub const FORCED: &str = "force";
 /// The `rebuild_option` of a node whose removal was cancelled.
 pub const CANCELLED: &str = "cancelled";
 
+fn tablets_key(table: &Table) -> system::tablets::Key {
+    system::tablets::Key {
+        table_id: table.id.0,
+    }
+}
+
+fn tablets_name(table: &Table) -> String {
+    format!("the tablets of {}.{}", table.keyspace, table.name)
+}
+
 pub(crate) fn load_tablets(
     system_cache: &SystemTableCache,
     table: &Table,
 ) -> Result<TabletMap, LoadError> {
-    let key = system::tablets::Key {
-        table_id: table.id.0,
-    };
-    let name = || format!("the tablets of {}.{}", table.keyspace, table.name);
-    let (statics, rows) = system::tablets::read(system_cache, &key)?
-        .ok_or_else(|| invalid(name(), "no tablets found"))?;
+    let (statics, rows) = system::tablets::read(system_cache, &tablets_key(table))?
+        .ok_or_else(|| invalid(tablets_name(table), "no tablets found"))?;
+    let rows = rows.into_iter().map(|row| load_tablet(table, row));
+    let map = TabletMap::of_rows(rows.collect::<Result<_, LoadError>>()?);
+    let map = map.map_err(|error| invalid(tablets_name(table), error))?;
+    Ok(with_statics(map, &statics))
+}
+
+/// Reads again the static row of a table's tablets, and the rows with these last tokens.
+pub(crate) fn reload_tablets(
+    system_cache: &SystemTableCache,
+    table: &Table,
+    before: &TabletMap,
+    changed: &BTreeSet<i64>,
+) -> Result<TabletMap, LoadError> {
+    let key = tablets_key(table);
+    let statics = system::tablets::read_static(system_cache, &key)?
+        .ok_or_else(|| invalid(tablets_name(table), "no tablets found"))?;
+    let (mut removed, mut rows) = (Vec::new(), Vec::new());
+    for &last_token in changed {
+        let clustering = system::tablets::Clustering { last_token };
+        match system::tablets::read_row(system_cache, &key, &clustering)? {
+            Some(row) => rows.push(load_tablet(table, row)?),
+            None => removed.push(Token(last_token)),
+        }
+    }
+    let map = before.with_rows(&removed, rows);
+    let map = map.map_err(|error| invalid(tablets_name(table), error))?;
+    Ok(with_statics(map, &statics))
+}
+
+fn with_statics(map: TabletMap, statics: &system::tablets::Static) -> TabletMap {
+    map.with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime))
+}
+
+fn load_tablet(
+    table: &Table,
+    row: system::tablets::Row,
+) -> Result<(Tablet, RepairTimes), LoadError> {
+    let name = || tablets_name(table);
     let replica = |replica: TabletReplicaRow| {
         Ok(TabletReplica {
             host: HostId(replica.host_id),
@@ -40,73 +84,63 @@ pub(crate) fn load_tablets(
             })?),
         })
     };
-    let repair_times = Vec::from_iter(rows.iter().map(|row| {
-        RepairTimes {
-            repaired: row
-                .repair_time
-                .map(|time| Seconds(time.0.div_euclid(1_000))),
-            paxos_settled_before: row.paxos_settled_before.map(WriteTime),
+    let repair_times = RepairTimes {
+        repaired: row
+            .repair_time
+            .map(|time| Seconds(time.0.div_euclid(1_000))),
+        paxos_settled_before: row.paxos_settled_before.map(WriteTime),
+    };
+    let replicas = |rows: Vec<TabletReplicaRow>| {
+        rows.into_iter()
+            .map(replica)
+            .collect::<Result<Vec<_>, LoadError>>()
+    };
+    let raft_group = row
+        .raft_group_id
+        .zip(row.raft_members)
+        .map(|(id, members)| {
+            let founding = row.raft_founders.zip(row.raft_first_token);
+            Arc::new(RaftGroup {
+                id,
+                members: members
+                    .into_iter()
+                    .map(|(host, id)| (HostId(host), id.cast_unsigned()))
+                    .collect(),
+                founding: founding.map(|(members, first)| Founding {
+                    members: members.unsigned_abs(),
+                    first: Token(first),
+                }),
+            })
+        });
+    if raft_group.is_some() != table.is_strongly_consistent {
+        return Err(invalid(
+            name(),
+            "a tablet has a Raft group if, and only if, its table is strongly consistent",
+        ));
+    }
+    let transition = match row.stage.zip(row.new_replicas) {
+        Some((stage, new)) => {
+            let incomplete = || invalid(name(), "a transition lacks its kind, id or version");
+            let task = row.migration_task_info.ok_or_else(incomplete)?;
+            Some(Box::new(Transition {
+                stage,
+                new_replicas: replicas(new)?,
+                kind: row.transition.ok_or_else(incomplete)?,
+                id: task.tablet_task_id.ok_or_else(incomplete)?,
+                version: task.sched_nr.ok_or_else(incomplete)?,
+                started: WriteTime(task.request_time.map_or(0, |at| at.0.saturating_mul(1_000))),
+                reason: task.request_type.unwrap_or_default().into(),
+            }))
         }
-    }));
-    let tablets = rows.into_iter().map(|row| {
-        let replicas = |rows: Vec<TabletReplicaRow>| {
-            rows.into_iter()
-                .map(replica)
-                .collect::<Result<Vec<_>, LoadError>>()
-        };
-        let raft_group = row
-            .raft_group_id
-            .zip(row.raft_members)
-            .map(|(id, members)| {
-                let founding = row.raft_founders.zip(row.raft_first_token);
-                Arc::new(RaftGroup {
-                    id,
-                    members: members
-                        .into_iter()
-                        .map(|(host, id)| (HostId(host), id.cast_unsigned()))
-                        .collect(),
-                    founding: founding.map(|(members, first)| Founding {
-                        members: members.unsigned_abs(),
-                        first: Token(first),
-                    }),
-                })
-            });
-        if raft_group.is_some() != table.is_strongly_consistent {
-            return Err(invalid(
-                name(),
-                "a tablet has a Raft group if, and only if, its table is strongly consistent",
-            ));
-        }
-        let transition = match row.stage.zip(row.new_replicas) {
-            Some((stage, new)) => {
-                let incomplete = || invalid(name(), "a transition lacks its kind, id or version");
-                let task = row.migration_task_info.ok_or_else(incomplete)?;
-                Some(Box::new(Transition {
-                    stage,
-                    new_replicas: replicas(new)?,
-                    kind: row.transition.ok_or_else(incomplete)?,
-                    id: task.tablet_task_id.ok_or_else(incomplete)?,
-                    version: task.sched_nr.ok_or_else(incomplete)?,
-                    started: WriteTime(
-                        task.request_time.map_or(0, |at| at.0.saturating_mul(1_000)),
-                    ),
-                    reason: task.request_type.unwrap_or_default().into(),
-                }))
-            }
-            None => None,
-        };
-        Ok(Tablet {
-            last_token: Token(row.last_token),
-            replicas: replicas(row.replicas)?,
-            transition,
-            raft_group,
-        })
-    });
-    let tablets = tablets.collect::<Result<_, LoadError>>()?;
-    let map = TabletMap::new(tablets).map_err(|error| invalid(name(), error))?;
-    Ok(map
-        .with_repair_times(repair_times)
-        .with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime)))
+        None => None,
+    };
+    let tablet = Tablet {
+        last_token: Token(row.last_token),
+        replicas: replicas(row.replicas)?,
+        transition,
+        raft_group,
+    };
+    Ok((tablet, repair_times))
 }
 
 pub(crate) fn load_spaces(
@@ -122,27 +156,76 @@ pub(crate) fn load_spaces(
     let pending = system::messina_pending_spaces::read(system_cache, &pending_key)?;
     let mut places = Vec::new();
     for row in system::messina_spaces::read(system_cache, &key)? {
-        if row.state == SpaceState::Dead {
-            continue;
-        }
-        places.push(SpaceAssignment {
-            first: Token(row.first_token),
-            last: Token(row.last_token),
-            is_pending: pending
-                .binary_search_by_key(&(row.first_token, row.space), |one| {
-                    (one.first_token, one.space)
-                })
-                .is_ok(),
-            space: u32::try_from(row.space).map(Space).map_err(|_| {
-                invalid(
-                    format!("space {} of {}.{}", row.space, table.keyspace, table.name),
-                    "its number does not fit in 32 bits",
-                )
-            })?,
-        });
+        let is_pending = pending
+            .binary_search_by_key(&(row.first_token, row.space), |one| {
+                (one.first_token, one.space)
+            })
+            .is_ok();
+        places.extend(load_space(table, &row, is_pending)?);
     }
     places.sort_by_key(|place| place.first);
     Ok(places.into())
+}
+
+/// Reads again the rows of a table's spaces with these first tokens and numbers.
+pub(crate) fn reload_spaces(
+    system_cache: &SystemTableCache,
+    table: &Table,
+    before: &Arc<[SpaceAssignment]>,
+    changed: &BTreeSet<(i64, i64)>,
+) -> Result<Arc<[SpaceAssignment]>, LoadError> {
+    if changed.is_empty() {
+        return Ok(Arc::clone(before));
+    }
+    let table_id = table.id.0;
+    let place_of = |one: &SpaceAssignment| (one.first.0, i64::from(one.space.0));
+    let (mut places, mut rest) = (Vec::with_capacity(before.len() + 2), &**before);
+    for &(first_token, space) in changed {
+        let (lower, upper) =
+            rest.split_at(rest.partition_point(|one| place_of(one) < (first_token, space)));
+        places.extend_from_slice(lower);
+        rest = match upper {
+            [old, others @ ..] if place_of(old) == (first_token, space) => others,
+            others => others,
+        };
+        let row = system::messina_spaces::read_row(
+            system_cache,
+            &system::messina_spaces::Key { table_id },
+            &system::messina_spaces::Clustering { first_token, space },
+        )?;
+        let pending = system::messina_pending_spaces::read_row(
+            system_cache,
+            &system::messina_pending_spaces::Key { table_id },
+            &system::messina_pending_spaces::Clustering { first_token, space },
+        )?;
+        if let Some(row) = row {
+            places.extend(load_space(table, &row, pending.is_some())?);
+        }
+    }
+    places.extend_from_slice(rest);
+    Ok(places.into())
+}
+
+/// `None` if the range is dead.
+fn load_space(
+    table: &Table,
+    row: &system::messina_spaces::Row,
+    is_pending: bool,
+) -> Result<Option<SpaceAssignment>, LoadError> {
+    if row.state == SpaceState::Dead {
+        return Ok(None);
+    }
+    Ok(Some(SpaceAssignment {
+        first: Token(row.first_token),
+        last: Token(row.last_token),
+        is_pending,
+        space: u32::try_from(row.space).map(Space).map_err(|_| {
+            invalid(
+                format!("space {} of {}.{}", row.space, table.keyspace, table.name),
+                "its number does not fit in 32 bits",
+            )
+        })?,
+    }))
 }
 
 pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topology>, LoadError> {
@@ -161,18 +244,72 @@ pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topol
         Ok((host, load_node(row, is_ignored)?))
     });
     let nodes = nodes.collect::<Result<_, LoadError>>()?;
-    let changes = statics.ongoing_rf_changes.iter();
-    let changes = changes.map(|id| load_replication_change(system_cache, *id));
+    let known = Topology {
+        nodes,
+        cancelled_removals,
+        ..Topology::default()
+    };
+    with_topology_statics(system_cache, statics, &known)
+}
+
+/// Reads again the static row of the topology, and the rows of these nodes. Only a removal or a
+/// replacement, which may concern other nodes too, reads them all.
+pub(crate) fn reload_topology(
+    system_cache: &SystemTableCache,
+    before: &ClusterState,
+    changed: &BTreeSet<Uuid>,
+    have_requests_changed: bool,
+) -> Result<Arc<Topology>, LoadError> {
+    let key = topology_key();
+    let old = system::topology::read_static(&*before.system_cache, &key)?;
+    let statics = match old.zip(system::topology::read_static(system_cache, &key)?) {
+        Some((old, new)) if old.ignore_nodes == new.ignore_nodes => new,
+        Some(_) | None => return load_topology(system_cache),
+    };
+    let mut known = Topology::clone(&before.topology);
+    for &host_id in changed {
+        let (host, clustering) = (HostId(host_id), system::topology::Clustering { host_id });
+        let replaces = known.nodes.get(&host).and_then(|node| node.replaces);
+        let row = system::topology::read_row(system_cache, &key, &clustering)?.filter(|row| {
+            row.rebuild_option.as_deref() != Some(CANCELLED)
+                && !known.cancelled_removals.contains(&host)
+                && row.replaced_id.map(HostId) == replaces
+        });
+        let Some(row) = row else {
+            return load_topology(system_cache);
+        };
+        let is_ignored = statics.ignore_nodes.contains(&host_id);
+        known.nodes.insert(host, load_node(row, is_ignored)?);
+    }
+    if have_requests_changed {
+        known.replication_changes.clear();
+    }
+    with_topology_statics(system_cache, statics, &known)
+}
+
+/// The topology with the nodes of `known`, whose changes of replication need not be read again.
+fn with_topology_statics(
+    system_cache: &SystemTableCache,
+    statics: system::topology::Static,
+    known: &Topology,
+) -> Result<Arc<Topology>, LoadError> {
+    let changes = statics.ongoing_rf_changes.iter().map(|id| {
+        let mut loaded = known.replication_changes.iter();
+        match loaded.find(|(_, change)| change.request == *id) {
+            Some((keyspace, change)) => Ok((keyspace.clone(), change.clone())),
+            None => load_replication_change(system_cache, *id),
+        }
+    });
     Ok(Arc::new(Topology {
         is_balancing_disabled: statics.tablet_balancing_enabled == Some(false),
         replication_changes: changes.collect::<Result<_, LoadError>>()?,
-        cancelled_removals,
+        cancelled_removals: known.cancelled_removals.clone(),
         version: statics.version,
         fence_version: statics.fence_version,
         requests: statics.global_requests,
         session: statics.session,
         features: statics.enabled_features,
-        nodes,
+        nodes: known.nodes.clone(),
     }))
 }
 

@@ -1,21 +1,25 @@
 //! The state after a change, made of the state before it and of the rows that changed.
 //!
-//! Only what these rows speak of is read again; the rest is shared with the state before.
+//! Only what these rows speak of is read again; the rest is shared with the state before. Debug
+//! builds compare the tablets, spaces and nodes of a small cluster with those that are read whole.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_schema::{Keyspace, Schema};
-use cql_types::TableId;
+use cql_schema::{Keyspace, Schema, Table};
+use cql_types::{TableId, Uuid};
 use system_tables::{TableError, system, system_schema};
 
 use crate::load::{load, load_keyspace, load_keyspace_properties, load_types, schema_version};
 use crate::load_error::LoadError;
 use crate::load_table::load_with_dependents;
-use crate::load_topology::{load_spaces, load_tablets, load_topology};
-use crate::state::ClusterState;
+use crate::load_topology::{
+    load_spaces, load_tablets, load_topology, reload_spaces, reload_tablets, reload_topology,
+};
+use crate::state::{ClusterState, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
+use crate::tablet::TabletMap;
 
 /// A state, and how it differs from the one before.
 #[derive(Debug)]
@@ -40,10 +44,11 @@ pub fn reload<'m>(
         mut keyspaces,
         mut places,
         topology,
+        requests,
     } = ChangedObjects::of(changed.iter().copied())?;
     let version = schema_version(&system_cache)?;
     let mut schema = before.schema.clone();
-    let mut tables = places.clone();
+    let mut tables = BTreeSet::from_iter(places.keys().copied());
     for (name, parts) in &mut keyspaces {
         let old = schema.keyspace(name).cloned();
         let new = reload_keyspace(&system_cache, name, &schema, parts)?.map(Arc::new);
@@ -65,18 +70,19 @@ pub fn reload<'m>(
         return Ok(Reloaded { state, tables });
     }
     // Tables that came or went have other places too, whatever their rows say.
-    places.extend(
-        tables
-            .iter()
-            .filter(|id| schema.table_by_id(**id).is_some() != before.spaces.contains_key(*id)),
-    );
+    for id in &tables {
+        if schema.table_by_id(*id).is_some() != before.spaces.contains_key(id) {
+            places.entry(*id).or_default();
+        }
+    }
     let (mut tablets, mut spaces) = (before.tablets.clone(), before.spaces.clone());
     let local = before.local.host_id;
-    for id in places {
+    for (id, rows) in places {
         match schema.table_by_id(id) {
             Some(table) => {
-                tablets.set(id, Some(load_tablets(&system_cache, table)?), local);
-                spaces.insert_mut(id, load_spaces(&system_cache, table)?);
+                let (map, assigned) = reload_places(&system_cache, table, before, &rows)?;
+                tablets.set(id, Some(map), local);
+                spaces.insert_mut(id, assigned);
             }
             None => {
                 tablets.set(id, None, local);
@@ -84,21 +90,57 @@ pub fn reload<'m>(
             }
         }
     }
+    let has_changes = !before.topology.replication_changes.is_empty();
+    let topology = match topology.or_else(|| (requests && has_changes).then(Changed::default)) {
+        None => Arc::clone(&before.topology),
+        Some(rows) if rows.is_whole => load_topology(&system_cache)?,
+        Some(rows) => {
+            let topology = reload_topology(&system_cache, before, &rows.keys, requests)?;
+            if before.checks_derivations() {
+                assert_eq!(topology, load_topology(&system_cache)?);
+            }
+            topology
+        }
+    };
     let state = ClusterState {
         version: before.version + 1,
         access: before.access.reload(&*system_cache, &changed)?,
         schema,
         local: Arc::clone(&before.local),
-        topology: if topology {
-            load_topology(&system_cache)?
-        } else {
-            Arc::clone(&before.topology)
-        },
+        topology,
         tablets,
         spaces,
         system_cache,
     };
     Ok(Reloaded { state, tables })
+}
+
+/// The tablets and spaces of a table, of which some rows have changed.
+fn reload_places(
+    system_cache: &SystemTableCache,
+    table: &Table,
+    before: &ClusterState,
+    changed: &ChangedPlaces,
+) -> Result<(TabletMap, Arc<[SpaceAssignment]>), LoadError> {
+    let load_whole = || -> Result<_, LoadError> {
+        let map = load_tablets(system_cache, table)?;
+        Ok((map, load_spaces(system_cache, table)?))
+    };
+    let old = before.tablets.get(table.id);
+    let old = old.zip(before.space_assignments(table.id));
+    let Some((map, spaces)) = old.filter(|_| !changed.is_whole()) else {
+        return load_whole();
+    };
+    let map = match &changed.tablets {
+        Some(rows) => reload_tablets(system_cache, table, map, &rows.keys)?,
+        None => map.clone(),
+    };
+    let spaces = reload_spaces(system_cache, table, spaces, &changed.spaces.keys)?;
+    let places = (map, spaces);
+    if before.checks_derivations() {
+        assert_eq!(places, load_whole()?, "the places of {}", table.name);
+    }
+    Ok(places)
 }
 
 /// Adds to `parts` the views and global indexes of its tables, which are loaded with them.
@@ -160,9 +202,42 @@ fn reload_keyspace(
 struct ChangedObjects {
     keyspaces: BTreeMap<String, ChangedParts>,
     /// Tables whose tablets or spaces changed.
-    places: BTreeSet<TableId>,
-    /// Whether the nodes of the cluster have.
-    topology: bool,
+    places: BTreeMap<TableId, ChangedPlaces>,
+    /// The changed nodes, if anything in the topology has changed.
+    topology: Option<Changed<Uuid>>,
+    /// Whether topology requests have.
+    requests: bool,
+}
+
+/// The changed rows of one partition.
+#[derive(Debug, Default)]
+struct Changed<K> {
+    /// Any row may have changed.
+    is_whole: bool,
+    keys: BTreeSet<K>,
+}
+
+impl<K: Ord> Changed<K> {
+    fn add(&mut self, mutation: &Mutation, keys: impl Iterator<Item = K>) {
+        let update = &mutation.update;
+        self.is_whole |= update.deletion.is_some() || !update.tombstones.is_empty();
+        self.keys.extend(keys);
+    }
+}
+
+/// The changed rows of a table's tablets and spaces.
+#[derive(Debug, Default)]
+struct ChangedPlaces {
+    /// By last token; `None` if not even the static row has changed.
+    tablets: Option<Changed<i64>>,
+    /// By first token and number.
+    spaces: Changed<(i64, i64)>,
+}
+
+impl ChangedPlaces {
+    fn is_whole(&self) -> bool {
+        self.spaces.is_whole || self.tablets.as_ref().is_some_and(|rows| rows.is_whole)
+    }
 }
 
 /// The changed parts of a keyspace.
@@ -228,7 +303,6 @@ impl ChangedObjects {
         }
         of_tables!(tables, scylla_tables, columns, dropped_columns);
         of_keyspaces!(keyspaces: own, scylla_keyspaces: own, types: types);
-        self.topology |= mutation.table == system::topology::TABLE.id();
         if mutation.table == system::messina_columns::TABLE.id() {
             let key: system::messina_columns::Key =
                 system::messina_columns::TABLE.key_of(mutation)?;
@@ -240,15 +314,40 @@ impl ChangedObjects {
             let parts = self.keyspaces.entry(key.keyspace_name).or_default();
             parts.tables.insert(key.table_name);
         }
+        self.add_places(mutation)
+    }
+
+    /// Notes the rows of nodes, tablets and spaces.
+    fn add_places(&mut self, mutation: &Mutation) -> Result<(), TableError> {
+        /// Tables of which a row belongs to a range of a space.
+        macro_rules! of_spaces {
+            ($($table:ident),*) => {$(
+                if mutation.table == system::$table::TABLE.id() {
+                    let key: system::$table::Key = system::$table::TABLE.key_of(mutation)?;
+                    let rows: Vec<system::$table::Clustering> =
+                        system::$table::TABLE.places_of(mutation)?;
+                    let places = self.places.entry(TableId(key.table_id)).or_default();
+                    let keys = rows.into_iter().map(|row| (row.first_token, row.space));
+                    places.spaces.add(mutation, keys);
+                }
+            )*};
+        }
+        of_spaces!(messina_spaces, messina_pending_spaces);
         if mutation.table == system::tablets::TABLE.id() {
             let key: system::tablets::Key = system::tablets::TABLE.key_of(mutation)?;
-            self.places.insert(TableId(key.table_id));
+            let rows: Vec<system::tablets::Clustering> =
+                system::tablets::TABLE.places_of(mutation)?;
+            let places = self.places.entry(TableId(key.table_id)).or_default();
+            let tablets = places.tablets.get_or_insert_default();
+            tablets.add(mutation, rows.into_iter().map(|row| row.last_token));
         }
-        if mutation.table == system::messina_spaces::TABLE.id() {
-            let key: system::messina_spaces::Key =
-                system::messina_spaces::TABLE.key_of(mutation)?;
-            self.places.insert(TableId(key.table_id));
+        if mutation.table == system::topology::TABLE.id() {
+            let rows: Vec<system::topology::Clustering> =
+                system::topology::TABLE.places_of(mutation)?;
+            let nodes = self.topology.get_or_insert_default();
+            nodes.add(mutation, rows.into_iter().map(|row| row.host_id));
         }
+        self.requests |= mutation.table == system::topology_requests::TABLE.id();
         Ok(())
     }
 }

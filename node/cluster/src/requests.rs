@@ -104,12 +104,9 @@ impl ClusterState {
         self.topology.session.is_some() && self.topology.requests.is_empty() && !self.moves_vnodes()
     }
 
-    /// How many tablets name a node among their old or new replicas. It looks at all.
+    /// How many tablets name a node among their old or new replicas.
     #[must_use]
     pub fn tablets_naming(&self, host: HostId) -> usize {
-        let tablets = self.user_tablets().flat_map(|(_, map)| map.tablets());
-        tablets
-            .filter(|tablet| tablet.all_replicas().any(|replica| replica.host == host))
-            .count()
+        self.tablets.counts_on(host).map(|(_, count)| count).sum()
     }
 }

@@ -16,6 +16,9 @@ pub fn schema_events(
     after: &Schema,
     tables: &BTreeSet<TableId>,
 ) -> Vec<SchemaChange> {
+    if before.is(after) {
+        return Vec::new();
+    }
     let tables_in = |schema: &Schema, keyspace: &Keyspace| -> Objects<Table> {
         let tables = tables
             .iter()

@@ -15,7 +15,8 @@ use system_tables::types::Disposition;
 
 use crate::feature::ClusterFeature;
 use crate::system_cache::SystemTableCache;
-use crate::tablet::{TabletMap, Tablets};
+use crate::tablet::TabletMap;
+use crate::tablets::Tablets;
 use crate::topology::Topology;
 
 /// This node, as it presents itself.
@@ -146,6 +147,19 @@ impl ClusterState {
         }
     }
 
+    /// Whether what is derived from changes should also be derived whole, and compared. Only debug
+    /// builds do that, and only in a small cluster, so that a large simulation stays fast.
+    #[must_use]
+    pub fn checks_derivations(&self) -> bool {
+        const TABLETS_MAX: usize = 512;
+        const NODES_MAX: usize = 12;
+        cfg!(debug_assertions)
+            // A test of an injected bug must meet the failure that the bug itself causes.
+            && !self.local.bugs.any()
+            && self.tablets.count() <= TABLETS_MAX
+            && self.topology.nodes.len() <= NODES_MAX
+    }
+
     /// Whether a feature may be used: the cluster has enabled it.
     #[must_use]
     pub fn feature_enabled(&self, feature: ClusterFeature) -> bool {
@@ -242,10 +256,9 @@ impl ClusterState {
     /// The space that holds a token of a table.
     #[must_use]
     pub fn space(&self, table: TableId, token: Token) -> Option<Space> {
-        self.space_assignments(table)?
-            .iter()
-            .find(|range| range.first <= token && token <= range.last)
-            .map(|range| range.space)
+        let ranges = self.space_assignments(table)?;
+        let range = ranges.get(ranges.partition_point(|range| range.last < token))?;
+        (range.first <= token).then_some(range.space)
     }
 
     /// Reads a cached system table.

@@ -6,19 +6,20 @@
 //! Deleted data is forgotten at once: the cache is changed in one place, by writes whose times only grow, and what is
 //! durable lives in the store, where tombstones follow their own rules.
 
+mod digest;
 mod group0;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::Bound;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use cql_mutation::{
     ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionAction,
     PartitionHead, PartitionUpdate, PartitionUpdateBuilder, Partitions, Progress, PurgePolicy,
     Purged, ReadCommand, ReadResult, Reconciler, RowBuf, RowPart, RowRef, RowSource, Shadowed,
-    Slice, Slices, purge, shadow,
+    Slice, Slices, digest_128, purge, shadow,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, TableId, Token, WriteTime};
@@ -26,6 +27,9 @@ use rpds::RedBlackTreeMapSync;
 use system_tables::TableReader;
 use system_tables::error::StoreFailure;
 use system_tables::read::Partitions as StoredPartitions;
+
+use self::digest::row_digest;
+use crate::system_keyspaces::EARLIEST;
 
 /// Typed access for the accessors of the system tables.
 impl TableReader for SystemTableCache {
@@ -53,7 +57,33 @@ impl TableReader for SystemTableCache {
 }
 
 /// The partitions of one table, in token order.
-type CachedTable = RedBlackTreeMapSync<PartitionPosition, CachedPartition>;
+#[derive(Debug, Clone, Default)]
+struct CachedTable {
+    partitions: RedBlackTreeMapSync<PartitionPosition, CachedPartition>,
+    /// The bytes of all their rows.
+    bytes: usize,
+    /// Its share of the [digest of group 0](SystemTableCache::group0_digest). Clones share it, and
+    /// once somebody has asked for it, it follows every change.
+    digest: Arc<OnceLock<u128>>,
+}
+
+impl CachedTable {
+    /// Puts a partition in the place of the one with its key; an empty one removes that.
+    fn put(&mut self, id: TableId, at: PartitionPosition, new: CachedPartition) {
+        let old = self.partitions.get(&at);
+        self.bytes = self.bytes - old.map_or(0, |old| old.bytes) + new.bytes;
+        let digest = self.digest.get().map(|digest| {
+            let old = old.map_or(0, |old| old.group0_digest(id, &at.1));
+            digest ^ old ^ new.group0_digest(id, &at.1)
+        });
+        self.digest = Arc::new(digest.map_or_else(OnceLock::new, OnceLock::from));
+        if new.is_empty() {
+            self.partitions.remove_mut(&at);
+        } else {
+            self.partitions.insert_mut(at, new);
+        }
+    }
+}
 
 type PartitionPosition = (Token, PartitionKey);
 
@@ -80,14 +110,19 @@ impl SystemTableCache {
         self.apply_at(mutation.table, at, &mutation.update);
     }
 
-    fn apply_at(&mut self, table: TableId, at: PartitionPosition, update: &PartitionUpdate) {
-        let table = self.tables.entry(table).or_default();
-        let mut partition = table.get(&at).cloned().unwrap_or_default();
+    fn apply_at(&mut self, id: TableId, at: PartitionPosition, update: &PartitionUpdate) {
+        let table = self.tables.entry(id).or_default();
+        let mut partition = table.partitions.get(&at).cloned().unwrap_or_default();
         partition.apply(update);
-        if partition.is_empty() {
-            table.remove_mut(&at);
-        } else {
-            table.insert_mut(at, partition);
+        table.put(id, at, partition);
+    }
+
+    /// Whether a table is the same in memory in another cache, so that none of its rows differs.
+    #[must_use]
+    pub fn has_same_table(&self, other: &Self, table: TableId) -> bool {
+        match (self.tables.get(&table), other.tables.get(&table)) {
+            (Some(one), Some(other)) => one.partitions.ptr_eq(&other.partitions),
+            (one, other) => one.is_none() && other.is_none(),
         }
     }
 
@@ -134,12 +169,10 @@ impl SystemTableCache {
         self.find(table, key).map_or(0, |partition| partition.bytes)
     }
 
-    /// The bytes of a table's rows; costs a look at each partition.
+    /// The bytes of a table's rows.
     #[must_use]
     pub fn table_bytes(&self, table: TableId) -> usize {
-        self.partitions(table)
-            .map(|(_, partition)| partition.bytes)
-            .sum()
+        self.tables.get(&table).map_or(0, |table| table.bytes)
     }
 
     /// Whether a table has any row.
@@ -151,9 +184,14 @@ impl SystemTableCache {
     /// Only these tables, each under the id that `map` gives. No row is copied.
     #[must_use]
     pub fn select_tables(&self, tables: &[TableId], map: impl Fn(TableId) -> TableId) -> Self {
-        let tables = tables
-            .iter()
-            .filter_map(|id| Some((map(*id), self.tables.get(id)?.clone())));
+        let tables = tables.iter().filter_map(|id| {
+            let table = CachedTable {
+                // It depends on the id.
+                digest: Arc::default(),
+                ..self.tables.get(id)?.clone()
+            };
+            Some((map(*id), table))
+        });
         Self {
             tables: tables.collect(),
         }
@@ -163,10 +201,8 @@ impl SystemTableCache {
     pub fn copy_partition(&mut self, from: &Self, mutation: &Mutation) {
         let at = (mutation.token, mutation.key.clone());
         if let Some(partition) = from.find_at(mutation.table, &at) {
-            self.tables
-                .entry(mutation.table)
-                .or_default()
-                .insert_mut(at, partition.clone());
+            let table = self.tables.entry(mutation.table).or_default();
+            table.put(mutation.table, at, partition.clone());
         }
     }
 
@@ -188,7 +224,7 @@ impl SystemTableCache {
     }
 
     fn find_at(&self, table: TableId, at: &PartitionPosition) -> Option<&CachedPartition> {
-        self.tables.get(&table)?.get(at)
+        self.tables.get(&table)?.partitions.get(at)
     }
 
     /// All partitions of a table, in token order.
@@ -199,7 +235,7 @@ impl SystemTableCache {
         self.tables
             .get(&table)
             .into_iter()
-            .flat_map(|table| table.iter())
+            .flat_map(|table| table.partitions.iter())
     }
 
     /// Answers a read as a replica would.
@@ -253,7 +289,7 @@ struct CachedPartition {
     rows: RedBlackTreeMapSync<ClusteringKey, RowBuf>,
     /// Of the rows and their keys.
     bytes: usize,
-    /// That of the content, once somebody has asked for it.
+    /// That of the content. Once somebody has asked for it, it follows every change.
     digest: OnceLock<u128>,
 }
 
@@ -267,7 +303,7 @@ impl CachedPartition {
     }
 
     fn apply(&mut self, update: &PartitionUpdate) {
-        self.digest = OnceLock::new();
+        self.toggle_static_digest();
         if let Some(deletion) = update.deletion {
             self.delete(PARTITION_START, PARTITION_END, deletion);
             self.static_row = self
@@ -284,12 +320,54 @@ impl CachedPartition {
                 None => live(new.clone()),
             };
         }
+        self.toggle_static_digest();
         for (key, new) in &update.rows {
             let row = match self.rows.get(key) {
                 Some(old) => old.merged(new),
                 None => new.clone(),
             };
             self.put(key, live(row));
+        }
+    }
+
+    /// Whether it describes a keyspace of the program: nothing else is written at that time.
+    fn is_system_keyspace(&self) -> bool {
+        let rows = self.rows.values().next();
+        let first = rows.or(self.static_row.as_ref());
+        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(EARLIEST))
+    }
+
+    fn digest(&self) -> u128 {
+        *self.digest.get_or_init(|| {
+            let statics = self.static_row.iter().map(|row| (None, row));
+            let rows = self.rows.iter().map(|(place, row)| (Some(place), row));
+            let digests = statics
+                .chain(rows)
+                .map(|(place, row)| row_digest(place, row));
+            digests.fold(0, |all, one| all ^ one)
+        })
+    }
+
+    /// Its share of the digest of a cache.
+    fn digest_at(&self, table: TableId, key: &PartitionKey) -> u128 {
+        let mut bytes = table.0.as_bytes().to_vec();
+        bytes.extend(self.digest().to_be_bytes());
+        bytes.extend(key.as_bytes());
+        digest_128(&bytes)
+    }
+
+    /// Its share of the digest of group 0.
+    fn group0_digest(&self, table: TableId, key: &PartitionKey) -> u128 {
+        if self.is_empty() || self.is_system_keyspace() {
+            return 0;
+        }
+        self.digest_at(table, key)
+    }
+
+    /// Takes the static row out of the digest, or puts it in.
+    fn toggle_static_digest(&mut self) {
+        if let (Some(digest), Some(row)) = (self.digest.get_mut(), &self.static_row) {
+            *digest ^= row_digest(None, row);
         }
     }
 
@@ -316,7 +394,13 @@ impl CachedPartition {
 
     /// Puts a row in the place of the one with its key; `None` removes that.
     fn put(&mut self, key: &ClusteringKey, row: Option<RowBuf>) {
-        let old = self.rows.get(key).map(|old| row_bytes(key, old));
+        let old = self.rows.get(key);
+        if let Some(digest) = self.digest.get_mut() {
+            for one in old.into_iter().chain(&row) {
+                *digest ^= row_digest(Some(key), one);
+            }
+        }
+        let old = old.map(|old| row_bytes(key, old));
         self.bytes -= old.unwrap_or(0);
         match row {
             Some(row) => {

@@ -2,13 +2,15 @@
 //!
 //! A table is divided into tablets; tablet *i* owns the tokens above the last token of tablet *i - 1* up to its own last
 //! token.
-//! The map is read from the table of tablets and never changed in place.
+//! The map is read from the table of tablets and never changed in place. A changed map shares all
+//! other tablets with the one before, so it can [tell what has changed](TabletMap::changes_since).
 
 use std::collections::BTreeSet;
+use std::ops::{Index, Range};
 use std::sync::Arc;
 
-use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, WriteTime, length_usize};
-use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use cql_schema::{MapEntries, PersistentMap};
+use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, WriteTime};
 
 use crate::raft_group::RaftGroup;
 use crate::transition::Transition;
@@ -58,6 +60,13 @@ impl Tablet {
         )
     }
 
+    /// Its old and new replicas, one for each node.
+    pub fn distinct_replicas(&self) -> impl Iterator<Item = &TabletReplica> {
+        let new = self.transition.iter().flat_map(|one| &one.new_replicas);
+        let added = new.filter(|new| self.replicas.iter().all(|old| old.host != new.host));
+        self.replicas.iter().chain(added)
+    }
+
     /// The shard of `host` that stores it in its current stage, if one does, while that node runs with so many shards.
     #[must_use]
     pub fn shard_on(&self, host: HostId, shards: u32) -> Option<ShardId> {
@@ -66,13 +75,187 @@ impl Tablet {
     }
 }
 
-/// All tablets of a table, ascending; the last one ends with the largest token.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// What a row of the table of tablets says.
+#[derive(Debug, PartialEq, Eq)]
+struct TabletEntry {
+    tablet: Tablet,
+    repair_times: RepairTimes,
+}
+
+impl TabletEntry {
+    /// A host that a tablet names twice is one replica: its response must count once towards a
+    /// consistency level.
+    fn new(mut tablet: Tablet, repair_times: RepairTimes) -> Result<Arc<Self>, TabletMapError> {
+        let new = tablet
+            .transition
+            .as_mut()
+            .map(|transition| &mut transition.new_replicas);
+        for replicas in new.into_iter().chain([&mut tablet.replicas]) {
+            let mut hosts = BTreeSet::new();
+            replicas.retain(|replica| hosts.insert(replica.host));
+        }
+        if tablet.replicas.is_empty() {
+            return Err(TabletMapError::NoReplica(tablet.last_token));
+        }
+        Ok(Arc::new(Self {
+            tablet,
+            repair_times,
+        }))
+    }
+}
+
+/// The tablets of a table, ascending. It is read like a slice, but an index costs a search.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TabletList(PersistentMap<Token, TabletEntry>);
+
+/// Tablets of a table, ascending.
+#[derive(Clone)]
+#[must_use]
+pub struct TabletIter<'a>(MapEntries<'a, Token, TabletEntry>);
+
+impl<'a> Iterator for TabletIter<'a> {
+    type Item = &'a Tablet;
+
+    #[inline]
+    fn next(&mut self) -> Option<&'a Tablet> {
+        self.0.next().map(|(_, entry)| &entry.tablet)
+    }
+
+    fn nth(&mut self, skipped: usize) -> Option<&'a Tablet> {
+        self.0.nth(skipped).map(|(_, entry)| &entry.tablet)
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.0.size_hint()
+    }
+}
+
+impl DoubleEndedIterator for TabletIter<'_> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.0.next_back().map(|(_, entry)| &entry.tablet)
+    }
+}
+
+impl ExactSizeIterator for TabletIter<'_> {}
+
+impl TabletList {
+    /// The number of tablets.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether it has no tablet, unlike the list of any table.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The tablet with this index.
+    #[must_use]
+    pub fn get(&self, index: usize) -> Option<&Tablet> {
+        self.0.at(index).map(|(_, entry)| &entry.tablet)
+    }
+
+    /// The tablet with the lowest tokens.
+    #[must_use]
+    pub fn first(&self) -> Option<&Tablet> {
+        self.get(0)
+    }
+
+    /// The tablet with the highest tokens.
+    #[must_use]
+    pub fn last(&self) -> Option<&Tablet> {
+        self.iter().next_back()
+    }
+
+    /// All tablets.
+    pub fn iter(&self) -> TabletIter<'_> {
+        self.range(0..self.len())
+    }
+
+    /// The tablets with these indexes, as far as there are any.
+    pub fn range(&self, indexes: Range<usize>) -> TabletIter<'_> {
+        TabletIter(self.0.range(indexes))
+    }
+
+    /// Copies of all tablets.
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<Tablet> {
+        self.iter().cloned().collect()
+    }
+}
+
+impl<'a> IntoIterator for &'a TabletList {
+    type Item = &'a Tablet;
+    type IntoIter = TabletIter<'a>;
+
+    fn into_iter(self) -> TabletIter<'a> {
+        self.iter()
+    }
+}
+
+impl Index<usize> for TabletList {
+    type Output = Tablet;
+
+    fn index(&self, index: usize) -> &Tablet {
+        match self.get(index) {
+            Some(tablet) => tablet,
+            None => unreachable!("there is no tablet {index} among {}", self.len()),
+        }
+    }
+}
+
+/// All tablets of a table, ascending; the last one ends with the largest token. A clone is cheap.
+#[derive(Debug, Clone)]
 pub struct TabletMap {
-    tablets: Arc<[Tablet]>,
+    tablets: TabletList,
     ballot_floor: WriteTime,
-    /// One for each tablet, once any was repaired.
-    repair_times: Option<Arc<[RepairTimes]>>,
+    /// How many tablets name each node among their old or new replicas, ascending by node.
+    hosts: Arc<Vec<(HostId, usize)>>,
+    /// How many tablets are in transition.
+    transitions: usize,
+    is_strongly_consistent: bool,
+    is_derived: bool,
+}
+
+impl PartialEq for TabletMap {
+    fn eq(&self, other: &Self) -> bool {
+        self.tablets == other.tablets
+            && self.ballot_floor == other.ballot_floor
+            && self.hosts == other.hosts
+            && self.transitions == other.transitions
+            && self.is_strongly_consistent == other.is_strongly_consistent
+    }
+}
+
+impl Eq for TabletMap {}
+
+/// Tokens that have one tablet in an earlier map of their table, and another one in a later map.
+#[derive(Debug, Clone, Copy)]
+pub struct TabletDiff<'a> {
+    /// The first token.
+    pub first: Token,
+    /// The last token, with which one of the two tablets ends, or both.
+    pub last: Token,
+    /// The earlier tablet.
+    pub before: &'a Tablet,
+    /// The later tablet. It is equal to the earlier one if only the repair times differ.
+    pub after: &'a Tablet,
+}
+
+impl<'a> TabletDiff<'a> {
+    /// The earlier tablet, unless it was only split here. No other difference returns it.
+    #[must_use]
+    pub fn removed(self) -> Option<&'a Tablet> {
+        (self.before.last_token == self.last).then_some(self.before)
+    }
+
+    /// The later tablet, unless it has only grown by a merge here. No other difference returns it.
+    #[must_use]
+    pub fn added(self) -> Option<&'a Tablet> {
+        (self.after.last_token == self.last).then_some(self.after)
+    }
 }
 
 /// What repairs have established about a tablet. It holds through moves and splits; a merge keeps the earlier times.
@@ -122,39 +305,93 @@ pub enum TabletMapError {
 }
 
 impl TabletMap {
-    /// Checks that the tablets ascend, cover all tokens and have replicas. A host that a tablet names twice is one replica:
-    /// its response must count once towards a consistency level.
+    /// Checks that the tablets ascend, cover all tokens and have replicas. A host that a tablet
+    /// names twice is one replica.
     ///
     /// # Errors
     /// What is wrong, for the log of a node that rejects its own tables.
-    pub fn new(mut tablets: Vec<Tablet>) -> Result<Self, TabletMapError> {
-        for tablet in &mut tablets {
-            let new = tablet
-                .transition
-                .as_mut()
-                .map(|transition| &mut transition.new_replicas);
-            for replicas in new.into_iter().chain([&mut tablet.replicas]) {
-                let mut hosts = BTreeSet::new();
-                replicas.retain(|replica| hosts.insert(replica.host));
-            }
-        }
-        let ascending = tablets
-            .windows(2)
-            .all(|pair| matches!(pair, [a, b] if a.last_token < b.last_token));
-        if !ascending {
+    pub fn new(tablets: Vec<Tablet>) -> Result<Self, TabletMapError> {
+        let rows = tablets.into_iter().map(|one| (one, RepairTimes::default()));
+        Self::of_rows(rows.collect())
+    }
+
+    /// As [`TabletMap::new`], with the repair times of each tablet.
+    pub(crate) fn of_rows(rows: Vec<(Tablet, RepairTimes)>) -> Result<Self, TabletMapError> {
+        if !rows.is_sorted_by(|a, b| a.0.last_token < b.0.last_token) {
             return Err(TabletMapError::NotAscending);
         }
-        if tablets.last().map(|last| last.last_token) != Some(Token(i64::MAX)) {
+        if rows.last().map(|(last, _)| last.last_token) != Some(Token::MAX) {
             return Err(TabletMapError::Incomplete);
         }
-        if let Some(tablet) = tablets.iter().find(|tablet| tablet.replicas.is_empty()) {
-            return Err(TabletMapError::NoReplica(tablet.last_token));
-        }
-        Ok(Self {
-            tablets: tablets.into(),
+        let mut map = Self {
+            tablets: TabletList::default(),
             ballot_floor: WriteTime::MIN,
-            repair_times: None,
-        })
+            hosts: Arc::default(),
+            transitions: 0,
+            is_strongly_consistent: rows.first().is_some_and(|row| row.0.raft_group.is_some()),
+            is_derived: false,
+        };
+        let mut entries = Vec::with_capacity(rows.len());
+        for (tablet, repair_times) in rows {
+            let entry = TabletEntry::new(tablet, repair_times)?;
+            map.count(&entry.tablet, 1);
+            entries.push((entry.tablet.last_token, entry));
+        }
+        map.tablets = TabletList(entries.into_iter().collect());
+        Ok(map)
+    }
+
+    /// The same without the tablets that end at the tokens `removed`, and then with `rows` added,
+    /// each in the place of the tablet with its last token. It costs what it changes.
+    ///
+    /// # Errors
+    /// As [`TabletMap::new`].
+    pub fn with_rows(
+        &self,
+        removed: &[Token],
+        rows: impl IntoIterator<Item = (Tablet, RepairTimes)>,
+    ) -> Result<Self, TabletMapError> {
+        let mut map = Self {
+            is_derived: true,
+            ..self.clone()
+        };
+        for &last_token in removed {
+            if let Some(old) = map.tablets.0.get(last_token).cloned() {
+                map.count(&old.tablet, -1);
+                map.tablets.0.remove(last_token);
+            }
+        }
+        for (tablet, repair_times) in rows {
+            let new = TabletEntry::new(tablet, repair_times)?;
+            let last_token = new.tablet.last_token;
+            map.count(&new.tablet, 1);
+            if let Some(old) = map.tablets.0.get(last_token).cloned() {
+                map.count(&old.tablet, -1);
+            }
+            map.tablets.0.insert(last_token, new);
+        }
+        if map.tablets.0.get(Token::MAX).is_none() {
+            return Err(TabletMapError::Incomplete);
+        }
+        Ok(map)
+    }
+
+    /// Adds a tablet to the totals, or subtracts it.
+    fn count(&mut self, tablet: &Tablet, change: isize) {
+        if tablet.transition.is_some() {
+            self.transitions = self.transitions.strict_add_signed(change);
+        }
+        let hosts = Arc::make_mut(&mut self.hosts);
+        for replica in tablet.distinct_replicas() {
+            let at = hosts.partition_point(|(host, _)| *host < replica.host);
+            match hosts.get_mut(at).filter(|(host, _)| *host == replica.host) {
+                Some((_, count)) => *count = count.strict_add_signed(change),
+                None => hosts.insert(at, (replica.host, 0_usize.strict_add_signed(change))),
+            }
+            if hosts.get(at).is_some_and(|(_, count)| *count == 0) {
+                hosts.remove(at);
+            }
+        }
     }
 
     /// The same with a [floor](Self::ballot_floor).
@@ -166,33 +403,79 @@ impl TabletMap {
         }
     }
 
-    pub(crate) fn with_repair_times(self, times: Vec<RepairTimes>) -> Self {
-        assert_eq!(
-            times.len(),
-            self.tablets.len(),
-            "each tablet has its repair times"
-        );
-        let any = times.iter().any(|one| *one != RepairTimes::default());
-        Self {
-            repair_times: any.then(|| times.into()),
-            ..self
-        }
+    /// Whether it was made [from another map](Self::with_rows), and not read whole.
+    #[must_use]
+    pub const fn is_derived(&self) -> bool {
+        self.is_derived
+    }
+
+    /// The tokens whose tablets or repair times differ from those in an earlier map, ascending. It
+    /// costs what has changed if this map was derived from that one, in any number of steps.
+    pub fn changes_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = TabletDiff<'a>> {
+        let changes = self.tablets.0.changes_since(&before.tablets.0).into_iter();
+        let changes = changes.filter(|(_, old, new)| old != new);
+        changes.filter_map(move |(last, ..)| {
+            Some(TabletDiff {
+                first: self.first_token(last).max(before.first_token(last)),
+                last,
+                before: before.tablet(last)?,
+                after: self.tablet(last)?,
+            })
+        })
     }
 
     /// Those of the tablet that owns a token.
     #[must_use]
     pub fn repair_times(&self, token: Token) -> RepairTimes {
-        let all = self.repair_times.as_ref();
-        all.and_then(|all| all.get(self.index(token)).copied())
-            .unwrap_or_default()
+        let found = self.tablets.0.ceiling(token);
+        found.map_or_else(RepairTimes::default, |(_, entry)| entry.repair_times)
     }
 
     /// The tablets that own some of these tokens.
-    pub fn overlapping(&self, first: Token, last: Token) -> impl Iterator<Item = &Tablet> {
-        self.tablets
-            .iter()
-            .take(self.index(last) + 1)
-            .skip(self.index(first))
+    pub fn overlapping(&self, first: Token, last: Token) -> TabletIter<'_> {
+        self.tablets.range(self.index(first)..self.index(last) + 1)
+    }
+
+    /// The same tablets, each with its own first token.
+    pub fn overlapping_ranges(
+        &self,
+        first: Token,
+        last: Token,
+    ) -> impl Iterator<Item = (Token, &Tablet)> {
+        let mut next = self.first_token(first);
+        self.overlapping(first, last).map(move |tablet| {
+            let last = tablet.last_token;
+            (
+                std::mem::replace(&mut next, last.next().unwrap_or(last)),
+                tablet,
+            )
+        })
+    }
+
+    /// The last token of the tablet below the one that owns a token.
+    #[must_use]
+    pub fn previous_last_token(&self, token: Token) -> Option<Token> {
+        let (last, _) = self.tablets.0.at(self.index(token).checked_sub(1)?)?;
+        Some(last)
+    }
+
+    /// The first token of the tablet that owns a token.
+    #[must_use]
+    pub fn first_token(&self, token: Token) -> Token {
+        let previous = self.previous_last_token(token);
+        previous.and_then(Token::next).unwrap_or(Token::MIN)
+    }
+
+    /// The nodes that some tablet names among its old or new replicas, ascending.
+    pub fn hosts(&self) -> impl ExactSizeIterator<Item = HostId> {
+        self.hosts.iter().map(|(host, _)| *host)
+    }
+
+    /// Whether a node is among the [hosts](Self::hosts).
+    #[must_use]
+    pub fn has_host(&self, host: HostId) -> bool {
+        let found = self.hosts.binary_search_by_key(&host, |(host, _)| *host);
+        found.is_ok()
     }
 
     /// Acceptors reject ballots up to this time, so that older Paxos state can be purged.
@@ -218,11 +501,7 @@ impl TabletMap {
             transition: None,
             raft_group: None,
         });
-        Self {
-            tablets: tablets.collect(),
-            ballot_floor: WriteTime::MIN,
-            repair_times: None,
-        }
+        Self::of_valid(tablets.collect())
     }
 
     /// The tablets of a table of which every shard of one node keeps a part. They follow from the number of shards, and no
@@ -249,50 +528,45 @@ impl TabletMap {
             transition: None,
             raft_group: None,
         });
-        Self {
-            tablets: tablets.collect(),
-            ballot_floor: WriteTime::MIN,
-            repair_times: None,
+        Self::of_valid(tablets.collect())
+    }
+
+    fn of_valid(tablets: Vec<Tablet>) -> Self {
+        match Self::new(tablets) {
+            Ok(map) => map,
+            Err(error) => unreachable!("the tablets of one node are invalid: {error}"),
         }
     }
 
     /// The tablets, ascending.
     #[must_use]
-    pub fn tablets(&self) -> &[Tablet] {
+    pub fn tablets(&self) -> &TabletList {
         &self.tablets
     }
 
     /// The tablets, ascending, each with its first token.
     pub fn ranges(&self) -> impl Iterator<Item = (Token, &Tablet)> {
-        let mut next = Token::MIN;
-        self.tablets.iter().map(move |tablet| {
-            let last = tablet.last_token;
-            (
-                std::mem::replace(&mut next, last.next().unwrap_or(last)),
-                tablet,
-            )
-        })
+        self.overlapping_ranges(Token::MIN, Token::MAX)
     }
 
     /// Whether both have the same tablets in memory.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.tablets, &other.tablets)
+        self.tablets.0.is(&other.tablets.0)
     }
 
     /// Whether its tablets have Raft groups.
     #[must_use]
+    #[inline]
     pub fn is_strongly_consistent(&self) -> bool {
-        self.tablets
-            .first()
-            .is_some_and(|tablet| tablet.raft_group.is_some())
+        self.is_strongly_consistent
     }
 
     /// The replica that leads the group of a token while it is up. All nodes compute the same, and neighbours differ.
     #[must_use]
     pub fn preferred_leader(&self, table: TableId, token: Token) -> Option<TabletReplica> {
         let index = self.index(token);
-        let voters = self.tablets.get(index)?.replica_sets().write;
+        let voters = self.tablet(token)?.replica_sets().write;
         let rank = (index + usize::from(table.0.as_u64_pair().1.to_le_bytes()[0]))
             .checked_rem(voters.len())?;
         let has_rank = |one: &&TabletReplica| {
@@ -304,64 +578,22 @@ impl TabletMap {
     /// Whether some tablet is in transition.
     #[must_use]
     pub fn has_transitions(&self) -> bool {
-        self.tablets
-            .iter()
-            .any(|tablet| tablet.transition.is_some())
-    }
-
-    /// What `host` has of the table: the last token of each run of tokens with the same shard, and whether that is read.
-    fn local_runs(&self, host: HostId) -> Vec<(Token, Option<(ShardId, bool)>)> {
-        let mut runs: Vec<(Token, Option<(ShardId, bool)>)> = Vec::new();
-        for tablet in &*self.tablets {
-            let is_read = || {
-                tablet
-                    .replica_sets()
-                    .read
-                    .iter()
-                    .any(|one| one.host == host)
-            };
-            let role = tablet
-                .storage_on(host)
-                .map(|(here, _)| (here.shard, is_read()));
-            match runs.last_mut() {
-                Some((last, same)) if *same == role => *last = tablet.last_token,
-                _ => runs.push((tablet.last_token, role)),
-            }
-        }
-        runs
+        self.transitions > 0
     }
 
     /// The tablet that owns a token.
     #[must_use]
+    #[inline]
     pub fn tablet(&self, token: Token) -> Option<&Tablet> {
-        self.tablets.get(self.index(token))
+        let (_, entry) = self.tablets.0.ceiling(token)?;
+        Some(&entry.tablet)
     }
 
     /// The place of the tablet that owns a token.
     #[must_use]
+    #[inline]
     pub fn index(&self, token: Token) -> usize {
-        let count = self.tablets.len();
-        // An even map of a power of two needs no search: the upper bits of the token are the index.
-        if count.is_power_of_two() {
-            let biased = u64::from_be_bytes(token.0.to_be_bytes()) ^ (1 << 63);
-            let bits = count.trailing_zeros();
-            let index = match bits {
-                0 => 0,
-                bits => length_usize(biased >> (64 - bits)),
-            };
-            let fits = self.tablets.get(index).is_some_and(|tablet| {
-                let above = index
-                    .checked_sub(1)
-                    .and_then(|before| self.tablets.get(before))
-                    .is_none_or(|before| before.last_token < token);
-                above && token <= tablet.last_token
-            });
-            if fits {
-                return index;
-            }
-        }
-        self.tablets
-            .partition_point(|tablet| tablet.last_token < token)
+        self.tablets.0.rank(token)
     }
 
     /// The shard of `host` that keeps a token, if one does, while that node runs with so many shards.
@@ -393,115 +625,6 @@ pub fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
     ShardId(shard)
 }
 
-/// The tablets of all user tables at one moment.
-#[derive(Debug, Clone, Default)]
-pub struct Tablets {
-    maps: RedBlackTreeMapSync<TableId, TabletMap>,
-    in_transition: RedBlackTreeSetSync<TableId>,
-    strongly_consistent: RedBlackTreeSetSync<TableId>,
-    /// How often the tablets of this node have moved while this process runs.
-    moves: u64,
-}
-
-impl PartialEq for Tablets {
-    fn eq(&self, other: &Self) -> bool {
-        self.maps == other.maps
-    }
-}
-
-impl Eq for Tablets {}
-
-impl Tablets {
-    /// The tablets of a table.
-    #[must_use]
-    pub fn get(&self, table: TableId) -> Option<&TabletMap> {
-        self.maps.get(&table)
-    }
-
-    /// Those of all tables.
-    pub fn iter(&self) -> impl Iterator<Item = (TableId, &TabletMap)> {
-        self.maps.iter().map(|(table, map)| (*table, map))
-    }
-
-    /// The tablets that are in transition, each with its table and first token.
-    pub fn transitions(&self) -> impl Iterator<Item = (TableId, Token, &Tablet, &Transition)> {
-        let maps = self
-            .in_transition
-            .iter()
-            .filter_map(|id| Some((*id, self.get(*id)?)));
-        maps.flat_map(|(id, map)| {
-            map.ranges().filter_map(move |(first, tablet)| {
-                Some((id, first, tablet, tablet.transition.as_deref()?))
-            })
-        })
-    }
-
-    /// Whether some tablet is in transition.
-    #[must_use]
-    pub fn has_transitions(&self) -> bool {
-        !self.in_transition.is_empty()
-    }
-
-    /// The tables whose tablets have Raft groups.
-    pub fn strongly_consistent(&self) -> impl Iterator<Item = TableId> {
-        self.strongly_consistent.iter().copied()
-    }
-
-    /// Grows whenever a shard of this node gains or loses tokens, or begins or ceases to be read for some; tables that come
-    /// and go do not count.
-    #[must_use]
-    pub const fn moves(&self) -> u64 {
-        self.moves
-    }
-
-    /// Whether both are the same in memory.
-    #[must_use]
-    pub fn is(&self, other: &Self) -> bool {
-        self.maps.ptr_eq(&other.maps)
-    }
-
-    /// Other tablets for a table, or none any more, on the node `local`.
-    pub fn set(&mut self, table: TableId, map: Option<TabletMap>, local: HostId) {
-        if map.as_ref().is_some_and(TabletMap::has_transitions) {
-            self.in_transition.insert_mut(table);
-        } else {
-            self.in_transition.remove_mut(&table);
-        }
-        if map.as_ref().is_some_and(TabletMap::is_strongly_consistent) {
-            self.strongly_consistent.insert_mut(table);
-        } else {
-            self.strongly_consistent.remove_mut(&table);
-        }
-        let Some(map) = map else {
-            self.maps.remove_mut(&table);
-            return;
-        };
-        let has_moved = |old: &TabletMap| old.local_runs(local) != map.local_runs(local);
-        self.moves += u64::from(self.get(table).is_some_and(has_moved));
-        self.maps.insert_mut(table, map);
-    }
-
-    /// As if all of them had moved since `before`.
-    pub(crate) fn moved_since(mut self, before: &Self) -> Self {
-        self.moves = before.moves + 1;
-        self
-    }
-}
-
-impl FromIterator<(TableId, TabletMap)> for Tablets {
-    fn from_iter<I: IntoIterator<Item = (TableId, TabletMap)>>(maps: I) -> Self {
-        let maps: RedBlackTreeMapSync<_, _> = maps.into_iter().collect();
-        let in_transition = maps.iter().filter(|(_, map)| map.has_transitions());
-        let strongly_consistent = maps.iter().filter(|(_, map)| map.is_strongly_consistent());
-        Self {
-            strongly_consistent: strongly_consistent.map(|(table, _)| *table).collect(),
-            in_transition: in_transition.map(|(table, _)| *table).collect(),
-            maps,
-            moves: 0,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use cql_types::Uuid;
@@ -521,6 +644,7 @@ mod tests {
                 let index = map.index(token);
                 let searched = map
                     .tablets
+                    .to_vec()
                     .partition_point(|tablet| tablet.last_token < token);
                 assert_eq!(
                     index,
@@ -538,6 +662,46 @@ mod tests {
             owners.dedup();
             assert_eq!(owners.len(), shards as usize, "every shard owns something");
         }
+    }
+
+    #[test]
+    fn a_changed_map_names_the_tokens_that_differ() {
+        let before = TabletMap::even(HOST, 1, 16_384);
+        let last = |index: usize| before.tablets()[index].last_token;
+        let first = |index: usize| last(index - 1).next().unwrap();
+        let other = TabletReplica {
+            host: HostId(Uuid::from_u128(8)),
+            shard: ShardId(0),
+        };
+        let moved = Tablet {
+            replicas: vec![other],
+            ..before.tablets()[100].clone()
+        };
+        let child = Tablet {
+            last_token: Token(last(9_000).0 - 5),
+            ..before.tablets()[9_000].clone()
+        };
+        let rows = [moved, child.clone(), before.tablets()[7].clone()];
+        let rows = rows.map(|tablet| (tablet, RepairTimes::default()));
+        let after = before.with_rows(&[last(5_000)], rows).unwrap();
+        let changes = after.changes_since(&before).map(|change| {
+            let sides = (change.removed().is_some(), change.added().is_some());
+            (change.first, change.last, sides)
+        });
+        assert_eq!(
+            Vec::from_iter(changes),
+            [
+                (first(100), last(100), (true, true)),
+                (first(5_000), last(5_000), (true, false)),
+                (first(9_000), child.last_token, (false, true)),
+            ]
+        );
+        assert_eq!(Vec::from_iter(after.hosts()), [HOST, other.host]);
+        assert_eq!(TabletMap::new(after.tablets().to_vec()), Ok(after));
+        assert_eq!(
+            before.with_rows(&[Token::MAX], []),
+            Err(TabletMapError::Incomplete)
+        );
     }
 
     #[test]

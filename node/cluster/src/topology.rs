@@ -9,6 +9,7 @@ use system_tables::system;
 use system_tables::types::{NodeRequest, NodeState};
 
 use crate::feature::ClusterFeature;
+use crate::nodes::NodeMap;
 
 /// The nodes of the cluster, and what it agrees on besides tables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub struct Topology {
     /// The names of the features that all nodes support; the set never shrinks.
     pub features: BTreeSet<String>,
     /// The nodes, those that have left among them.
-    pub nodes: BTreeMap<HostId, ClusterNode>,
+    pub nodes: NodeMap<ClusterNode>,
     /// Whether an operator has stopped the balancer. Nodes are still drained, and missing replicas added.
     pub is_balancing_disabled: bool,
     /// The keyspaces whose tablets are on their way to another replication.

@@ -35,7 +35,7 @@ impl ClusterState {
 
     /// The materialized views and the tables of global indexes.
     pub fn views(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.schema.tables().filter(|table| table.view.is_some())
+        self.schema.views()
     }
 
     /// `None` if the view is built, or gone. It looks at all tablets of the base.

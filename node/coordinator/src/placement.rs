@@ -15,8 +15,7 @@ pub(crate) fn replica_shards(
     let mut replica_shards = BTreeMap::<_, BTreeSet<_>>::new();
     let tablets = ranges.filter_map(|(table, tokens)| {
         let map = state.tablets.get(table)?;
-        map.tablets()
-            .get(map.index(*tokens.start())..=map.index(*tokens.end()))
+        Some(map.overlapping(*tokens.start(), *tokens.end()))
     });
     for replica in tablets.flatten().flat_map(|tablet| &tablet.replicas) {
         if let Some(node) = state.topology.nodes.get(&replica.host) {

@@ -157,6 +157,8 @@ pub enum InjectedBug {
     ReplayDropsPendingWrites,
     /// An arriving tablet is stored in a space that may have held it before.
     ReuseOldSpace,
+    /// A space is discarded whole when one of its ranges leaves, although it has others.
+    DiscardSharedSpace,
     /// A node that has left is an unknown one for the tablets that still name it.
     ForgetLeftNode,
     /// A member tells new nodes that it has no cluster until it has loaded its tables.

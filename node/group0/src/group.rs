@@ -549,8 +549,11 @@ impl Group0 {
                 &self.machine.state().topology,
                 &update.applied.state.topology,
             );
-            self.peers.on_topology(old, new, self.now.tick);
-            announce_members(old, new, &mut self.out);
+            // The first state is its own predecessor, and its nodes are not registered yet.
+            if !old.nodes.is(&new.nodes) || update.applied.state.version <= 1 {
+                self.peers.on_topology(old, new, self.now.tick);
+                announce_members(old, new, &mut self.out);
+            }
             // A new version is reported when the shards have drained the old one; a fence alone makes none.
             let is_fence = old.version == new.version && old.fence_version != new.fence_version;
             snapshot = update.snapshot.take();
@@ -796,10 +799,7 @@ impl Group0 {
             self.out.send(from, Body::Load(load.clone()));
         }
         if state.topology.nodes.contains_key(&from) {
-            self.coordinator.on_report(from, status.into());
-        }
-        if state.has_topology_work() {
-            self.coordinator.wake();
+            self.coordinator.on_report(from, status.into(), state);
         }
     }
 }

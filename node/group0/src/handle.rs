@@ -138,10 +138,16 @@ impl Group0Handle {
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         let down = author.downtimes.keys().copied().collect();
-        let kind = ChangeKind::Schema(Box::new(change), author);
         let timeout = self.timeouts.load().change;
         let deadline = Deadline::after(timeout);
-        let mut outcome = self.request(kind, description, timeout).await?;
+        // Only the last command changes the schema.
+        let mut outcome = loop {
+            let kind = ChangeKind::Schema(Box::new(change.clone()), author.clone());
+            let outcome = self.request(kind, description, timeout).await?;
+            if !outcome.is_partial {
+                break outcome;
+            }
+        };
         let Some(request) = outcome.pending else {
             return Ok(outcome);
         };

@@ -8,6 +8,7 @@ use node_cluster::{ClusterState, Topology};
 use node_liveness::FailureDetector;
 use node_raft::MemberId;
 use node_topology::member_id;
+use system_tables::types::NodeState;
 
 use crate::rows::raft::Hosts;
 use crate::time::{TICK, duration};
@@ -59,6 +60,12 @@ pub(crate) struct Peers {
 pub(crate) fn other_nodes(state: &ClusterState) -> impl Iterator<Item = HostId> {
     let hosts = state.topology.present().map(|(host, _)| host);
     hosts.filter(|host| *host != state.local.host_id)
+}
+
+/// Whether a node is one of the [`other_nodes`].
+pub(crate) fn is_other_node(state: &ClusterState, host: HostId) -> bool {
+    let node = state.topology.nodes.get(&host);
+    host != state.local.host_id && node.is_some_and(|node| node.state != NodeState::Left)
 }
 
 impl Peers {

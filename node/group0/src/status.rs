@@ -8,7 +8,7 @@ use node_topology::NodeReport;
 
 use crate::event::Output;
 use crate::message::{Body, Load, Progress, Status};
-use crate::peers::other_nodes;
+use crate::peers::{is_other_node, other_nodes};
 use crate::relays::Relays;
 use crate::state_machine::StateMachine;
 
@@ -43,16 +43,18 @@ impl StatusReporter {
         let known = known.map(|known| known.digest);
         let status = Status {
             state,
-            digest: known.unwrap_or_else(|| machine.state().system_cache.group0_part().digest()),
+            digest: known.unwrap_or_else(|| machine.state().system_cache.group0_digest()),
             oldest_version: report.oldest_version,
             ..Status::default()
         };
         let is_wanted =
             machine.state().tablets.has_transitions() || report.progress.is_ready_to_leave;
         let progress = is_wanted.then(|| Progress::from(report));
-        let is_sent =
-            |host: &HostId| to.map_or_else(|| relays.gets_status(*host), |to| to == *host);
-        for host in other_nodes(machine.state()).filter(is_sent) {
+        // Each command is reported to the leader, which must not cost a look at all nodes.
+        let one = to.filter(|host| is_other_node(machine.state(), *host));
+        let all = to.is_none().then(|| other_nodes(machine.state()));
+        let all = all.into_iter().flatten();
+        for host in all.filter(|host| relays.gets_status(*host)).chain(one) {
             let lacks_load = !self.loads_known.contains(&host)
                 && machine
                     .state()

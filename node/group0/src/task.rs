@@ -14,7 +14,7 @@ use node_cluster::{
     ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, SpaceAssignment, SystemTableCache,
 };
 use node_env::{Deadline, Env, InjectionPoint, Published, Reader, injected_bug};
-use node_local::{LocalStore, SpaceAllocator};
+use node_local::{ConfiguredSpaces, LocalStore, SpaceAllocator};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
@@ -159,6 +159,7 @@ pub struct Group0Task {
     capacity: Option<PendingEvent>,
     discarding: Option<PendingEvent>,
     kept: KeptRanges,
+    configured: ConfiguredSpaces,
     /// When dead ranges are discarded although tablets still move.
     discard_at: Option<Deadline>,
     /// Until when tablets count as moving.
@@ -194,6 +195,7 @@ impl Group0Task {
         Self {
             group0,
             kept: KeptRanges::new(&*runner.retention),
+            configured: ConfiguredSpaces::new(runner.env.bugs),
             runner,
             transport,
             requests,
@@ -619,9 +621,7 @@ impl Group0Task {
                 }
                 Effect::Publish { state, tables } => {
                     self.runner.retention.before_publish(&state, &tables);
-                    self.runner
-                        .spaces
-                        .configure(&state, &tables, self.runner.env.bugs);
+                    self.configured.follow(&self.runner.spaces, &state, &tables);
                     let is_discard = |effect: &&Effect| matches!(effect, Effect::Discard(_));
                     self.report_discards(effects.iter().filter(is_discard).count());
                     self.runner.published.publish(state);

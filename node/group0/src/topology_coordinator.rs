@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, WriteTime};
-use node_cluster::{ClusterState, LocalProgress, Topology};
+use node_cluster::{ClusterNode, ClusterState, LocalProgress, NodeMap, Topology};
 use node_env::injected_bug;
+use node_raft::{GroupStatus, Members};
 use node_topology::{
     JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle, StageChange, Step,
     TabletStep, TransitionView, check_join, member_id, next_step, next_tablet_step, obstacles,
@@ -64,6 +65,19 @@ pub(crate) struct TopologyCoordinator {
     gathers_streams_until: u64,
     /// Whether something has happened that may allow a step.
     is_woken: bool,
+    /// On the leader, the live members whose reports are behind its topology. Until the last of
+    /// them has reported, only ticks and commands make it look for a step.
+    awaited: BTreeSet<HostId>,
+    /// The tick, nodes and members with which the leader last found no step of the topology.
+    settled: Option<(u64, NodeMap<ClusterNode>, Members)>,
+}
+
+/// Whether a node has drained the versions before that of a state, and has applied its fence.
+fn has_caught_up(report: &NodeReport, state: &ClusterState) -> bool {
+    let topology = &state.topology;
+    // A report names the fence only while tablets are in transition.
+    report.oldest_version >= topology.version
+        && (report.fence_version >= topology.fence_version || !state.tablets.has_transitions())
 }
 
 impl TopologyCoordinator {
@@ -94,13 +108,19 @@ impl TopologyCoordinator {
     }
 
     /// Messages come in any order, but a node's versions only grow.
-    pub(crate) fn on_report(&mut self, host: HostId, report: NodeReport) {
+    pub(crate) fn on_report(&mut self, host: HostId, report: NodeReport, state: &ClusterState) {
         let known = self.reports.entry(host).or_default();
+        let is_news = report != *known;
         if report.version == 0
             || (report.version, report.fence_version) >= (known.version, known.fence_version)
         {
             *known = report;
         }
+        if has_caught_up(known, state) {
+            self.awaited.remove(&host);
+        }
+        // A look at all transitions after each report would cost the square of the cluster's size.
+        self.is_woken |= is_news && self.awaited.is_empty() && state.has_topology_work();
     }
 
     /// Makes the next [`poll`](Self::poll) look for a step.
@@ -118,33 +138,18 @@ impl TopologyCoordinator {
         self.is_woken = false;
         let has_work = cx.machine.has_peers() || cx.machine.state().has_topology_work();
         let Some(status) = cx.raft.leader_status().filter(|_| has_work) else {
+            (self.awaited, self.settled) = (BTreeSet::new(), None);
             return;
         };
         self.refresh(cx);
-        let (state, peers, tick) = (cx.machine.state(), cx.peers, cx.now.tick);
-        let caught_up = status.peers.iter().filter(|peer| {
-            peer.is_active && peer.matched > 0 && peer.matched + LAG_MAX >= status.last_index
-        });
-        let versions = peers.live_members(state, tick).map(|host| {
-            self.reports
-                .get(&host)
-                .map_or(0, |report| report.oldest_version)
-        });
-        let ready = self
-            .reports
-            .iter()
-            .filter(|(_, report)| report.progress.is_ready_to_leave);
-        let view = LeaderView {
-            oldest_version: versions.fold(self.local.oldest_version, Ord::min),
-            ready_to_leave: ready.map(|(host, _)| *host).collect(),
-            members: &status.members,
-            keeps_voters: cx.machine.upgrade != UpgradeState::PostRaft,
-            leader: status.member,
-            caught_up: caught_up.map(|peer| peer.member).collect(),
-            unreachable: peers.silent(state, tick, UNREACHABLE_TICKS),
-            abandoned: peers.silent(state, tick, ABANDONED_TICKS),
+        let state = cx.machine.state();
+        let is_behind = |host: &HostId| {
+            let report = self.reports.get(host);
+            !report.is_some_and(|report| has_caught_up(report, state))
         };
-        let step = next_step(&state.topology, &view);
+        let live = cx.peers.live_members(state, cx.now.tick);
+        self.awaited = live.filter(is_behind).collect();
+        let step = self.next_topology_step(status, cx);
         if let Some(Step::Topology(step)) = step {
             let description = step.to_string();
             return changes.enqueue(request(ChangeKind::Step(step), description, cx.now));
@@ -167,6 +172,46 @@ impl TopologyCoordinator {
             Some(Step::TransferLeadership(successor)) => cx.raft.transfer_leadership_to(successor),
             Some(Step::Topology(_)) | None => {}
         }
+    }
+
+    /// The many commands of tablets change nothing that this depends on, so while the nodes and the
+    /// members stay the same, it is decided once in a tick.
+    fn next_topology_step(&mut self, status: GroupStatus, cx: &Context<'_>) -> Option<Step> {
+        let (state, peers, tick) = (cx.machine.state(), cx.peers, cx.now.tick);
+        let topology = &*state.topology;
+        let is_settled = self.settled.as_ref().is_some_and(|(at, nodes, members)| {
+            *at == tick && nodes.is(&topology.nodes) && *members == status.members
+        });
+        if is_settled && topology.requests.is_empty() {
+            return None;
+        }
+        let caught_up = status.peers.iter().filter(|peer| {
+            peer.is_active && peer.matched > 0 && peer.matched + LAG_MAX >= status.last_index
+        });
+        let versions = peers.live_members(state, tick).map(|host| {
+            self.reports
+                .get(&host)
+                .map_or(0, |report| report.oldest_version)
+        });
+        let ready = self
+            .reports
+            .iter()
+            .filter(|(_, report)| report.progress.is_ready_to_leave);
+        let view = LeaderView {
+            oldest_version: versions.fold(self.local.oldest_version, Ord::min),
+            ready_to_leave: ready.map(|(host, _)| *host).collect(),
+            members: &status.members,
+            keeps_voters: cx.machine.upgrade != UpgradeState::PostRaft,
+            leader: status.member,
+            caught_up: caught_up.map(|peer| peer.member).collect(),
+            unreachable: peers.silent(state, tick, UNREACHABLE_TICKS),
+            abandoned: peers.silent(state, tick, ABANDONED_TICKS),
+        };
+        let step = next_step(topology, &view);
+        self.settled = step
+            .is_none()
+            .then(|| (tick, topology.nodes.clone(), status.members));
+        step
     }
 
     fn next_tablet_step(&mut self, cx: &Context<'_>) -> Option<TabletStep> {

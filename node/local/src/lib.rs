@@ -8,9 +8,10 @@
 //! A node has one [`LocalStore`], writing takes it by `&mut`, and the task of group 0 owns it.
 //! So code that writes group 0 rows past the log does not compile.
 
+mod space_options;
 mod spaces;
 mod store;
 
 pub use node_storage::{LogError, SpaceRange, StorageError, WriteError as StorageWriteError};
-pub use spaces::SpaceAllocator;
+pub use spaces::{ConfiguredSpaces, SpaceAllocator};
 pub use store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};

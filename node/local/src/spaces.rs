@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use cql_schema::Table;
-use cql_types::{Space, TableId, Token, WriteTime};
-use node_cluster::{ClusterState, SpaceAssignment};
-use node_env::{InjectedBugs, injected_bug};
-use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
+use cql_types::{Space, TableId, Token};
+use node_cluster::{ClusterState, TabletMap};
+use node_env::{InjectedBugs, Published};
+use node_storage::{SpaceRange, Storage, StorageError, TabletLookup};
+
+use crate::space_options::{Placed, SpaceFacts};
 
 /// Creates and discards spaces.
 #[derive(Clone)]
@@ -56,79 +57,80 @@ impl SpaceAllocator {
     pub fn is_dead(&self, space: Space, token: Token) -> bool {
         self.storage.is_dead(space, token)
     }
+}
 
-    /// Tells storage which indexes and tablets some tables have, how long their tombstones are kept, and which columns they have dropped.
+/// What storage knows of the spaces of user tables, so that it is told only what changes.
+pub struct ConfiguredSpaces {
+    tables: BTreeMap<TableId, (SpaceFacts, Published<TabletMap>)>,
+    bugs: InjectedBugs,
+}
+
+impl ConfiguredSpaces {
+    /// Storage knows nothing yet.
+    #[must_use]
+    pub fn new(bugs: InjectedBugs) -> Self {
+        Self {
+            tables: BTreeMap::new(),
+            bugs,
+        }
+    }
+
+    /// Tells storage which indexes and tablets some tables have, how long their tombstones are
+    /// kept, and which columns they have dropped. No other table may have changed.
     ///
-    /// Of a pending space it learns only the indexes, so it purges nothing there: the stream may yet bring what a tombstone covers.
-    pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>, bugs: InjectedBugs) {
-        let tables = tables.iter().filter_map(|id| {
-            let table = state.schema.table_by_id(*id)?;
-            Some((state.space_assignments(*id)?, table))
-        });
-        let indexed = tables.clone().flat_map(|(places, table)| {
-            places.iter().map(|place| (place.space, Arc::clone(table)))
-        });
-        self.storage.set_indexes(indexed);
-        let tablets = tables.clone().flat_map(|(places, table)| {
-            let map = state.tablets.get(table.id);
-            let last_tokens = map.map(|map| {
-                let tablets = map.overlapping(Token::MIN, Token::MAX);
-                Arc::from_iter(tablets.map(|tablet| tablet.last_token))
+    /// Of a pending space it learns only the indexes and tablets, so it purges nothing there: the
+    /// stream may yet bring what a tombstone covers.
+    pub fn follow(
+        &mut self,
+        SpaceAllocator { storage }: &SpaceAllocator,
+        state: &ClusterState,
+        tables: &BTreeSet<TableId>,
+    ) {
+        let (mut indexed, mut lookups, mut options) = (Vec::new(), Vec::new(), Vec::new());
+        for &id in tables {
+            let Some(placed) = placed(state, id) else {
+                self.tables.remove(&id);
+                continue;
+            };
+            let (facts, tablets) = self.tables.entry(id).or_insert_with(|| {
+                let facts = SpaceFacts::new(&placed, state.local.host_id, self.bugs);
+                (facts, Published::new(placed.map.clone()))
             });
-            places
-                .iter()
-                .filter_map(move |place| Some((place.space, last_tokens.clone()?)))
-        });
-        self.storage.set_tablets(tablets);
-        let options = tables.flat_map(|(places, table)| space_options(state, table, places, bugs));
-        self.storage.set_space_options(options);
+            tablets.publish(placed.map.clone());
+            let changes = facts.update(&placed);
+            if state.checks_derivations() {
+                facts.assert_current();
+            }
+            for space in changes.defined {
+                indexed.push((space, Arc::clone(&placed.table)));
+                lookups.push((space, lookup(tablets.clone())));
+            }
+            options.extend(changes.options);
+        }
+        // Most commands change nothing here, and these calls may copy a map of all spaces.
+        if indexed.is_empty() && options.is_empty() {
+            return;
+        }
+        // This also wakes the thread that looks for what has become purgeable.
+        storage.set_indexes(indexed);
+        storage.set_tablet_lookups(lookups);
+        storage.set_space_options(options);
     }
 }
 
-/// A space purges what the least recently repaired of its tablets allows.
-fn space_options(
-    state: &ClusterState,
-    table: &Table,
-    places: &[SpaceAssignment],
-    bugs: InjectedBugs,
-) -> BTreeMap<Space, SpaceOptions> {
-    let (mut all, gc) = (BTreeMap::new(), table.options.tombstone_gc);
-    let awaits_repair = gc.awaits_repair() && !injected_bug!(bugs, IgnoreRepairTime);
-    for place in places
-        .iter()
-        .filter(|place| !place.is_pending || injected_bug!(bugs, PurgePendingSpace))
-    {
-        let options = all.entry(place.space).or_insert_with(|| SpaceOptions {
-            dropped: table
-                .dropped
-                .iter()
-                .map(|column| (column.number, column.dropped_at))
-                .collect(),
-            paxos_settled_before: WriteTime::MAX,
-            is_replicated: true,
-            ..SpaceOptions::with_grace(gc.grace_s(table.options.gc_grace_seconds))
-        });
-        let Some(map) = state.tablets.get(table.id) else {
-            unreachable!("table {} has spaces and no tablets", table.name)
-        };
-        for tablet in map
-            .overlapping(place.first, place.last)
-            .filter(|tablet| tablet.storage_on(state.local.host_id).is_some())
-        {
-            options.is_replicated &= tablet.replicas.len() > 1;
-            let times = map.repair_times(tablet.last_token);
-            options.paxos_settled_before = options
-                .paxos_settled_before
-                .min(times.paxos_settled_before.unwrap_or(WriteTime::MIN));
-            if awaits_repair && !tablet.replica_sets().is_single {
-                options.repaired_before = options.repaired_before.min(times.repaired_before(table));
-            } else if awaits_repair {
-                // One replica is never repaired, so only their age rules out the hints and batches of other nodes.
-                options.gc_grace_s = options.gc_grace_s.max(table.options.gc_grace_seconds);
-            }
-        }
-        // Also if the space has no tablet here.
-        options.paxos_settled_before = options.paxos_settled_before.min(map.ballot_floor());
-    }
-    all
+fn placed(state: &ClusterState, id: TableId) -> Option<Placed> {
+    let table = Arc::clone(state.schema.table_by_id(id)?);
+    let places = Arc::clone(state.space_assignments(id)?);
+    let Some(map) = state.tablets.get(id).cloned() else {
+        unreachable!("table {} has spaces and no tablets", table.name)
+    };
+    Some(Placed { table, map, places })
+}
+
+/// It reads the newest tablets of a table, so that no space need be told of a split or merge.
+fn lookup(tablets: Published<TabletMap>) -> TabletLookup {
+    Arc::new(move |token: Token| {
+        let map = tablets.load();
+        Some((map.first_token(token), map.tablet(token)?.last_token))
+    })
 }

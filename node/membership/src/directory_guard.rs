@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, timeuuid_micros};
-use node_cluster::{ClusterState, SystemTableCache};
+use node_cluster::{ClusterNode, ClusterState, NodeMap, SystemTableCache};
 use node_env::{Deadline, Env, Published, injected_bug};
 use node_group0::recovery::{Id, Markers};
 use node_group0::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
@@ -82,9 +82,11 @@ impl DirectoryGuard {
 
     async fn check(mut self, book: &AddressBook) {
         let mut states = book.published.subscribe();
+        let mut announced = None;
         loop {
             self.announce_group(states.load(), book);
-            self.inherit_groups(states.load()).await;
+            self.announce_members(states.load(), &mut announced);
+            self.inherit_groups().await;
             if let Some(refusal) = self.refusal(states.load()) {
                 return self.store.refuse(refusal).await;
             }
@@ -130,12 +132,21 @@ impl DirectoryGuard {
         }
     }
 
-    /// Lets a node that has joined after a recovery stop the former members too.
-    async fn inherit_groups(&mut self, state: &ClusterState) {
+    /// Tells the endpoint of the members, unless the nodes are still those of `announced`.
+    fn announce_members(&self, state: &ClusterState, announced: &mut Option<NodeMap<ClusterNode>>) {
         let (topology, membership) = (&state.topology, self.endpoint.membership());
+        let before = announced.replace(topology.nodes.clone());
+        if before.is_some_and(|before| before.is(&topology.nodes)) {
+            return;
+        }
         let is_member = |host: &HostId| topology.is_member(*host) && !topology.is_excluded(*host);
         let members = topology.nodes.keys().copied().filter(is_member);
         membership.set_members(is_member(&state.local.host_id).then(|| members.collect()));
+    }
+
+    /// Lets a node that has joined after a recovery stop the former members too.
+    async fn inherit_groups(&mut self) {
+        let membership = self.endpoint.membership();
         if let Some(groups) = membership.inherit_groups()
             && let Err(error) = self.store.save_inherited_groups(groups).await
         {

@@ -311,7 +311,7 @@ fn topology_metrics(state: &ClusterState, stored: usize, stalled_moves: usize) -
         /// Tablet replicas of user tables on this node, including those that are arriving.
         Gauge "messina_tablets" = stored,
         /// Tablets of the cluster that are changing their replicas.
-        Gauge "messina_tablets_in_transition" = state.tablets.transitions().count(),
+        Gauge "messina_tablets_in_transition" = state.tablets.transition_count(),
         /// Tablet transitions that have made no progress for 20 s; a stalled stream is counted by its receiver.
         Gauge "messina_tablet_moves_stalled" = stalled_moves,
         /// Topology requests of the cluster that are not done, such as a decommission or a change of replication.

@@ -17,7 +17,10 @@ use std::time::Duration;
 use cql_schema::Replication;
 use cql_types::{TableId, Token, Uuid};
 use node_api::{AdminError, Progress, Task, TaskModule, TaskState};
-use node_cluster::{ClusterState, StreamPlan, Tablet, TabletReplica, TopologyRequest, Transition};
+use node_cluster::{
+    ClusterNode, ClusterState, NodeMap, StreamPlan, Tablet, TabletReplica, Tablets,
+    TopologyRequest, Transition,
+};
 use node_config::Config;
 use node_env::task_manager::{self, AbortError, TaskLimits};
 use node_env::{Env, Published, TaskManager};
@@ -93,7 +96,11 @@ type TransitionTask = task_manager::Task<SeenTransition>;
 
 #[derive(Default)]
 struct Seen {
+    /// The tablets of the state that was seen last.
+    tablets: Tablets,
     running: BTreeMap<Uuid, Arc<TransitionTask>>,
+    /// The nodes of that state, and their pending requests.
+    node_requests: (NodeMap<ClusterNode>, Vec<Uuid>),
     /// The most tablets that each pending request has had left.
     totals: BTreeMap<Uuid, u64>,
     /// The tasks of each module that had ended when it was last drained.
@@ -198,8 +205,18 @@ impl TaskLog {
 
     fn observe(&self, state: &ClusterState) {
         let mut seen = self.seen.lock();
-        let mut before = std::mem::take(&mut seen.running);
-        for (table, _, tablet, transition) in state.tablets.transitions() {
+        let earlier = std::mem::replace(&mut seen.tablets, state.tablets.clone());
+        let (mut before, mut moving) = (BTreeMap::new(), Vec::new());
+        for change in state.tablets.changes_since(&earlier) {
+            for (old, new) in change.tablets() {
+                let old = old.and_then(|tablet| tablet.transition.as_deref());
+                before.extend(old.and_then(|old| seen.running.remove_entry(&old.id)));
+                moving.extend(
+                    new.and_then(|new| Some((change.table, new, new.transition.as_deref()?))),
+                );
+            }
+        }
+        for (table, tablet, transition) in moving {
             let one = before.remove(&transition.id).unwrap_or_else(|| {
                 let job = SeenTransition {
                     table,
@@ -229,12 +246,13 @@ impl TaskLog {
             let outcome = transition_outcome(Some(&last), &last.new_replicas, tablet);
             self.transitions.end(&one, outcome);
         }
-        let of_nodes = state
-            .topology
-            .nodes
-            .values()
-            .filter(|node| node.request.is_some())
-            .filter_map(|node| node.request_id);
+        let (nodes, requests) = &mut seen.node_requests;
+        if !nodes.is(&state.topology.nodes) {
+            *nodes = state.topology.nodes.clone();
+            let asking = nodes.values().filter(|node| node.request.is_some());
+            *requests = asking.filter_map(|node| node.request_id).collect();
+        }
+        let of_nodes = requests.iter().copied();
         let changes = state
             .topology
             .replication_changes

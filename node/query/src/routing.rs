@@ -119,8 +119,7 @@ impl Routing {
             return None;
         }
         let map = state.tablets.get(table)?;
-        let (before, from) = map.tablets().split_at(map.index(token));
-        let tablet = from.first()?;
+        let tablet = map.tablet(token)?;
         let mut replicas = Vec::new();
         push_count(tablet.replicas.len(), &mut replicas).expect(REPLICAS_FIT);
         // Drivers send a statement that is marked as a lightweight transaction to the first.
@@ -140,7 +139,7 @@ impl Routing {
             )
             .expect(REPLICAS_FIT);
         }
-        let start = before.last().map_or(i64::MIN, |tablet| tablet.last_token.0);
+        let start = map.previous_last_token(token).unwrap_or(Token::MIN).0;
         Some(Self(
             tuple(&[
                 &start.to_be_bytes(),

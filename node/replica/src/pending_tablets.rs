@@ -17,12 +17,12 @@
 //! Cost: a round of requests whenever tablets move, and a sync and a flush of each shard that has unflushed rows of them;
 //! nothing while they stay.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cql_mutation::Partitions;
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, TableId, Token};
-use node_cluster::{ClusterState, TabletMap, Tablets};
+use node_cluster::{ClusterState, Tablet, TabletMap, Tablets, TokenRanges};
 use node_storage::SpaceRange;
 
 /// The tablets that a shard owns but does not serve yet.
@@ -51,21 +51,20 @@ impl ShardAddress {
 
     /// The ranges of tokens, both ends included, that are this shard's in `new` and were not in `old`.
     fn gained(self, old: Option<&TabletMap>, new: &TabletMap) -> Vec<(Token, Token)> {
-        // Between two ends of either, all tokens have one owner in both.
-        let tablets = old.into_iter().chain([new]).flat_map(TabletMap::tablets);
-        let ends: BTreeSet<Token> = tablets.map(|tablet| tablet.last_token).collect();
-        let mut gained: Vec<(Token, Token)> = Vec::new();
-        let mut first = Token::MIN;
-        for last in ends {
-            if self.owns(new, last) && !old.is_some_and(|old| self.owns(old, last)) {
-                match gained.last_mut() {
-                    Some((_, end)) if end.next() == Some(first) => *end = last,
-                    _ => gained.push((first, last)),
-                }
-            }
-            first = last.next().unwrap_or(last);
-        }
-        gained
+        let is_own = |tablet: &Tablet| tablet.shard_on(self.host, self.shards) == Some(self.shard);
+        let gained: TokenRanges = match old {
+            Some(old) => new
+                .changes_since(old)
+                .filter(|change| is_own(change.after) && !is_own(change.before))
+                .map(|change| (change.first, change.last))
+                .collect(),
+            None => new
+                .ranges()
+                .filter(|(_, tablet)| is_own(tablet))
+                .map(|(first, tablet)| (first, tablet.last_token))
+                .collect(),
+        };
+        gained.iter().collect()
     }
 }
 
@@ -91,10 +90,12 @@ impl PendingTablets {
         if before.moves() == tablets.moves() {
             return;
         }
-        for (table, new) in tablets.iter() {
+        for change in tablets.changes_since(&before) {
+            let (table, old, Some(new)) = (change.table, change.before, change.after) else {
+                continue;
+            };
             // A table that came with these moves may have been elsewhere in a state that nobody here saw.
-            let old = before.get(table);
-            if old.is_some_and(|old| old == new || address.gained(Some(old), new).is_empty()) {
+            if old.is_some_and(|old| address.gained(Some(old), new).is_empty()) {
                 continue;
             }
             let held = if self.pending.contains_key(&table) {
@@ -125,14 +126,16 @@ impl PendingTablets {
                 continue;
             };
             for (first, last) in address.gained(held.as_ref(), map) {
-                pending_ranges.extend(spaces.iter().map(|part| SpaceRange {
+                let from = spaces.partition_point(|part| part.last < first);
+                let parts = spaces.iter().skip(from);
+                let parts = parts.take_while(|part| part.first <= last);
+                pending_ranges.extend(parts.map(|part| SpaceRange {
                     space: part.space,
                     first: first.max(part.first),
                     last: last.min(part.last),
                 }));
             }
         }
-        pending_ranges.retain(|range| range.first <= range.last);
         pending_ranges
             .into_iter()
             .flat_map(|range| [range, range.companion()])

@@ -141,14 +141,20 @@ pub(crate) fn split(
             let map = state.tablets.get(table.id)?;
             let from = command.resume.as_ref().map(|position| position.token);
             let mut parts: Vec<ReadPart> = Vec::new();
-            let mut below = Bound::Unbounded;
+            let token_or = |bound: &Bound<Token>, unbounded: Token| match *bound {
+                Bound::Included(token) | Bound::Excluded(token) => token,
+                Bound::Unbounded => unbounded,
+            };
+            let first = token_or(start, Token::MIN).max(from.unwrap_or(Token::MIN));
+            let previous = map.previous_last_token(first);
+            let mut below = previous.map_or(Bound::Unbounded, Bound::Excluded);
             let has_barriers = scope == Scope::Several && route.is_strongly_consistent();
-            for tablet in map.tablets() {
+            for tablet in map.overlapping(first, token_or(end, Token::MAX)) {
                 let tablet_start =
                     std::mem::replace(&mut below, Bound::Excluded(tablet.last_token));
                 let tablet_end = Bound::Included(tablet.last_token);
                 let (low, high) = (higher(*start, tablet_start), lower(*end, tablet_end));
-                if is_empty(low, high) || from.is_some_and(|token| token > tablet.last_token) {
+                if is_empty(low, high) {
                     continue;
                 }
                 let target = scope.target(&route, tablet.last_token)?;

@@ -163,7 +163,7 @@ impl Replica {
                 self.version
                     .replace(Rc::new(self.drain.hold(state.topology.version)));
             }
-            *view = Rc::new(ShardView::new(Arc::clone(state), Rc::clone(&self.orphans)));
+            *view = Rc::new(view.next(Arc::clone(state)));
         }
         Rc::clone(&view)
     }

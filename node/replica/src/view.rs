@@ -13,13 +13,20 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, PartitionUpdate, ViewUpdater};
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterFeature, ClusterState, ReplicaSets, Tablet, TabletMap};
+use node_cluster::{ClusterFeature, ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap};
 use node_storage::SpaceRange;
 
 use crate::error::WriteError;
 use crate::fencing::{Fence, FencingToken};
 use crate::known_columns::KnownColumns;
 use crate::orphans::Orphans;
+
+/// A route lists the owners of at most so many tablets. It is made again for every state, which
+/// must not cost more for a larger table.
+const LISTED_TABLETS_MAX: usize = 256;
+
+/// The spaces of a table as a state has them, and as storage takes them.
+type ConvertedSpaces = (Arc<[SpaceAssignment]>, Rc<[SpaceRange]>);
 
 /// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
@@ -28,6 +35,8 @@ pub struct ShardView {
     may_migrate: bool,
     orphans: Rc<Orphans>,
     routes: RefCell<BTreeMap<TableId, Rc<Route>>>,
+    /// For the tables with several spaces. The next view takes them over.
+    converted: RefCell<BTreeMap<TableId, ConvertedSpaces>>,
     /// Most requests want the table of the one before.
     last: RefCell<Option<(TableId, Rc<Route>)>>,
 }
@@ -35,8 +44,10 @@ pub struct ShardView {
 /// The routes to the partitions of one table that is kept in shards.
 pub struct Route {
     tablets: TabletMap,
-    /// The shard of this node that keeps each tablet, if one does.
+    /// The shard of this node that keeps each tablet, if one does; empty for a large table.
     owners: Vec<Option<ShardId>>,
+    /// How many shards this node has.
+    shards: u32,
     /// Whether other nodes keep any of them, too. Raft groups count as that: no shard may write to their tablets by itself.
     has_remote_replicas: bool,
     has_transitions: bool,
@@ -46,7 +57,7 @@ pub struct Route {
     created_with_id: Option<WriteTime>,
     columns: Option<KnownColumns>,
     /// Ascending.
-    ranges: Vec<SpaceRange>,
+    ranges: Rc<[SpaceRange]>,
     /// Its materialized views and global indexes.
     views: Vec<ViewUpdater>,
     shard_of_views: Option<ShardId>,
@@ -57,6 +68,9 @@ impl Route {
     #[must_use]
     #[inline]
     pub fn owner(&self, token: Token) -> Option<ShardId> {
+        if self.owners.is_empty() {
+            return self.tablets.shard_on(self.host, self.shards, token);
+        }
         *self.owners.get(self.tablets.index(token))?
     }
 
@@ -194,7 +208,22 @@ impl ShardView {
             state,
             orphans,
             routes: RefCell::default(),
+            converted: RefCell::default(),
             last: RefCell::default(),
+        }
+    }
+
+    /// The view of a later state.
+    pub(crate) fn next(&self, state: Arc<ClusterState>) -> Self {
+        let mut converted = self.converted.take();
+        if !converted.is_empty() {
+            for (table, ..) in state.schema.tables_changed_since(&self.state.schema) {
+                converted.remove(&table);
+            }
+        }
+        Self {
+            converted: RefCell::new(converted),
+            ..Self::new(state, Rc::clone(&self.orphans))
         }
     }
 
@@ -307,29 +336,29 @@ impl ShardView {
     fn find(&self, table: TableId) -> Option<Route> {
         let local = &self.state.local;
         let tablets = self.state.tablets.get(table)?;
-        let owners = tablets
-            .tablets()
-            .iter()
+        let all = tablets.tablets();
+        let listed = if all.len() <= LISTED_TABLETS_MAX {
+            all.len()
+        } else {
+            0
+        };
+        let owners = all
+            .range(0..listed)
             .map(|tablet| tablet.shard_on(local.host_id, local.shards));
-        let mut replicas = tablets.tablets().iter().flat_map(Tablet::all_replicas);
-        let has_remote_replicas = tablets.is_strongly_consistent()
-            || replicas.any(|replica| replica.host != local.host_id);
-        let spaces = match self.state.space_assignments(table) {
-            Some(spaces) => &spaces[..],
+        let has_remote_replicas =
+            tablets.is_strongly_consistent() || tablets.hosts().any(|host| host != local.host_id);
+        let ranges = match self.state.space_assignments(table) {
+            Some(spaces) => self.ranges(table, spaces),
             // Others keep all of it.
-            None if has_remote_replicas => &[],
+            None if has_remote_replicas => Rc::default(),
             None => return None,
         };
-        let ranges = spaces.iter().map(|one| SpaceRange {
-            space: one.space,
-            first: one.first,
-            last: one.last,
-        });
         let views = self.view_updaters(table);
         Some(Route {
             shard_of_views: self.sole_shard_of(&views),
             views,
             owners: owners.collect(),
+            shards: local.shards,
             has_remote_replicas,
             has_transitions: tablets.has_transitions(),
             host: local.host_id,
@@ -337,8 +366,27 @@ impl ShardView {
             created_with_id: self.state.created_with_id(table),
             columns: KnownColumns::of(&self.state, table),
             tablets: tablets.clone(),
-            ranges: ranges.collect(),
+            ranges,
         })
+    }
+
+    /// A node may have thousands of spaces of a table, and most states change none of them.
+    fn ranges(&self, table: TableId, spaces: &Arc<[SpaceAssignment]>) -> Rc<[SpaceRange]> {
+        let mut known = self.converted.borrow_mut();
+        if let Some((old, ranges)) = known.get(&table)
+            && Arc::ptr_eq(old, spaces)
+        {
+            return Rc::clone(ranges);
+        }
+        let ranges = Rc::<[SpaceRange]>::from_iter(spaces.iter().map(|one| SpaceRange {
+            space: one.space,
+            first: one.first,
+            last: one.last,
+        }));
+        if spaces.len() > 1 {
+            known.insert(table, (Arc::clone(spaces), Rc::clone(&ranges)));
+        }
+        ranges
     }
 
     fn view_updaters(&self, table: TableId) -> Vec<ViewUpdater> {
@@ -356,9 +404,18 @@ impl ShardView {
         let maps = views
             .iter()
             .filter_map(|updater| self.tablets.get(updater.view().id));
-        let mut shards = maps.flat_map(TabletMap::tablets).map(|tablet| {
-            let shard = tablet.shard_on(self.local.host_id, self.local.shards);
-            shard.filter(|_| tablet.replica_sets().is_single)
+        let (host, shard_count) = (self.local.host_id, self.local.shards);
+        let mut shards = maps.map(|map| {
+            if map.has_transitions() || !map.hosts().eq([host]) {
+                return None;
+            }
+            let mut owners = map.tablets().iter();
+            let first = owners.next()?.shard_on(host, shard_count);
+            // A large table on several shards is taken to be spread over them.
+            let is_sole = shard_count == 1
+                || owners.len() < LISTED_TABLETS_MAX
+                    && owners.all(|tablet| tablet.shard_on(host, shard_count) == first);
+            first.filter(|_| is_sole)
         });
         let first = shards.next()?;
         first.filter(|_| shards.all(|shard| shard == first))

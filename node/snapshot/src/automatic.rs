@@ -66,12 +66,17 @@ impl AutoSnapshots {
                     table_id: table.id.0,
                 },
             );
-            match statics {
-                _ if !has_lost_spaces(before, frame, table.id) => continue,
-                Ok(None) => verb = "dropped",
-                Ok(Some(_)) if after.truncation(table.id) != before.truncation(table.id) => {}
-                // Its last tablet has left this node.
+            let is_dropped = match statics {
+                Ok(None) => true,
+                Ok(Some(_)) if after.truncation(table.id) != before.truncation(table.id) => false,
+                // A tablet has come to this node, or has left it.
                 Ok(Some(_)) | Err(_) => continue,
+            };
+            if !has_lost_spaces(before, frame, table.id) {
+                continue;
+            }
+            if is_dropped {
+                verb = "dropped";
             }
             if table.options.allow_auto_snapshot {
                 names.0.push(format!("{}.{}", table.keyspace, table.name));
@@ -111,8 +116,14 @@ impl AutoSnapshots {
         };
         let is_live = |table: TableId, range: &SavedRange| {
             let key = messina_spaces::Key { table_id: table.0 };
-            let rows = messina_spaces::read(frame.system_cache(), &key).unwrap_or_default();
-            rows.iter().any(|row| {
+            // What is left of a range begins within it.
+            let places = before.space_assignments(table).map_or(&[][..], |all| all);
+            let old = places.get(places.partition_point(|one| one.last.0 < range.first));
+            let start = old.map_or(range.first, |old| old.first.0);
+            let [start, end] = [(start, i64::MIN), (range.first, i64::MAX)]
+                .map(|(first_token, space)| messina_spaces::Clustering { first_token, space });
+            let rows = messina_spaces::rows(frame.system_cache(), &key, start..=end);
+            rows.flatten().any(|row| {
                 row.state != SpaceState::Dead
                     && row.space == i64::from(range.space)
                     && (row.first_token..=row.last_token).contains(&range.first)

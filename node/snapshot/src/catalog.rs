@@ -9,7 +9,7 @@ use cql_schema::{
 };
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
-use node_cluster::{ClusterState, Completeness, RestoreMarker, TabletMap};
+use node_cluster::{ClusterState, Completeness, RestoreMarker, Tablet, TabletMap};
 use node_storage::SpaceRange;
 use serde::{Deserialize, Serialize};
 
@@ -176,11 +176,20 @@ pub(crate) fn local_ranges(
     table: &Table,
     map: &TabletMap,
 ) -> Vec<SavedRange> {
+    ranges_of_tablets(state, table, map.ranges())
+}
+
+/// The same for some tablets, each with its first token.
+pub(crate) fn ranges_of_tablets<'t>(
+    state: &ClusterState,
+    table: &Table,
+    tablets: impl Iterator<Item = (Token, &'t Tablet)>,
+) -> Vec<SavedRange> {
     let (host, mut ranges) = (state.local.host_id, Vec::new());
     let spaces = state
         .space_assignments(table.id)
         .map_or(&[][..], |spaces| spaces);
-    for (first, tablet) in map.ranges() {
+    for (first, tablet) in tablets {
         if let Some((_, Completeness::Complete)) = tablet.storage_on(host) {
             let from = spaces
                 .iter()

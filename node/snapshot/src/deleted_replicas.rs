@@ -11,7 +11,7 @@ use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap, TokenRang
 use node_storage::Storage;
 use system_tables::types::TabletStage;
 
-use crate::catalog::{Catalog, Names, SavedRange, SavedTable, local_ranges};
+use crate::catalog::{Catalog, Names, SavedRange, SavedTable, ranges_of_tablets};
 use crate::manifest::{Content, Manifest};
 use crate::store::Snapshots;
 
@@ -54,16 +54,17 @@ pub fn describe_missing_tokens(table: &SavedTable) -> Option<String> {
 }
 
 /// What this node stores of the tablets whose next stage deletes its replica without a successor.
-fn departing_ranges(state: &ClusterState, table: &Table, map: &TabletMap) -> Vec<SavedRange> {
+fn departing_ranges(state: &ClusterState, table: &Table, _: &TabletMap) -> Vec<SavedRange> {
     let departs = |tablet: &Tablet| {
         let stage = tablet.transition.as_ref().map(|one| one.stage);
         stage == Some(TabletStage::UseNew)
             && tablet.pending_replica().is_none()
             && tablet.leaving_replica().map(|one| one.host) == Some(state.local.host_id)
     };
-    let mut ranges = local_ranges(state, table, map);
-    ranges.retain(|range| map.tablet(Token(range.first)).is_some_and(departs));
-    ranges
+    let moving = state.tablets.transitions_on(state.local.host_id);
+    let departing = moving.filter(|(id, _, tablet, _)| *id == table.id && departs(tablet));
+    let tablets = departing.map(|(_, first, tablet, _)| (first, tablet));
+    ranges_of_tablets(state, table, tablets)
 }
 
 /// The snapshots that grow by the step from `before` to `after`, of which only the system tables need be current.

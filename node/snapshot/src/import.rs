@@ -89,13 +89,10 @@ impl Target {
             && state.truncation(self.table).0 == self.truncation
     }
 
-    pub(crate) fn tablets<'s>(self, state: &'s ClusterState, chunk: &Chunk) -> &'s [Tablet] {
+    pub(crate) fn tablets<'s>(self, state: &'s ClusterState, chunk: &Chunk) -> Vec<&'s Tablet> {
         let map = state.tablets.get(self.table);
-        map.and_then(|map| {
-            map.tablets()
-                .get(map.index(chunk.first)..=map.index(chunk.last))
-        })
-        .unwrap_or_default()
+        map.map(|map| Vec::from_iter(map.overlapping(chunk.first, chunk.last)))
+            .unwrap_or_default()
     }
 
     /// The nodes that must import a chunk; `None` if some of its rows would be stored nowhere.

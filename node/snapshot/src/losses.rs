@@ -84,14 +84,17 @@ impl Recorder {
             }
         };
         let mut losses = Vec::new();
-        for keyspace in before
-            .schema
-            .keyspaces()
+        let changed = after.schema.tables_changed_since(&before.schema);
+        let mut changed = Vec::from_iter(changed.into_iter().filter_map(|(_, old, _)| old));
+        changed.sort_by(|a, b| (&a.keyspace, &a.name).cmp(&(&b.keyspace, &b.name)));
+        let keyspaces = before.schema.keyspaces();
+        for keyspace in keyspaces
+            .take_while(|_| !after.schema.is(&before.schema))
             .filter(|one| one.kind == KeyspaceKind::User)
         {
             let now = after.schema.keyspace(&keyspace.name);
             if now.is_none_or(|now| !Arc::ptr_eq(now, keyspace)) {
-                add_dropped(&mut losses, before, &after, keyspace);
+                add_dropped(&mut losses, before, &after, keyspace, &changed);
             }
         }
         for table in truncated
@@ -138,11 +141,13 @@ fn of_rows(kind: LossKind, before: &ClusterState, table: &Table) -> Loss {
     }
 }
 
+/// `changed` are the tables of `before` that `after` does not have as they were.
 fn add_dropped(
     losses: &mut Vec<Loss>,
     before: &ClusterState,
     after: &ClusterState,
     keyspace: &Keyspace,
+    changed: &[&Arc<Table>],
 ) {
     let name = &*keyspace.name;
     match after.schema.keyspace(name) {
@@ -155,18 +160,11 @@ fn add_dropped(
             losses.extend(dropped.map(|one| loss(LossKind::Type, name, "", one)));
         }
     }
-    for table in keyspace
-        .tables
-        .values()
-        .filter(|table| table.view.is_none())
-    {
-        let now = match after.schema.table_by_id(table.id) {
-            Some(now) if Arc::ptr_eq(now, table) => continue,
-            Some(now) => now,
-            None => {
-                losses.push(of_rows(LossKind::Table, before, table));
-                continue;
-            }
+    let tables = changed.iter().copied();
+    for table in tables.filter(|table| table.keyspace == keyspace.name && table.view.is_none()) {
+        let Some(now) = after.schema.table_by_id(table.id) else {
+            losses.push(of_rows(LossKind::Table, before, table));
+            continue;
         };
         let part = |kind, own: &str, create| Loss {
             create,

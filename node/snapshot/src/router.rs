@@ -68,12 +68,8 @@ fn may_leave_out(
         .tablets
         .get(table)
         .filter(|map| !map.is_strongly_consistent());
-    let tablets = map.and_then(|map| {
-        map.tablets()
-            .get(map.index(chunk.first)..=map.index(chunk.last))
-    });
-    tablets.is_some_and(|tablets| {
-        tablets.iter().all(|tablet| {
+    map.is_some_and(|map| {
+        map.overlapping(chunk.first, chunk.last).all(|tablet| {
             let mut transition = tablet.transition.iter();
             is_enough(&tablet.replicas)
                 && transition.all(|transition| is_enough(&transition.new_replicas))

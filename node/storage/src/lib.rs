@@ -137,3 +137,4 @@ pub use store::{
 };
 pub use stored_rows::{StoredRows, StoredRowsError};
 pub use table_activity::{LocalOperations, TableActivity};
+pub use tablets::TabletLookup;

@@ -52,9 +52,11 @@ impl KeyRanges {
         let (mut spaces, mut is_changed) = (self.spaces.lock(), false);
         for (space, table) in tables.filter(|(space, _)| *space < Space::DYNAMIC_END) {
             let options = range_options(table);
-            is_changed |= spaces.insert(space, options) != Some(options);
+            if spaces.insert(space, options) != Some(options) {
+                is_changed |= self.publish(&spaces, space);
+            }
         }
-        is_changed && self.publish(&spaces)
+        is_changed
     }
 
     /// Says that the options and tablets of all tables have been given.
@@ -66,26 +68,35 @@ impl KeyRanges {
     pub(crate) fn forget(&self, dead: &[Space]) {
         self.tablets.forget(dead);
         let mut spaces = self.spaces.lock();
-        let before = spaces.len();
-        dead.iter().for_each(|space| _ = spaces.remove(space));
-        if spaces.len() < before {
-            self.publish(&spaces);
+        for space in dead {
+            if spaces.remove(space).is_some() {
+                self.publish(&spaces, *space);
+            }
         }
     }
 
     /// A space without a table has no rows, so it follows the one before it. Many small tables with equal options thus share
     /// their SSTables, whatever was dropped between them.
-    fn publish(&self, spaces: &BTreeMap<Space, RangeOptions>) -> bool {
-        let after_last = spaces.last_key_value().map(|(last, _)| Space(last.0 + 1));
-        let all = spaces.iter().map(|(space, options)| (*space, *options));
-        let (mut changes, mut current) = (BTreeMap::new(), RangeOptions::default());
-        for (space, options) in all.chain(after_last.map(|at| (at, RangeOptions::default()))) {
-            if std::mem::replace(&mut current, options) != options {
-                changes.insert(space, options);
-            }
-        }
+    ///
+    /// It follows a change of the space `at`, which can concern only the spaces up to the next one.
+    fn publish(&self, spaces: &BTreeMap<Space, RangeOptions>, at: Space) -> bool {
+        let previous = spaces.range(..at).next_back();
+        let next = spaces.range((Bound::Excluded(at), Bound::Unbounded)).next();
+        let window = (
+            previous.map_or(Bound::Unbounded, |(space, _)| Bound::Excluded(*space)),
+            next.map_or(Bound::Unbounded, |(space, _)| Bound::Included(*space)),
+        );
+        let last = spaces.last_key_value().filter(|_| next.is_none());
+        let after_last = last.map(|(last, _)| (Space(last.0 + 1), RangeOptions::default()));
+        let near = spaces.range(window);
+        let near = near.map(|(space, options)| (*space, *options));
+        let mut current = previous.map_or_else(RangeOptions::default, |(_, options)| *options);
+        let mut changes = Vec::from_iter(near.chain(after_last));
+        changes.retain(|(_, options)| std::mem::replace(&mut current, *options) != *options);
         let mut published = self.changes.write();
-        std::mem::replace(&mut *published, changes) != *published
+        let old = Vec::from_iter(published.extract_if(window, |_, _| true));
+        published.extend(changes.iter().copied());
+        old != changes
     }
 }
 

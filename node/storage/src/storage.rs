@@ -31,6 +31,7 @@ use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
 use crate::store::ShardStore;
 use crate::table_activity::TableActivity;
+use crate::tablets::TabletLookup;
 
 /// The storage of a node. Cloning shares it; it may be used from any thread.
 ///
@@ -174,6 +175,12 @@ impl Storage {
     /// Says where the tablets of some spaces end: their last tokens, ascending, up to the largest token.
     pub fn set_tablets(&self, spaces: impl IntoIterator<Item = (Space, Arc<[Token]>)>) {
         self.node.ranges.tablets.set(spaces);
+    }
+
+    /// As [`Storage::set_tablets`], for tablets that change: a lookup is asked whenever the engine
+    /// wants to know, on any thread.
+    pub fn set_tablet_lookups(&self, spaces: impl IntoIterator<Item = (Space, TabletLookup)>) {
+        self.node.ranges.tablets.set_lookups(spaces);
     }
 
     /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.

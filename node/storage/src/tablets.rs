@@ -14,9 +14,28 @@ use crate::layout::key::{FRONT, SpaceToken, first_key};
 #[derive(Default)]
 pub(crate) struct TabletBoundaries(RwLock<Arc<TabletView>>);
 
-/// The boundaries at one moment: the last token of each tablet, ascending. The spaces of a table share one list.
+/// Finds the first and the last token of the tablet that has a token now.
+pub type TabletLookup = Arc<dyn Fn(Token) -> Option<(Token, Token)> + Send + Sync>;
+
+/// The spaces whose tablets are known at one moment.
 #[derive(Clone, Default)]
-pub(crate) struct TabletView(BTreeMap<Space, Arc<[Token]>>);
+pub(crate) struct TabletView(BTreeMap<Space, TabletLookup>);
+
+/// The lookup in a fixed list of last tokens.
+fn fixed_lookup(last_tokens: Arc<[Token]>) -> TabletLookup {
+    assert!(
+        last_tokens.is_sorted_by(|a, b| a < b) && last_tokens.last() == Some(&Token::MAX),
+        "tablets must ascend and cover all tokens"
+    );
+    Arc::new(move |token: Token| {
+        let index = last_tokens.partition_point(|last| *last < token);
+        let first = match index.checked_sub(1) {
+            Some(before) => last_tokens.get(before)?.next()?,
+            None => Token::MIN,
+        };
+        Some((first, *last_tokens.get(index)?))
+    })
+}
 
 impl TabletBoundaries {
     pub(crate) fn load(&self) -> Arc<TabletView> {
@@ -24,20 +43,13 @@ impl TabletBoundaries {
     }
 
     pub(crate) fn set(&self, spaces: impl IntoIterator<Item = (Space, Arc<[Token]>)>) {
-        let before = self.load();
-        let is_new = |(space, tokens): &(Space, Arc<[Token]>)| before.0.get(space) != Some(tokens);
-        let changed = Vec::from_iter(spaces.into_iter().filter(is_new));
-        // Without this reference, the map is copied only if the engine has loaded it.
-        drop(before);
-        for (space, last_tokens) in &changed {
-            assert!(
-                last_tokens.is_sorted_by(|a, b| a < b) && last_tokens.last() == Some(&Token::MAX),
-                "the tablets of {space} must ascend and cover all tokens"
-            );
-        }
-        if !changed.is_empty() {
-            Arc::make_mut(&mut self.0.write()).0.extend(changed);
-        }
+        let spaces = spaces.into_iter();
+        self.set_lookups(spaces.map(|(space, last_tokens)| (space, fixed_lookup(last_tokens))));
+    }
+
+    /// The map of spaces is copied only if the engine has loaded it at this moment.
+    pub(crate) fn set_lookups(&self, spaces: impl IntoIterator<Item = (Space, TabletLookup)>) {
+        Arc::make_mut(&mut self.0.write()).0.extend(spaces);
     }
 
     /// Forgets spaces that are dead.
@@ -53,13 +65,8 @@ impl TabletBoundaries {
 impl TabletView {
     /// The first and the last token of the tablet that has `token`; `None` if the space has no tablet map.
     pub(crate) fn tablet_of(&self, space: Space, token: Token) -> Option<(Token, Token)> {
-        let last_tokens = self.0.get(&space.primary())?;
-        let index = last_tokens.partition_point(|last| *last < token);
-        let first = match index.checked_sub(1) {
-            Some(before) => last_tokens.get(before)?.next()?,
-            None => Token::MIN,
-        };
-        Some((first, *last_tokens.get(index)?))
+        let lookup = self.0.get(&space.primary())?;
+        lookup(token)
     }
 
     /// As [`backend::RangeHooks::split_key`]. It never separates the keys of a partition.

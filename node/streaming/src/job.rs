@@ -79,13 +79,9 @@ impl StreamJob {
         last: Token,
     ) -> Option<Self> {
         let map = state.tablets.get(table)?;
-        let (before, from) = map.tablets().split_at(map.index(last));
-        let start = before
-            .last()
-            .map_or(Some(Token::MIN), |tablet| tablet.last_token.next());
-        let tablet = from
-            .first()
-            .filter(|tablet| (start, tablet.last_token) == (Some(first), last))?;
+        let tablet = map
+            .tablet(last)
+            .filter(|tablet| (map.first_token(last), tablet.last_token) == (first, last))?;
         Self::of(state, table, first, tablet)
     }
 
@@ -94,7 +90,7 @@ impl StreamJob {
         let local = &state.local;
         let here = state
             .tablets
-            .transitions()
+            .transitions_on(local.host_id)
             .filter(move |(_, _, tablet, _)| {
                 tablet.shard_on(local.host_id, local.shards) == Some(shard)
             });
@@ -104,7 +100,7 @@ impl StreamJob {
 
     /// The jobs of all tablets that this node sends.
     pub(crate) fn outgoing(state: &ClusterState) -> impl Iterator<Item = Self> {
-        let all = state.tablets.transitions();
+        let all = state.tablets.transitions_on(state.local.host_id);
         all.filter_map(|(table, first, tablet, _)| Self::of(state, table, first, tablet))
             .filter(|job| job.is_source)
     }

@@ -361,7 +361,8 @@ impl StreamReceiver {
             if closed.is_empty() && ended.is_empty() {
                 continue;
             }
-            for (.., transition) in states.load().tablets.transitions() {
+            let state = states.load();
+            for (.., transition) in state.tablets.transitions_on(state.local.host_id) {
                 ended.remove(&transition.id);
                 transition.session().inspect(|session| {
                     closed.remove(session);

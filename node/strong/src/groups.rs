@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{TableId, Token};
-use node_cluster::{RaftGroup, Tablet, TabletMap};
+use node_cluster::{RaftGroup, Tablet, TabletMap, Tablets};
 use node_env::injected_bug;
 use node_raft::{GroupId, GroupState, MemberId, Members};
 
@@ -25,6 +25,10 @@ pub(crate) struct Groups {
     by_token: BTreeMap<(TableId, Token), GroupId>,
     /// The tablets that the groups were last brought in line with.
     maps: BTreeMap<TableId, TabletMap>,
+    /// The tablets of all tables in the state that was followed last.
+    followed: Tablets,
+    /// The tables that have a tablet on this shard whose group does not run.
+    incomplete: BTreeSet<TableId>,
     /// Those whose tablet is in transition.
     pub(crate) moving: BTreeSet<GroupId>,
     /// Those that have committed entries to apply.
@@ -280,20 +284,22 @@ impl Groups {
     /// Brings the groups in line with the state of `cx`, for the tables whose tablets have changed.
     pub(crate) fn follow(&mut self, cx: &mut Context) {
         let tablets = cx.state.tablets.clone();
-        let is_same = |table: &TableId| {
-            tablets
-                .get(*table)
-                .zip(self.maps.get(table))
-                .is_some_and(|(new, old)| new.is(old))
-        };
-        let known = self.maps.keys().copied();
-        let changed = BTreeSet::from_iter(
-            known
-                .chain(tablets.strongly_consistent())
-                .filter(|table| !is_same(table)),
-        );
-        for table in changed {
-            self.follow_table(table, cx);
+        let before = std::mem::replace(&mut self.followed, tablets.clone());
+        for change in tablets.changes_since(&before) {
+            let table = change.table;
+            let new = change.after.filter(|map| map.is_strongly_consistent());
+            match (self.maps.get(&table), new) {
+                (None, None) => {}
+                (Some(old), Some(new)) if new.is(old) => {}
+                (old, new) => match self.changed_tablets(table, old.zip(new)) {
+                    Some(ranges) => {
+                        for range in ranges.into_iter().rev() {
+                            self.follow_tokens(table, range, cx);
+                        }
+                    }
+                    None => self.follow_table(table, cx),
+                },
+            }
         }
         if !self.failed.is_empty() {
             let tables = tablets
@@ -311,10 +317,31 @@ impl Groups {
         }
     }
 
+    /// The tokens of the tablets that differ in the later map, if no other group depends on them:
+    /// all groups of the table run, and every tablet keeps its tokens.
+    fn changed_tablets(
+        &self,
+        table: TableId,
+        maps: Option<(&TabletMap, &TabletMap)>,
+    ) -> Option<Vec<(Token, Token)>> {
+        let all_run = self.suspended.is_empty()
+            && self.failed.is_empty()
+            && !self.incomplete.contains(&table);
+        let (old, new) = maps.filter(|_| all_run)?;
+        let ranges = new.changes_since(old).map(|change| {
+            let keeps_tokens = change.before.last_token == change.after.last_token;
+            keeps_tokens.then_some((change.first, change.last))
+        });
+        ranges.collect()
+    }
+
     pub(crate) fn follow_table(&mut self, table: TableId, cx: &mut Context) {
-        let own = self
-            .by_token
-            .range((table, Token::MIN)..=(table, Token::MAX));
+        self.incomplete.remove(&table);
+        self.follow_tokens(table, (Token::MIN, Token::MAX), cx);
+    }
+
+    fn follow_tokens(&mut self, table: TableId, (from, to): (Token, Token), cx: &mut Context) {
+        let own = self.by_token.range((table, from)..=(table, to));
         let own = own.filter_map(|(_, id)| self.running.get(id));
         let gone = Vec::from_iter(
             own.filter(|group| !is_wanted(group.id, group.identity, cx))
@@ -348,7 +375,8 @@ impl Groups {
             return;
         };
         // From the top, because a tablet that was split off lies below its parent.
-        for (first, tablet) in Vec::from_iter(map.ranges()).into_iter().rev() {
+        let ranges = Vec::from_iter(map.overlapping_ranges(from, to));
+        for (first, tablet) in ranges.into_iter().rev() {
             let Some((group, member)) = wanted(tablet, cx) else {
                 continue;
             };
@@ -362,6 +390,7 @@ impl Groups {
                 let left = self.suspended.get(&id).map(|left| left.0.identity);
                 if left.is_some_and(|left| left != identity) {
                     // The new member waits until no tablet needs the log of the former one.
+                    self.incomplete.insert(table);
                     continue;
                 }
                 let has_lost_parent = !self.suspended.is_empty()
@@ -374,6 +403,9 @@ impl Groups {
                 }
             }
             self.update(id, first, tablet, cx);
+            if !self.running.contains_key(&id) {
+                self.incomplete.insert(table);
+            }
         }
         self.maps.insert(table, map);
     }

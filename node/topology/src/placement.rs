@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn few_ranges_have_other_nodes_than_their_neighbours() {
         let map = place_tablets(&nodes("a/1 a/1 a/1"), &factors(&[("a", 1)]), 64).unwrap();
-        let tablets = map.tablets();
+        let tablets = map.tablets().to_vec();
         let changes = tablets
             .windows(2)
             .filter(|pair| pair[0].replicas[0].host != pair[1].replicas[0].host);

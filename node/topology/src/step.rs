@@ -163,9 +163,13 @@ fn decide(topology: &Topology, view: &LeaderView<'_>) -> Option<Step> {
             ) => {}
         }
     }
-    let supported = common_features(topology, |_| true)?;
-    if !supported.is_subset(&topology.features) {
-        return Some(Step::Topology(TopologyStep::EnableFeatures(supported)));
+    // One node that supports nothing new is enough, and spares a look at the features of the rest.
+    let has_news = |(_, node): (HostId, &ClusterNode)| !node.features.is_subset(&topology.features);
+    if topology.present().all(has_news) {
+        let supported = common_features(topology, |_| true)?;
+        if !supported.is_subset(&topology.features) {
+            return Some(Step::Topology(TopologyStep::EnableFeatures(supported)));
+        }
     }
     voter_changes(topology, view).map(Step::Members)
 }

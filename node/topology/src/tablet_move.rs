@@ -235,7 +235,13 @@ pub fn plan_move(
         return Err(TabletMoveError::AlreadyThere(to.shard));
     }
     // Shards that no longer exist leave the map with this move, or the next start would balance the table again.
-    let changed = map.tablets().iter().filter_map(|tablet| {
+    let mut shards = state.tablets.counts_on(local.host_id);
+    let tablets = if shards.any(|(shard, _)| shard.0 >= local.shards) {
+        map.tablets().iter()
+    } else {
+        map.overlapping(token, token)
+    };
+    let changed = tablets.filter_map(|tablet| {
         let is_moved = |replica| Some(tablet) == moved && replica == source;
         let replicas = tablet.replicas.iter().map(effective);
         let replicas = Vec::from_iter(replicas.map(|one| if is_moved(one) { to } else { one }));

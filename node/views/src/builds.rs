@@ -13,8 +13,9 @@ use cql_types::{TableId, Token};
 use node_cluster::{ClusterState, TokenRanges, ViewBuild};
 use node_coordinator::{BuildCursor, Coordinator};
 use node_env::task_manager::Progress;
-use node_env::{BackgroundBudget, Deadline, Published, Throttle};
+use node_env::{BackgroundBudget, Deadline, Published, Reader, Throttle};
 use node_group0::Group0Handle;
+use system_tables::system::messina_view_builds;
 use tokio::time::sleep;
 
 use crate::LOGGER;
@@ -122,9 +123,27 @@ pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
         coordinator.view_backlog().builds.set(in_progress);
         throttle.take_if(|_| best != Turn::Worked);
         match best {
-            Turn::Idle => drop(states.changed().await),
+            Turn::Idle => await_work(&mut states, !builds.is_empty()).await,
             Turn::Failed => sleep(RETRY_INTERVAL).await,
             Turn::Worked => tokio::task::yield_now().await,
+        }
+    }
+}
+
+/// Waits for the next state. While all views are built, it passes over those that change no view.
+async fn await_work(states: &mut Reader<ClusterState>, has_builds: bool) {
+    let (schema, tables) = (
+        states.seen().schema.version(),
+        Arc::clone(&states.seen().system_cache),
+    );
+    loop {
+        let state = states.changed().await;
+        let builds = messina_view_builds::TABLE.id();
+        if has_builds
+            || state.schema.version() != schema
+            || !state.system_cache.has_same_table(&tables, builds)
+        {
+            return;
         }
     }
 }

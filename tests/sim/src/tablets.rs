@@ -6,17 +6,21 @@
 )]
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use cql_types::{HostId, PartitionKey, ShardId, Token};
-use node_cluster::{ClusterState, Completeness, SpaceAssignment, Tablet, TabletReplica};
+use node_cluster::{
+    ClusterState, Completeness, SpaceAssignment, Tablet, TabletList, TabletReplica,
+};
 use node_group0::TabletMove;
 
 /// All tablets of `k.t`; none if there is no such table.
 #[must_use]
-pub fn tablets(state: &ClusterState) -> &[Tablet] {
+pub fn tablets(state: &ClusterState) -> &TabletList {
+    static NONE: LazyLock<TabletList> = LazyLock::new(TabletList::default);
     let table = state.schema.table("k", "t");
     let map = table.and_then(|table| state.tablets.get(table.id));
-    map.map_or(&[], |map| map.tablets())
+    map.map_or(&*NONE, |map| map.tablets())
 }
 
 /// The token of a partition key of type `int`.

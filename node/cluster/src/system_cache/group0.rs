@@ -5,14 +5,14 @@
 use std::collections::BTreeSet;
 
 use cql_mutation::{
-    CellRef, CellValue, ColumnRef, Deletion, Liveness, Mutation, PartitionUpdate, RowBuf,
-    RowBuilder, RowRef, digest_128,
+    CellRef, ColumnRef, Deletion, Liveness, Mutation, PartitionUpdate, RowBuf, RowBuilder,
 };
 use cql_types::{PartitionKey, TableId, WriteTime};
 use system_tables::{AnyTable, catalog};
 
+use super::digest::values;
 use super::{CachedPartition, PartitionPosition, SystemTableCache, row_bytes};
-use crate::system_keyspaces::{EARLIEST, group0_tables};
+use crate::system_keyspaces::group0_tables;
 
 /// About so many bytes of rows are in one mutation of a difference. A mutation cannot span commit
 /// log frames, so it must fit into a small one.
@@ -42,7 +42,7 @@ impl SystemTableCache {
             let unwanted =
                 partitions.filter(|(_, partition)| !is_wanted(partition.is_system_keyspace()));
             for (place, _) in unwanted {
-                rows.remove_mut(place);
+                rows.put(table.id(), place.clone(), CachedPartition::default());
             }
             Some((table.id(), rows))
         });
@@ -53,16 +53,26 @@ impl SystemTableCache {
 
     /// A digest of all keys and values; equal caches have equal ones.
     ///
-    /// Costs what has changed since it was last asked for, and a look at each partition.
+    /// Costs a look at each partition, and at the rows of those for which nobody has asked before.
     #[must_use]
     pub fn digest(&self) -> u128 {
         let tables = self.tables.keys();
         let partitions = tables.flat_map(|id| self.partitions(*id).map(move |one| (id, one)));
-        let digests = partitions.map(|(id, ((_, key), partition))| {
-            let mut bytes = id.0.as_bytes().to_vec();
-            bytes.extend(partition.digest().to_be_bytes());
-            bytes.extend(key.as_bytes());
-            digest_128(&bytes)
+        let digests = partitions.map(|(id, ((_, key), partition))| partition.digest_at(*id, key));
+        digests.fold(0, |all, one| all ^ one)
+    }
+
+    /// The [digest](Self::digest) of the [group 0 part](Self::group0_part). Only the first call
+    /// looks at the rows: the caches that are made from this one keep it current.
+    #[must_use]
+    pub fn group0_digest(&self) -> u128 {
+        let digests = group0_tables().filter_map(|table| {
+            let (id, table) = (table.id(), self.tables.get(&table.id())?);
+            Some(*table.digest.get_or_init(|| {
+                let partitions = table.partitions.iter();
+                let digests = partitions.map(|((_, key), one)| one.group0_digest(id, key));
+                digests.fold(0, |all, one| all ^ one)
+            }))
         });
         digests.fold(0, |all, one| all ^ one)
     }
@@ -165,13 +175,20 @@ impl Writer<'_> {
         }
         let old = kept;
         let gone = old.into_iter().flat_map(|old| &old.rows);
+        let mut bytes = 0;
         for (place, _) in gone.filter(|(place, _)| new.rows.get(*place).is_none()) {
             let mut row = RowBuilder::new();
             row.delete_row(self.deletion());
-            update.rows.push((place.clone(), row.finish()));
+            let row = row.finish();
+            bytes += row_bytes(place, &row);
+            update.rows.push((place.clone(), row));
+            if bytes > self.chunk_bytes {
+                self.push_chunk(key, std::mem::take(&mut update));
+                bytes = 0;
+            }
         }
         self.push_chunk(key, std::mem::take(&mut update));
-        let mut bytes = 0;
+        bytes = 0;
         for (place, row) in &new.rows {
             let before = old.and_then(|old| old.rows.get(place));
             if before.is_some_and(|old| values(old.as_ref()) == values(row.as_ref())) {
@@ -220,52 +237,57 @@ impl Writer<'_> {
     }
 }
 
-impl CachedPartition {
-    /// Whether it describes a keyspace of the program: nothing else is written at that time.
-    fn is_system_keyspace(&self) -> bool {
-        let rows = self.rows.values().next();
-        let first = rows.or(self.static_row.as_ref());
-        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(EARLIEST))
-    }
+#[cfg(test)]
+mod tests {
+    use cql_types::Uuid;
+    use system_tables::system::tablets;
+    use system_tables::{Change, Group0};
 
-    fn digest(&self) -> u128 {
-        *self.digest.get_or_init(|| {
-            let statics = self.static_row.iter().map(|row| (None, row));
-            let rows = self.rows.iter().map(|(place, row)| (Some(place), row));
-            let digests = statics.chain(rows).map(|(place, row)| {
-                let mut bytes = values(row.as_ref());
-                if let Some(place) = place {
-                    bytes.push(0);
-                    bytes.extend_from_slice(place);
-                }
-                digest_128(&bytes)
-            });
-            digests.fold(0, |all, one| all ^ one)
-        })
-    }
-}
+    use super::*;
 
-/// The values of a row without their times: columns by number, each with its length.
-fn values(row: RowRef<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
-    let mut put = |number: u16, path: &[u8], cell: CellRef<'_>| {
-        if let CellValue::Live(value) = cell.value {
-            out.extend(number.to_be_bytes());
-            for part in [path, value] {
-                out.extend((part.len() as u64).to_be_bytes());
-                out.extend_from_slice(part);
-            }
-        }
+    const KEY: tablets::Key = tablets::Key {
+        table_id: Uuid::nil(),
     };
-    for (number, column) in row.cells() {
-        match column {
-            ColumnRef::Simple(cell) => put(number.0, &[], cell),
-            ColumnRef::Complex(complex) => {
-                for (path, cell) in complex.elements() {
-                    put(number.0, path, cell);
-                }
-            }
+
+    fn rows(last_tokens: std::ops::Range<i64>, ballot: i64) -> Vec<Mutation> {
+        let rows = last_tokens.map(|last_token| {
+            let clustering = tablets::Clustering { last_token };
+            tablets::set_paxos_settled_before(&KEY, &clustering, ballot, WriteTime(ballot))
+        });
+        Change::<Group0>::from_iter(rows).into_mutations().unwrap()
+    }
+
+    #[test]
+    fn the_tombstones_of_a_large_partition_are_spread_over_mutations() {
+        let [old, new] = [20_000, 1].map(|end| SystemTableCache::default().with(&rows(0..end, 10)));
+        let chunks = old.difference(&new, WriteTime(20));
+        let sizes = chunks.iter().map(Mutation::encoded_len);
+        assert!(sizes.max().unwrap() < 2 * CHUNK_BYTES);
+        assert_eq!(old.with(&chunks).digest(), new.digest());
+    }
+
+    #[test]
+    fn the_digest_and_the_bytes_follow_every_kind_of_change() {
+        let clustering = tablets::Clustering { last_token: 3 };
+        let changes = [
+            tablets::set_tablet_count(&KEY, 1, WriteTime(30)),
+            tablets::set_tablet_count(&KEY, 2, WriteTime(31)),
+            tablets::delete_row(&KEY, &clustering, WriteTime(32)),
+            tablets::delete_partition(&KEY, WriteTime(15)),
+            tablets::delete_partition(&KEY, WriteTime(40)),
+        ];
+        let changes = changes.map(|change| change.into_mutations().unwrap());
+        let (mut cache, mut all) = (SystemTableCache::default(), Vec::new());
+        for change in [rows(0..9, 10), rows(5..12, 20)].into_iter().chain(changes) {
+            cache = cache.with(&change);
+            let is_known = cache.tables[&tablets::TABLE.id()].digest.get().is_some();
+            assert_eq!(is_known, !all.is_empty(), "only the first call reads rows");
+            all.extend(change);
+            let anew = SystemTableCache::default().with(&all);
+            assert_eq!(cache.group0_digest(), anew.group0_part().digest());
+            let partitions = anew.partitions(tablets::TABLE.id());
+            let bytes: usize = partitions.map(|(_, one)| one.bytes).sum();
+            assert_eq!(cache.table_bytes(tablets::TABLE.id()), bytes);
         }
     }
-    out
 }

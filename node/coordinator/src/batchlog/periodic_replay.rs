@@ -96,7 +96,12 @@ impl BatchlogManager {
         };
         let before = count(&self.local.state());
         let excluded = async {
-            self.local.await_state(|state| count(state) > before).await;
+            let mut nodes = self.local.state().topology.nodes.clone();
+            while count(&self.local.state()) <= before {
+                let have_changed = |state: &ClusterState| !state.topology.nodes.is(&nodes);
+                self.local.await_state(have_changed).await;
+                nodes = self.local.state().topology.nodes.clone();
+            }
             tokio::time::sleep(2 * self.options.get().write_timeout).await;
         };
         let _early_or_not = Deadline::after(PERIOD).run(excluded).await;

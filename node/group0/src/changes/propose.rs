@@ -38,6 +38,10 @@ use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
 use crate::versions::Versions;
 
+/// One command clears the repair times of so many tablets. A larger table takes several, and the
+/// last of them changes its schema.
+const FORGOTTEN_REPAIRS_MAX: usize = 16_384;
+
 /// The result of preparing a requested change.
 #[derive(Debug)]
 pub(super) enum Proposal {
@@ -490,11 +494,28 @@ fn schema_change(
             }
             Diff::Dropped(table) => draft.spaces.push(discard_spaces(state, table.id)),
             Diff::Updated { before, after } => {
-                draft.rows.add(mode_change_rows(state, before, after, at));
+                let (rows, is_partial) =
+                    mode_change_rows(state, (&**before, &**after), FORGOTTEN_REPAIRS_MAX, at);
+                if is_partial {
+                    return Ok(Proposal::Change(partial_draft(rows)));
+                }
+                draft.rows.add(rows);
             }
         }
     }
     Ok(Proposal::Change(draft))
+}
+
+/// A command that only prepares a change, which must then be requested again.
+fn partial_draft(rows: Change<Group0>) -> Draft {
+    Draft {
+        rows,
+        outcome: ChangeOutcome {
+            is_partial: true,
+            ..ChangeOutcome::default()
+        },
+        ..Draft::default()
+    }
 }
 
 /// Discards all spaces that a table has at this moment.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cql_types::{HostId, TableId, Uuid};
-use node_cluster::{ClusterState, Tablet, TabletMap};
+use node_cluster::ClusterState;
 
 use crate::context::Context;
 use crate::error::{Group0Error, Rejection, TimeoutCause};
@@ -66,11 +66,7 @@ pub(super) fn with_views(state: &ClusterState, table: TableId) -> impl Iterator<
 /// The other nodes that have replicas of a table or its views.
 fn remote_replicas(state: &ClusterState, table: TableId) -> BTreeSet<HostId> {
     let maps = with_views(state, table).filter_map(|table| state.tablets.get(table));
-    let replicas = maps
-        .flat_map(TabletMap::tablets)
-        .flat_map(Tablet::all_replicas);
-    let hosts = replicas.map(|replica| replica.host);
-    hosts
+    maps.flat_map(|map| map.hosts())
         .filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host))
         .collect()
 }

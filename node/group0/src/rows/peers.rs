@@ -1,10 +1,10 @@
 //! The other nodes in the tables where drivers look for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use cql_types::{Uuid, WriteTime};
-use node_cluster::{LocalNode, SystemTableCache, topology_key};
+use cql_types::{HostId, Uuid, WriteTime};
+use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
 use system_tables::types::NodeState;
 use system_tables::{Change, Local, TableError, system};
 
@@ -19,14 +19,73 @@ pub(crate) fn peer_rows(
     local: &LocalNode,
     at: WriteTime,
 ) -> Result<Change<Local>, TableError> {
+    let nodes = system::topology::read(system_cache, &topology_key())?;
+    let nodes = nodes.map(|(_, nodes)| nodes).unwrap_or_default();
+    let peers = system::peers::scan(system_cache)?;
+    difference(system_cache, local, nodes, peers, at)
+}
+
+/// As [`peer_rows`], after a command that has changed only the rows of these nodes. It reads the
+/// rows of their old and new addresses. After an upgrade, this node's own row changes, and all
+/// peers are written as the new release wants them.
+pub(crate) fn changed_peer_rows(
+    system_cache: &SystemTableCache,
+    before: &ClusterState,
+    changed: &BTreeSet<HostId>,
+    at: WriteTime,
+) -> Result<Change<Local>, TableError> {
+    if changed.is_empty() {
+        return Ok(Change::new());
+    }
+    let (local, topology) = (&*before.local, &*before.topology);
+    let mut present = topology.present();
+    if changed.contains(&local.host_id) || present.any(|(_, node)| node.addresses.is_none()) {
+        return peer_rows(system_cache, local, at);
+    }
+    let read = |host: HostId| {
+        let clustering = system::topology::Clustering { host_id: host.0 };
+        system::topology::read_row(system_cache, &topology_key(), &clustering)
+    };
+    let (mut nodes, mut addresses) = (Vec::new(), BTreeSet::new());
+    for &host in changed {
+        let old = topology.nodes.get(&host).and_then(|node| node.addresses);
+        let row = read(host)?;
+        addresses.extend(old.map(|old| old.internal));
+        addresses.extend(row.as_ref().and_then(|row| row.broadcast_address));
+        nodes.extend(row);
+    }
+    // A replacement may have the address of the node that it replaces.
+    for (host, node) in topology.present() {
+        let address = node.addresses.map(|at| at.internal);
+        if address.is_some_and(|address| addresses.contains(&address)) && !changed.contains(&host) {
+            nodes.extend(read(host)?);
+        }
+    }
+    let mut peers = Vec::new();
+    for key in addresses
+        .into_iter()
+        .map(|peer| system::peers::Key { peer })
+    {
+        peers.extend(system::peers::read(system_cache, &key)?.map(|row| (key, row)));
+    }
+    difference(system_cache, local, nodes, peers, at)
+}
+
+/// The changes that turn some rows of `system.peers` into those of some nodes.
+fn difference(
+    system_cache: &SystemTableCache,
+    local: &LocalNode,
+    nodes: Vec<system::topology::Row>,
+    peers: Vec<(system::peers::Key, system::peers::Row)>,
+    at: WriteTime,
+) -> Result<Change<Local>, TableError> {
     let own = system::local::Key {
         key: "local".to_owned(),
     };
     let stored = system::local::read(system_cache, &own)?;
     let version = stored.as_ref().map(|row| row.schema_version);
-    let nodes = system::topology::read(system_cache, &topology_key())?;
-    let nodes = nodes.into_iter().flat_map(|(_, nodes)| nodes);
     let others = nodes
+        .into_iter()
         .filter(|node| node.host_id != local.host_id.0 && node.node_state == NodeState::Normal);
     let mut wanted: BTreeMap<IpAddr, system::topology::Row> = BTreeMap::new();
     wanted.extend(others.filter_map(|node| Some((node.broadcast_address?, node))));
@@ -37,7 +96,7 @@ pub(crate) fn peer_rows(
     }
     let port = i32::from(local.storage_port);
     let mut known = BTreeMap::new();
-    for (key, row) in system::peers::scan(system_cache)? {
+    for (key, row) in peers {
         if !wanted.contains_key(&key.peer) {
             rows.add(system::peers::delete_partition(&key, at));
             let key = system::peers_v2::Key { peer: key.peer };

@@ -70,13 +70,7 @@ pub(super) fn founding_rows(
     replicas: &[TabletReplica],
     state_id: Uuid,
 ) -> Change<Group0> {
-    let before = map
-        .index(last)
-        .checked_sub(1)
-        .and_then(|index| map.tablets().get(index));
-    let first = before
-        .and_then(|tablet| tablet.last_token.next())
-        .unwrap_or(Token::MIN);
+    let first = map.first_token(last);
     let hosts = replicas.iter().map(|replica| replica.host);
     let group = RaftGroup::founded(transition_id(state_id, table, last), first, hosts);
     group_rows(table, last, &group, write_time(state_id))

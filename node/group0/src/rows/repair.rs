@@ -2,7 +2,7 @@
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{TableId, Token, WriteTime};
-use node_cluster::{ClusterState, RepairRecord, RepairTimes};
+use node_cluster::{ClusterState, RepairRecord, RepairTimes, Tablet};
 use system_tables::system::tablets;
 use system_tables::{Change, Group0, Timestamp};
 
@@ -14,15 +14,17 @@ pub(crate) fn repair_rows(
     record: &RepairRecord,
     at: WriteTime,
 ) -> Change<Group0> {
-    let (id, mut rows) = (record.table, Change::new());
+    let id = record.table;
     let found = state.schema.table_by_id(id).zip(state.tablets.get(id));
     let Some((table, map)) = found.filter(|(table, _)| {
         state.truncation(id) == record.truncation
             && (record.has_flushed_hints || !needs_flush(table))
     }) else {
-        return rows;
+        return Change::new();
     };
-    for (first, tablet) in map.ranges() {
+    let mut rows = Vec::new();
+    let ranges = record.ranges.iter();
+    for (first, tablet) in ranges.flat_map(|(first, last)| map.overlapping_ranges(first, last)) {
         if record.ranges.first_gap(first, tablet.last_token).is_none() {
             let old = map.repair_times(first);
             let new = RepairTimes {
@@ -33,9 +35,10 @@ pub(crate) fn repair_rows(
                     .paxos_settled_before
                     .max(old.paxos_settled_before),
             };
-            rows.add(time_rows(id, tablet.last_token, old, new, at));
+            rows.push(time_rows(id, tablet.last_token, old, new, at));
         }
     }
+    let mut rows: Change<Group0> = rows.into_iter().collect();
     let age_s = RepairTimes::ballot_age_s(table);
     let floor = record
         .times
@@ -66,21 +69,24 @@ fn needs_flush(table: &Table) -> bool {
     table.options.tombstone_gc.mode == TombstoneGcMode::Repair
 }
 
-/// A table that enters the mode `repair` forgets its repair times: hints and logged batches may predate them.
+/// A table that enters the mode `repair` forgets its repair times: hints and logged batches may
+/// predate them. Returns the rows for at most `tablets_max` tablets, and whether more are left.
 pub(crate) fn mode_change_rows(
     state: &ClusterState,
-    before: &Table,
-    after: &Table,
+    (before, after): (&Table, &Table),
+    tablets_max: usize,
     at: WriteTime,
-) -> Change<Group0> {
+) -> (Change<Group0>, bool) {
     let Some(map) = state
         .tablets
         .get(after.id)
         .filter(|_| needs_flush(after) && !needs_flush(before))
     else {
-        return Change::new();
+        return (Change::new(), false);
     };
-    rows_for_each(map.tablets(), &|tablet| {
+    let is_repaired = |tablet: &&Tablet| map.repair_times(tablet.last_token).repaired.is_some();
+    let mut repaired = map.tablets().iter().filter(is_repaired);
+    let rows = rows_for_each(repaired.by_ref().take(tablets_max), &|tablet| {
         let old = map.repair_times(tablet.last_token);
         time_rows(
             after.id,
@@ -92,7 +98,8 @@ pub(crate) fn mode_change_rows(
             },
             at,
         )
-    })
+    });
+    (rows, repaired.next().is_some())
 }
 
 /// The cells that change the times of a tablet.

@@ -2,7 +2,9 @@
 
 use cql_schema::Table;
 use cql_types::{TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, Measure, Tablet, TabletMap, TabletReplica, load_profiles};
+use node_cluster::{
+    ClusterFeature, ClusterState, Measure, Tablet, TabletMap, TabletReplica, load_profiles,
+};
 use node_topology::{TABLET_BYTES, balance_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
 use system_tables::{Change, Group0, system};
@@ -11,6 +13,9 @@ use crate::command::COMMAND_MAX;
 
 /// The most bytes that a table takes in a frame beside its tablets, as Raft entry and as rows.
 const TABLE_BYTES: usize = 1_024;
+
+/// A node that starts spreads each table over its shards only in a cluster of so many nodes.
+const BALANCED_NODES_MAX: usize = 8;
 
 /// A number of tablets or of a shard, as tables keep it.
 pub(crate) fn int(number: impl TryInto<i32> + Copy + std::fmt::Display) -> i32 {
@@ -53,27 +58,20 @@ pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Chan
     rows.and(rows_of_tablets(&key, map.tablets(), at))
 }
 
-pub(super) fn rows_of_tablets(
+pub(super) fn rows_of_tablets<'t>(
     key: &system::tablets::Key,
-    tablets: &[Tablet],
+    tablets: impl IntoIterator<Item = &'t Tablet>,
     at: WriteTime,
 ) -> Change<Group0> {
     rows_for_each(tablets, &|tablet| replica_rows(key, tablet, at))
 }
 
-/// Merges halves: adding thousands of rows one by one would take quadratic time.
-pub(super) fn rows_for_each(
-    tablets: &[Tablet],
+/// Adds the rows of all tablets at once: adding thousands one by one would take quadratic time.
+pub(super) fn rows_for_each<'t>(
+    tablets: impl IntoIterator<Item = &'t Tablet>,
     rows_of: &dyn Fn(&Tablet) -> Change<Group0>,
 ) -> Change<Group0> {
-    match tablets {
-        [] => Change::new(),
-        [tablet] => rows_of(tablet),
-        _ => {
-            let (first, second) = tablets.split_at(tablets.len() / 2);
-            rows_for_each(first, rows_of).and(rows_for_each(second, rows_of))
-        }
-    }
+    tablets.into_iter().map(rows_of).collect()
 }
 
 /// The row that says where a tablet is.
@@ -99,6 +97,13 @@ pub(crate) fn balanced_tablet_rows(
     frame_max: usize,
     at: WriteTime,
 ) -> Change<Group0> {
+    // In a larger cluster, a small table is not meant to reach every shard, and the balancer evens
+    // out the others. A tablet whose shard is gone is kept by another one without a command.
+    if state.feature_enabled(ClusterFeature::TabletMigration)
+        && state.topology.present().nth(BALANCED_NODES_MAX).is_some()
+    {
+        return Change::new();
+    }
     let (host, shards) = (state.local.host_id, state.local.shards);
     let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
     let mut rows = Change::new();

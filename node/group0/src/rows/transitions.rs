@@ -36,13 +36,27 @@ pub(crate) struct TabletRows<'s> {
     state_id: Uuid,
     at: WriteTime,
     bytes_left: usize,
-    rows: Change<Group0>,
+    rows: PendingRows,
     /// The tablets that have changed, by their last tokens before; two changes of one would corrupt it.
     changed: BTreeSet<(TableId, Token)>,
     /// The tables that were split or merged.
     resized: BTreeSet<TableId>,
     /// Whether a range of a vnode keyspace begins to move.
     moves_vnodes: bool,
+}
+
+/// Changes that are merged at the end: merging thousands one by one would take quadratic time.
+#[derive(Default)]
+struct PendingRows(Vec<Change<Group0>>);
+
+impl PendingRows {
+    fn add(&mut self, rows: Change<Group0>) {
+        self.0.push(rows);
+    }
+
+    fn merge(self) -> Change<Group0> {
+        self.0.into_iter().collect()
+    }
 }
 
 /// The most bytes that the replicas of a tablet take in a frame. As members of a Raft group they take as much again.
@@ -57,7 +71,7 @@ impl<'s> TabletRows<'s> {
             state_id,
             at: write_time(state_id),
             bytes_left: (frame_max / 2).min(COMMAND_MAX),
-            rows: Change::new(),
+            rows: PendingRows::default(),
             changed: BTreeSet::new(),
             resized: BTreeSet::new(),
             moves_vnodes: false,
@@ -67,7 +81,7 @@ impl<'s> TabletRows<'s> {
     /// All rows, in a new version of the topology; none if nothing applies.
     pub(crate) fn finish(mut self) -> Change<Group0> {
         if self.changed.is_empty() {
-            return self.rows;
+            return self.rows.merge();
         }
         if self.moves_vnodes && self.state.topology.session.is_none() {
             self.rows.add(topology::set_session(
@@ -78,7 +92,8 @@ impl<'s> TabletRows<'s> {
         }
         let version = self.state.topology.version + 1;
         self.rows
-            .and(topology::set_version(&topology_key(), version, self.at))
+            .add(topology::set_version(&topology_key(), version, self.at));
+        self.rows.merge()
     }
 
     /// Claims a tablet and bytes of the command for it.
@@ -230,10 +245,7 @@ impl<'s> TabletRows<'s> {
                 is_lost,
                 "a tablet would change nodes without its data: {change:?}"
             );
-            let first = map
-                .ranges()
-                .nth(map.index(tablet.last_token))
-                .map(|(first, _)| first.0);
+            let first = map.first_token(tablet.last_token).0;
             let name = self
                 .state
                 .schema
@@ -324,11 +336,8 @@ impl<'s> TabletRows<'s> {
         // The tablets that grow, with the earliest times of their parts.
         let mut merged = std::collections::BTreeMap::new();
         for token in BTreeSet::from_iter(tokens.iter().copied()) {
-            let Some([this, next]) = map
-                .tablets()
-                .get(map.index(token)..)
-                .and_then(<[Tablet]>::first_chunk)
-            else {
+            let mut above = map.overlapping(token, Token::MAX);
+            let Some((this, next)) = above.next().zip(above.next()) else {
                 continue;
             };
             let replicas = |tablet: &Tablet| BTreeSet::from_iter(tablet.replicas.iter().copied());

@@ -24,13 +24,14 @@ use system_tables::{
 };
 
 use super::spaces::{
-    DeadSpace, FreshSpaces, SpaceRows, follow_tablets, replace_spaces, tables_with_spaces,
+    DeadSpace, FreshSpaces, SpaceRows, follow_changes, follow_tablets, replace_spaces,
+    tables_with_spaces,
 };
 use crate::command::{Command, SpaceChange};
 use crate::error::ApplyError;
 use crate::rows::history;
 use crate::rows::local_node::access_version_rows;
-use crate::rows::peers::peer_rows;
+use crate::rows::peers::changed_peer_rows;
 use crate::state_id::write_time;
 
 /// The result of applying a command.
@@ -95,8 +96,7 @@ pub(crate) fn apply(
         } else if is_local {
             *live
         } else {
-            has_replica(frame.system_cache(), *table, before.local.host_id)?
-                .then(|| spaces.fresh.take())
+            has_replica(frame.system_cache(), before, *table)?.then(|| spaces.fresh.take())
         };
         // The truncations of older versions show only in their spaces.
         if live.is_some() && !spaces_of(before, *table).is_empty() {
@@ -107,27 +107,32 @@ pub(crate) fn apply(
     if changes_schema(&command.rows) {
         frame.write(version_rows(command.new_state_id, local_time))?;
     }
-    // A node alone has nobody to show, and the many stages of transitions change no node.
     let topology = system::topology::TABLE.schema().id;
-    let mut mutations = command.rows.mutations().iter();
-    if mutations.any(|row| row.table == topology && !row.update.rows.is_empty())
-        || before.topology.present().nth(1).is_some() && !before.tablets.has_transitions()
-    {
-        frame.write(peer_rows(frame.system_cache(), &before.local, local_time)?)?;
-    }
-    if command
-        .rows
-        .mutations()
-        .iter()
-        .any(|row| row.table == topology)
-    {
+    let mutations = command.rows.mutations().iter();
+    for mutation in mutations.filter(|mutation| mutation.table == topology) {
+        let nodes: Vec<system::topology::Clustering> =
+            system::topology::TABLE.places_of(mutation)?;
+        let hosts = BTreeSet::from_iter(nodes.iter().map(|node| HostId(node.host_id)));
+        let rows = changed_peer_rows(frame.system_cache(), before, &hosts, local_time)?;
+        frame.write(rows)?;
         frame.write(access_version_rows(frame.system_cache(), local_time)?)?;
     }
     let system_cache = Arc::new(frame.system_cache().clone());
     let changed = frame.mutations().iter().skip(first);
     let Reloaded { state, tables } = reload(before, system_cache, changed)?;
     let (first, mut state) = (frame.mutations().len(), state);
-    spaces.follow(frame, &state, tables.iter().copied())?;
+    let is_replaced = |table: &TableId| command.spaces.iter().any(|one| one.table == *table);
+    for &table in &tables {
+        // A dropped table has no tablets to follow, and its command may name thousands of tables.
+        if state.tablets.get(table).is_some() {
+            spaces.follow(
+                frame,
+                (!is_replaced(&table)).then_some(before),
+                &state,
+                table,
+            )?;
+        }
+    }
     let (dead, spaces_used) = spaces.finish(free_spaces.len())?;
     if frame.mutations().len() > first {
         let system_cache = Arc::new(frame.system_cache().clone());
@@ -191,25 +196,30 @@ impl SpaceUpdate {
         self.write(frame, table, rows)
     }
 
-    /// Lets the spaces of these tables follow their tablets in `state`.
+    /// Lets the spaces of a table follow its tablets in `state`. `before` is the state before that,
+    /// if the table has the same spaces in both.
     fn follow(
         &mut self,
         frame: &mut LocalFrame,
+        before: Option<&ClusterState>,
         state: &ClusterState,
-        tables: impl Iterator<Item = TableId>,
+        table: TableId,
     ) -> Result<(), TableError> {
-        if !state.feature_enabled(ClusterFeature::TabletMigration) {
+        let map = state.tablets.get(table);
+        let Some(map) = map.filter(|_| state.feature_enabled(ClusterFeature::TabletMigration))
+        else {
             return Ok(());
-        }
-        for (table, map) in tables.filter_map(|table| Some((table, state.tablets.get(table)?))) {
-            let rows = follow_tablets(
-                frame.system_cache(),
-                (table, map),
-                &state.local,
-                &mut self.fresh,
-                self.at,
-            )?;
-            self.write(frame, table, rows)?;
+        };
+        let (tables, fresh, at) = (frame.system_cache(), &mut self.fresh, self.at);
+        let rows = match before {
+            Some(before) => follow_changes(tables, (table, map), (before, state), fresh, at)?,
+            None => follow_tablets(tables, (table, map), state, fresh, at)?,
+        };
+        self.write(frame, table, rows)?;
+        if before.is_some() && state.checks_derivations() {
+            let (tables, fresh) = (frame.system_cache(), &mut FreshSpaces::new([]));
+            let left = follow_tablets(tables, (table, map), state, fresh, at)?;
+            assert!(left.rows.is_empty(), "table {table} still needs {left:?}");
         }
         Ok(())
     }
@@ -235,7 +245,8 @@ impl SpaceUpdate {
                 self.replace(frame, table, live)?;
             }
         }
-        self.follow(frame, state, state.user_tablets().map(|(table, _)| table))
+        let mut tables = state.user_tablets();
+        tables.try_for_each(|(table, _)| self.follow(frame, None, state, table))
     }
 
     /// The dead ranges, and how many numbers were taken, unless those were more than there were: then `free` is too few.
@@ -256,12 +267,20 @@ pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<Space> {
     Vec::from_iter(BTreeSet::from_iter(ranges.map(|place| place.space)))
 }
 
+/// Whether this node has a replica of a table that a command creates, truncates or drops.
 fn has_replica(
     system_cache: &SystemTableCache,
+    before: &ClusterState,
     table: TableId,
-    host: HostId,
 ) -> Result<bool, TableError> {
-    let key = system::tablets::Key { table_id: table.0 };
+    let (key, host) = (
+        system::tablets::Key { table_id: table.0 },
+        before.local.host_id,
+    );
+    if let Some(map) = before.tablets.get(table) {
+        let is_dropped = system::tablets::read_static(system_cache, &key)?.is_none();
+        return Ok(!is_dropped && map.has_host(host));
+    }
     let rows = system::tablets::read(system_cache, &key)?;
     let mut replicas = rows
         .iter()

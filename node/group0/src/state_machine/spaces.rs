@@ -3,11 +3,16 @@
 //! A new or truncated table gets one space for all tokens, which is narrowed when a tablet first comes or goes. An arriving
 //! tablet gets a fresh pending space, so nothing of an earlier stay comes back. A departure marks its range dead in the frame that
 //! applies it, so cleanup needs no call and survives a restart.
+//!
+//! Spaces that are in line with their tablets stay so by [`follow_changes`], which reads only the
+//! rows of the tokens that come or go.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
-use node_cluster::{Completeness, LocalNode, SystemTableCache, TabletMap};
+use node_cluster::{
+    ClusterState, Completeness, SpaceAssignment, SystemTableCache, Tablet, TabletMap,
+};
 use node_env::injected_bug;
 use node_local::SpaceRange;
 use system_tables::system::{messina_pending_spaces, messina_spaces};
@@ -108,16 +113,16 @@ fn pending_difference(
     old: &[Stored],
     new: &[Stored],
     at: WriteTime,
-) -> Change<Local> {
+) -> Vec<Change<Local>> {
     let [old, new] = [old, new].map(|spaces| {
         BTreeMap::from_iter(spaces.iter().filter_map(|Stored { range, pending }| {
             Some(((range.first.0, i64::from(range.space.0)), (*pending)?))
         }))
     });
-    let (key, mut rows) = (pending_key(table), Change::new());
+    let (key, mut rows) = (pending_key(table), Vec::new());
     for &(first_token, space) in old.keys().filter(|place| !new.contains_key(place)) {
         let clustering = messina_pending_spaces::Clustering { first_token, space };
-        rows.add(messina_pending_spaces::delete_row(&key, &clustering, at));
+        rows.push(messina_pending_spaces::delete_row(&key, &clustering, at));
     }
     for (place, transition) in new {
         if old.get(&place) != Some(&transition) {
@@ -126,7 +131,7 @@ fn pending_difference(
                 space: place.1,
                 transition,
             };
-            rows.add(messina_pending_spaces::upsert(&key, &row, at));
+            rows.push(messina_pending_spaces::upsert(&key, &row, at));
         }
     }
     rows
@@ -172,61 +177,150 @@ pub(crate) fn replace_spaces(
         table,
         &stored(tables, table)?,
         new.as_slice(),
+        |_| false,
         at,
     ))
 }
 
-/// Brings the spaces of a table in line with what its tablets have on this node.
+/// Tokens from the first to the last that a node must store.
+type Wanted = (Token, Token, Completeness);
+
+/// Whether a tablet of a table is on its way to this node or away from it.
+fn comes_or_goes(state: &ClusterState, table: TableId) -> bool {
+    let host = state.local.host_id;
+    let own = state.tablets.transitions_on(host);
+    own.filter(|(id, ..)| *id == table)
+        .any(|(_, _, tablet, _)| {
+            let changed = [tablet.pending_replica(), tablet.leaving_replica()];
+            changed.iter().flatten().any(|one| one.host == host)
+        })
+}
+
+/// Whether a table still has one space for all tokens, whichever of them this node stores.
+fn is_whole(state: &ClusterState, table: TableId) -> bool {
+    let places = state.space_assignments(table).map(|places| &places[..]);
+    matches!(places, Some([one]) if *one == SpaceAssignment::whole(one.space))
+}
+
+/// Brings the spaces of a table in line with what its tablets in `state` have on this node.
 pub(crate) fn follow_tablets(
     tables: &SystemTableCache,
     (table, map): (TableId, &TabletMap),
-    local: &LocalNode,
+    state: &ClusterState,
     fresh: &mut FreshSpaces,
     at: WriteTime,
 ) -> Result<SpaceRows, TableError> {
-    let (old, host) = (stored(tables, table)?, local.host_id);
+    let (old, host) = (stored(tables, table)?, state.local.host_id);
     let is_whole = matches!(&old[..], [one] if one.range == SpaceRange::whole(one.range.space) && one.pending.is_none());
-    let comes_or_goes = |tablet: &node_cluster::Tablet| {
-        let mut changed = tablet
-            .pending_replica()
-            .into_iter()
-            .chain(tablet.leaving_replica());
-        changed.any(|replica| replica.host == host)
-    };
-    if is_whole && !map.tablets().iter().any(comes_or_goes) {
+    if is_whole && !comes_or_goes(state, table) || old.is_empty() && !map.has_host(host) {
         return Ok(SpaceRows::default());
     }
-    let mut new = assign(&old, &wanted(map, host), fresh);
+    let wanted = map.ranges().filter_map(|(first, tablet)| {
+        Some((first, tablet.last_token, completeness(tablet, host)?))
+    });
+    let mut new = assign(&old, &joined(wanted), fresh);
     if let Some(used) = old
         .first()
-        .filter(|_| injected_bug!(local.bugs, ReuseOldSpace))
+        .filter(|_| injected_bug!(state.local.bugs, ReuseOldSpace))
     {
         new.iter_mut()
             .for_each(|one| one.range.space = used.range.space);
     }
-    Ok(difference(table, &old, &new, at))
+    Ok(difference(table, &old, &new, |_| false, at))
 }
 
-/// The tokens that `host` must store, ascending, with complete neighbours joined.
-fn wanted(map: &TabletMap, host: HostId) -> Vec<(Token, Token, Completeness)> {
-    let mut wanted: Vec<(Token, Token, Completeness)> = Vec::new();
-    for (first, tablet) in map.ranges() {
-        match (tablet.storage_on(host), wanted.last_mut()) {
-            (None, _) => {}
-            (Some((_, new)), Some((_, last, old))) if new == *old && last.next() == Some(first) => {
-                *last = tablet.last_token
-            }
-            (Some((_, new)), _) => wanted.push((first, tablet.last_token, new)),
+/// As [`follow_tablets`], for a table whose spaces in `state` are still those of `before`.
+pub(crate) fn follow_changes(
+    tables: &SystemTableCache,
+    (table, map): (TableId, &TabletMap),
+    (before, state): (&ClusterState, &ClusterState),
+    fresh: &mut FreshSpaces,
+    at: WriteTime,
+) -> Result<SpaceRows, TableError> {
+    // Tablets that were read at the start may have been edited while the node was stopped.
+    let old_map = before.tablets.get(table).filter(|old| old.is_derived());
+    let is_in_line =
+        !is_whole(state, table) || comes_or_goes(before, table) && comes_or_goes(state, table);
+    let is_in_line = is_in_line && !injected_bug!(state.local.bugs, ReuseOldSpace);
+    let places = state.space_assignments(table).filter(|_| is_in_line);
+    let Some((old_map, places)) = old_map.zip(places) else {
+        return follow_tablets(tables, (table, map), state, fresh, at);
+    };
+    let host = state.local.host_id;
+    let changes = Vec::from_iter(map.changes_since(old_map).filter_map(|change| {
+        let new = completeness(change.after, host);
+        (new != completeness(change.before, host)).then_some((change.first, change.last, new))
+    }));
+    let mut indexes = BTreeSet::new();
+    for (first, last, _) in &changes {
+        let start = places.partition_point(|one| one.last < *first);
+        indexes.extend(start..places.partition_point(|one| one.first <= *last));
+    }
+    let mut old = Vec::new();
+    for place in indexes.iter().filter_map(|index| places.get(*index)) {
+        let clustering = messina_pending_spaces::Clustering {
+            first_token: place.first.0,
+            space: i64::from(place.space.0),
+        };
+        let pending = messina_pending_spaces::read_row(tables, &pending_key(table), &clustering)?;
+        old.push(Stored {
+            range: SpaceRange {
+                space: place.space,
+                first: place.first,
+                last: place.last,
+            },
+            pending: pending.map(|row| row.transition),
+        });
+    }
+    let new = assign(&old, &wanted_after(&old, &changes), fresh);
+    let is_used_elsewhere = |space| {
+        let mut all = places.iter().enumerate();
+        all.any(|(index, one)| one.space == space && !indexes.contains(&index))
+            && !injected_bug!(state.local.bugs, DiscardSharedSpace)
+    };
+    Ok(difference(table, &old, &new, is_used_elsewhere, at))
+}
+
+fn completeness(tablet: &Tablet, host: HostId) -> Option<Completeness> {
+    tablet.storage_on(host).map(|(_, how)| how)
+}
+
+/// Joins the neighbours among ascending ranges that are stored alike.
+fn joined(ranges: impl IntoIterator<Item = Wanted>) -> Vec<Wanted> {
+    let mut all: Vec<Wanted> = Vec::new();
+    for (first, last, new) in ranges {
+        match all.last_mut() {
+            Some((_, end, old)) if new == *old && end.next() == Some(first) => *end = last,
+            Some(_) | None => all.push((first, last, new)),
         }
     }
-    wanted
+    all
 }
 
-fn assign(
-    old: &[Stored],
-    wanted: &[(Token, Token, Completeness)],
-    fresh: &mut FreshSpaces,
-) -> Vec<Stored> {
+/// What must be stored of the tokens of `old` and `changes`, which both ascend. The tokens that
+/// have not changed stay as they are.
+fn wanted_after(old: &[Stored], changes: &[(Token, Token, Option<Completeness>)]) -> Vec<Wanted> {
+    let changed = changes.iter();
+    let mut wanted =
+        Vec::from_iter(changed.filter_map(|(first, last, how)| Some((*first, *last, (*how)?))));
+    for Stored { range, pending } in old {
+        let how = pending.map_or(Completeness::Complete, Completeness::Pending);
+        let from = changes.partition_point(|(_, last, _)| *last < range.first);
+        let within = changes.iter().skip(from);
+        let mut next = Some(range.first);
+        for (first, last, _) in within.take_while(|(first, ..)| *first <= range.last) {
+            if let Some(start) = next.filter(|start| start < first) {
+                wanted.push((start, Token(first.0 - 1), how));
+            }
+            next = last.next().filter(|next| *next <= range.last);
+        }
+        wanted.extend(next.map(|start| (start, range.last, how)));
+    }
+    wanted.sort_by_key(|(first, ..)| *first);
+    joined(wanted)
+}
+
+fn assign(old: &[Stored], wanted: &[Wanted], fresh: &mut FreshSpaces) -> Vec<Stored> {
     let (mut new, mut for_gaps) = (Vec::new(), None);
     for &(first, last, completeness) in wanted {
         let from = old.partition_point(|one| one.range.last < first);
@@ -267,14 +361,21 @@ fn assign(
 }
 
 /// The rows that turn `old` into `new`. A space of which nothing stays dies whole, so that storage can forget it.
-fn difference(table: TableId, old: &[Stored], new: &[Stored], at: WriteTime) -> SpaceRows {
+/// `is_used_elsewhere` says whether a space has other ranges than those of `old`.
+fn difference(
+    table: TableId,
+    old: &[Stored],
+    new: &[Stored],
+    is_used_elsewhere: impl Fn(Space) -> bool,
+    at: WriteTime,
+) -> SpaceRows {
     let (mut rows, mut dead) = (pending_difference(table, old, new, at), BTreeSet::new());
     let kept = BTreeSet::from_iter(new.iter().map(|one| one.range.space));
     for Stored { range, .. } in old {
-        if !kept.contains(&range.space) {
+        if !kept.contains(&range.space) && !is_used_elsewhere(range.space) {
             dead.insert(SpaceRange::whole(range.space));
             if range.first != Token::MIN {
-                rows.add(messina_spaces::delete_row(
+                rows.push(messina_spaces::delete_row(
                     &key(table),
                     &clustering(*range),
                     at,
@@ -302,18 +403,18 @@ fn difference(table: TableId, old: &[Stored], new: &[Stored], at: WriteTime) -> 
         dead.extend(next.map(|first| SpaceRange { first, ..*range }));
     }
     for range in &dead {
-        rows.add(upsert(table, *range, SpaceState::Dead, at));
+        rows.push(upsert(table, *range, SpaceState::Dead, at));
     }
     let is_unchanged = |one: &Stored| {
         old.get(old.partition_point(|other| other.range.first < one.range.first)) == Some(one)
     };
     // Also when only its pending row changes: the state is reloaded for these rows.
     for one in new.iter().filter(|one| !is_unchanged(one)) {
-        rows.add(upsert(table, one.range, SpaceState::Live, at));
+        rows.push(upsert(table, one.range, SpaceState::Live, at));
     }
     let dead = dead.into_iter().map(|range| DeadSpace { table, range });
     SpaceRows {
-        rows,
+        rows: rows.into_iter().collect(),
         dead: dead.collect(),
     }
 }
@@ -386,7 +487,7 @@ mod tests {
                 .map(|(first, last, id)| (Token(*first), Token(*last), completeness(*id))),
         );
         let new = assign(old, &wanted, &mut FreshSpaces::new([Space(8), Space(9)]));
-        let dead = difference(TABLE, old, &new, WriteTime(1)).dead;
+        let dead = difference(TABLE, old, &new, |_| false, WriteTime(1)).dead;
         (new, dead.into_iter().map(|dead| dead.range).collect())
     }
 
@@ -404,6 +505,33 @@ mod tests {
                 stored(1, 10, i64::MAX, None).range
             ]
         );
+    }
+
+    #[test]
+    fn changes_leave_the_other_tokens_of_their_ranges_as_they_are() {
+        let (complete, pending) = (Completeness::Complete, Completeness::Pending(Uuid::nil()));
+        let changes = [
+            (0, 9, None),
+            (20, 29, None),
+            (40, 49, Some(complete)),
+            (50, 59, Some(pending)),
+        ];
+        let changes = changes.map(|(first, last, how)| (Token(first), Token(last), how));
+        let old = [stored(1, 0, 39, None), stored(2, 40, 49, Some(5))];
+        let expected = [(10, 19, complete), (30, 49, complete), (50, 59, pending)];
+        assert_eq!(
+            wanted_after(&old, &changes),
+            expected.map(|(first, last, how)| (Token(first), Token(last), how))
+        );
+    }
+
+    #[test]
+    fn a_space_with_ranges_elsewhere_does_not_die_whole() {
+        let old = [stored(1, 10, 19, None)];
+        for (is_used, expected) in [(true, old[0].range), (false, SpaceRange::whole(Space(1)))] {
+            let dead = difference(TABLE, &old, &[], |_| is_used, WriteTime(1)).dead;
+            assert!(matches!(dead[..], [only] if only.range == expected));
+        }
     }
 
     #[test]

@@ -110,7 +110,9 @@ enum Command {
 }
 
 #[derive(Default)]
-struct Machine {
+pub(super) struct Machine {
+    /// Those of its program, if not [`VERSIONS`].
+    versions: Option<Versions>,
     /// What a boot reads: the cache of everything that was kept.
     system_cache: SystemTableCache,
     /// The same with the columns that no cache has.
@@ -141,12 +143,38 @@ fn split(name: &str) -> (String, String) {
 }
 
 impl Machine {
+    pub(super) fn with_versions(versions: Versions) -> Self {
+        Self {
+            versions: Some(versions),
+            ..Self::default()
+        }
+    }
+
+    /// Carries out an effect without any check or output, and returns the effects that follow.
+    pub(super) fn carry_out(&mut self, effect: Effect) -> Vec<Effect> {
+        assert!(
+            !matches!(effect, Effect::Respond(Err(_)) | Effect::Fatal(_)),
+            "{effect:?}"
+        );
+        let event = if let Effect::Persist(frame) = effect {
+            self.keeping = Some(frame);
+            self.kept()
+        } else if matches!(effect, Effect::AllocateSpace) {
+            self.space()
+        } else if matches!(effect, Effect::WaitForCapacity { .. }) {
+            Event::CapacityAvailable
+        } else {
+            return Vec::new();
+        };
+        self.step(event)
+    }
+
     fn now(&mut self) -> WriteTime {
         self.seconds += 1;
         WriteTime((1_750_000_000 + self.seconds) * 1_000_000)
     }
 
-    fn start(&mut self, shards: u32, frame_max: usize, entries: u64) -> Vec<Effect> {
+    pub(super) fn start(&mut self, shards: u32, frame_max: usize, entries: u64) -> Vec<Effect> {
         let now = self.now();
         let origin = match stored_group(&self.system_cache).unwrap() {
             None => Origin::Create,
@@ -184,17 +212,18 @@ impl Machine {
             schema_max: 6 << 20,
             bugs: node_env::InjectedBugs::NONE,
         };
-        let (group0, effects) = start.begin(origin, &VERSIONS, now).unwrap();
+        let versions = self.versions.unwrap_or(VERSIONS);
+        let (group0, effects) = start.begin(origin, &versions, now).unwrap();
         self.group0 = Some(group0);
         effects
     }
 
-    fn step(&mut self, event: Event) -> Vec<Effect> {
+    pub(super) fn step(&mut self, event: Event) -> Vec<Effect> {
         let now = self.now();
         self.group0.as_mut().unwrap().step(event, now)
     }
 
-    fn ask(&mut self, kind: ChangeKind, description: &str) -> Event {
+    pub(super) fn ask(&mut self, kind: ChangeKind, description: &str) -> Event {
         Event::Request(ChangeRequest {
             kind,
             description: description.to_owned(),

@@ -448,6 +448,7 @@ impl World {
         }
         if let Some(newest) = history::newest(&state.system_cache).unwrap() {
             let digest = state.system_cache.group0_part().digest();
+            assert_eq!(state.system_cache.group0_digest(), digest);
             let known = *self.digests.entry(newest).or_insert(digest);
             assert_eq!(
                 known, digest,

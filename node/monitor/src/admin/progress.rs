@@ -66,7 +66,7 @@ impl ProgressApi for ProgressAdmin {
             TopologyStatus {
                 uneven: uneven.collect(),
                 balancing_enabled: !state.topology.is_balancing_disabled,
-                tablets_in_transition: state.tablets.transitions().count() as u64,
+                tablets_in_transition: state.tablets.transition_count() as u64,
                 tablets_missing_replicas: missing_replicas(&state) as u64,
                 ranges_to_clean: ranges_to_clean(node.group0.reports(), &node.storage),
                 waiting: obstacles

@@ -2,16 +2,16 @@
 //!
 //! # Cost
 //! A table's tablets are looked at only when they, its replication or the outages have changed. While tablets only move, levels
-//! are counted again for those that have changed or lack something, and the others are just compared.
+//! are counted again only for those that have changed or lack something.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Replication, Table};
-use cql_types::{HostId, TableId};
+use cql_types::{HostId, TableId, Token};
 use node_api::Lack;
-use node_cluster::{ClusterState, ReplicationChange, Tablet, TabletMap};
+use node_cluster::{ClusterState, ReplicationChange, TabletMap};
 use node_coordinator::Levels;
 
 use super::outages::Outages;
@@ -35,8 +35,8 @@ pub(super) struct TableGaps {
     map: TabletMap,
     replication: (Replication, Option<ReplicationChange>),
     pub(super) gaps: BTreeMap<Need, Gap>,
-    /// For each tablet, whether it lacks nothing.
-    are_whole: Vec<bool>,
+    /// The last tokens of the tablets that lack something.
+    incomplete: Vec<Token>,
 }
 
 impl TableGaps {
@@ -53,9 +53,12 @@ impl TableGaps {
         replication == levels.replication && change.as_ref() == levels.change
     }
 
-    /// Whether it has this very tablet at this place, and that lacks nothing.
-    fn has_whole(&self, index: usize, tablet: &Tablet) -> bool {
-        self.are_whole.get(index) == Some(&true) && self.map.tablets().get(index) == Some(tablet)
+    /// The last tokens of the tablets that may lack something in a later map.
+    fn suspects(&self, map: &TabletMap) -> BTreeSet<Token> {
+        let changed = map.changes_since(&self.map).map(|change| change.last);
+        let tokens = changed.chain(self.incomplete.iter().copied());
+        let tablets = tokens.filter_map(|token| map.tablet(token));
+        tablets.map(|tablet| tablet.last_token).collect()
     }
 }
 
@@ -77,7 +80,7 @@ impl Survey {
             if let Some(old) = alike.filter(|old| old.map.is(map)) {
                 return Some((id, Arc::clone(old)));
             }
-            let (mut gaps, are_whole) = gaps(map, &levels, &outages, alike.map(Arc::as_ref));
+            let (mut gaps, incomplete) = gaps(map, &levels, &outages, alike.map(Arc::as_ref));
             for (need, gap) in &mut gaps {
                 let before = old.and_then(|old| old.gaps.get(need));
                 gap.since = before.map_or(now, |before| before.since);
@@ -87,7 +90,7 @@ impl Survey {
                 map: map.clone(),
                 replication: (levels.replication.clone(), levels.change.cloned()),
                 gaps,
-                are_whole,
+                incomplete,
             };
             Some((id, Arc::new(new)))
         });
@@ -98,24 +101,29 @@ impl Survey {
     }
 }
 
-/// Also tells which tablets lack nothing. `alike` is the table before, if its levels and the outages were the same.
+/// Also tells which tablets lack something. `alike` is the table before, if its levels and the
+/// outages were the same.
 fn gaps(
     map: &TabletMap,
     levels: &Levels<'_>,
     outages: &Outages,
     alike: Option<&TableGaps>,
-) -> (BTreeMap<Need, Gap>, Vec<bool>) {
+) -> (BTreeMap<Need, Gap>, Vec<Token>) {
     let mut gaps = BTreeMap::<Need, Gap>::new();
-    let mut are_whole = vec![true; map.tablets().len()];
-    for (index, (tablet, is_whole)) in map.tablets().iter().zip(&mut are_whole).enumerate() {
-        if alike.is_some_and(|old| old.has_whole(index, tablet)) {
-            continue;
+    let mut incomplete = Vec::new();
+    let tablets = match alike {
+        Some(old) => {
+            let suspects = old.suspects(map).into_iter();
+            Vec::from_iter(suspects.filter_map(|token| map.tablet(token)))
         }
+        None => Vec::from_iter(map.tablets()),
+    };
+    for tablet in tablets {
         let writes = levels.shortfall(tablet, |host| outages.serves_writes(host, tablet));
         if !writes.lacks_replica {
             continue;
         }
-        *is_whole = false;
+        incomplete.push(tablet.last_token);
         let reads = levels.shortfall(tablet, |host| outages.serves_reads(host, tablet));
         let lacks = [
             (Lack::EveryReplica, reads.lacks_every_replica),
@@ -134,5 +142,5 @@ fn gaps(
             gap.hosts.extend(outages.of_tablet(tablet));
         }
     }
-    (gaps, are_whole)
+    (gaps, incomplete)
 }

@@ -69,7 +69,7 @@ pub(super) fn of_cluster(node: &ReportContext, admin: &dyn AdminApi) -> Result<V
             "keyspace": &*table.keyspace,
             "table": &*table.name,
             "id": table.id.0.to_string(),
-            "tablets": tablets.map(<[_]>::len),
+            "tablets": tablets.map(|tablets| tablets.len()),
             "tablets_in_transition": moving.filter(|tablet| tablet.transition.is_some()).count(),
         })
     });

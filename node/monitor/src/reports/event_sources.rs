@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_schema::Table;
 use cql_syntax::normalized;
 use cql_types::{HostId, TableId, timeuuid_micros};
 use node_cluster::{ClusterState, TopologyRequest, history_key};
@@ -240,15 +241,20 @@ fn topology_changes(before: &ClusterState, state: &ClusterState, now: i64) -> Ve
 /// Follows every change of the schema, because a small table is restored within milliseconds. Never ends.
 async fn watch_restores(node: &ReportContext, add: impl Fn(Vec<Event>)) {
     let (mut states, clock) = (node.published.subscribe(), &node.env.clock);
-    let mut restoring = restoring_tables(states.load());
-    let mut version = states.seen().schema.version();
+    let mut schema = states.load().schema.clone();
+    let mut restoring = BTreeMap::from_iter(schema.tables().filter_map(|table| restore_of(table)));
     loop {
         let state = Arc::clone(states.changed().await);
-        if std::mem::replace(&mut version, state.schema.version()) == state.schema.version() {
+        let earlier = std::mem::replace(&mut schema, state.schema.clone());
+        if earlier.version() == schema.version() {
             continue;
         }
         let (began, time) = (clock.monotonic(), clock.request_time().millis());
-        let before = std::mem::replace(&mut restoring, restoring_tables(&state));
+        let before = restoring.clone();
+        for (id, _, table) in schema.tables_changed_since(&earlier) {
+            restoring.remove(&id);
+            restoring.extend(table.and_then(|table| restore_of(table)));
+        }
         let event = |id: &TableId, name: &str, what: &str| {
             Event::new(
                 time,
@@ -269,7 +275,7 @@ async fn watch_restores(node: &ReportContext, add: impl Fn(Vec<Event>)) {
             },
         });
         add(ended.collect());
-        drop(state);
+        drop((state, earlier));
         let throttle = node.env.background.throttle(TIME_PERCENT);
         throttle
             .pause(clock.monotonic().saturating_sub(began))
@@ -277,14 +283,9 @@ async fn watch_restores(node: &ReportContext, add: impl Fn(Vec<Event>)) {
     }
 }
 
-fn restoring_tables(state: &ClusterState) -> BTreeMap<TableId, String> {
-    let tables = state
-        .schema
-        .tables()
-        .filter(|table| RestoreMarker::is_on(table));
-    tables
-        .map(|table| (table.id, format!("{}.{}", table.keyspace, table.name)))
-        .collect()
+/// The ID and the name of a table, if it is being restored.
+fn restore_of(table: &Table) -> Option<(TableId, String)> {
+    RestoreMarker::is_on(table).then(|| (table.id, format!("{}.{}", table.keyspace, table.name)))
 }
 
 #[cfg(test)]

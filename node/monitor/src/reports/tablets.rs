@@ -33,11 +33,11 @@ pub(super) struct TabletMap<'s> {
     nodes: Vec<Value>,
     moves: Vec<Value>,
     #[serde(serialize_with = "one_by_one")]
-    tablets: &'s [Tablet],
+    tablets: Vec<&'s Tablet>,
 }
 
 /// As values, thousands of tablets would take tens of megabytes.
-fn one_by_one<S: Serializer>(tablets: &[Tablet], serializer: S) -> Result<S::Ok, S::Error> {
+fn one_by_one<S: Serializer>(tablets: &[&Tablet], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(tablets.iter().map(|tablet| {
         json!({
             "last_token": tablet.last_token.0.to_string(),
@@ -62,12 +62,12 @@ pub(super) fn map<'s>(
             .present()
             .map(|(host, node)| (host, vec![0_u64; node.shards.max(1) as usize])),
     );
-    let (mut moves, mut tablets) = (Vec::new(), &[][..]);
+    let (mut moves, mut tablets) = (Vec::new(), Vec::new());
     for (table, map) in user_tables(state, selection)
         .filter_map(|table| Some((table, state.tablets.get(table.id)?)))
     {
         if selection.table.is_some() {
-            tablets = map.tablets();
+            tablets = Vec::from_iter(map.tablets());
         }
         for replica in map
             .tablets()

@@ -95,7 +95,7 @@ impl Replica {
                 .binary_search_by_key(&old.first, |new| new.first)
                 .is_ok_and(|index| now.ranges().get(index) == Some(old))
         };
-        if Rc::ptr_eq(&now, before) || before.ranges().iter().all(is_kept) {
+        if std::ptr::eq(now.ranges(), before.ranges()) || before.ranges().iter().all(is_kept) {
             return Ok(());
         }
         Err(FetchError::Moved)

@@ -80,7 +80,7 @@ impl Case {
 
     fn state(&self) -> ClusterState {
         let mut state = cluster(&NODES.map(|number| (number.into(), NodeState::Normal)));
-        for (host, node) in &mut Arc::make_mut(&mut state.topology).nodes {
+        for (host, node) in Arc::make_mut(&mut state.topology).nodes.iter_mut() {
             node.is_excluded = self.excluded.contains(host);
         }
         let map = TabletMap::new(vec![self.tablet.clone()]).unwrap();

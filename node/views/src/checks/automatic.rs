@@ -74,7 +74,7 @@ async fn await_first_view(node: &ViewCheckContext) {
     loop {
         let schema = &states.load().schema;
         if version.replace(schema.version()) != Some(schema.version())
-            && schema.tables().any(|table| table.view.is_some())
+            && schema.views().next().is_some()
         {
             return;
         }

@@ -76,7 +76,8 @@ pub(super) async fn await_lost_nodes(
                 return lost;
             }
         }
-        states.changed().await;
+        let seen = nodes.clone();
+        while states.changed().await.topology.nodes.is(&seen) {}
     }
 }
 

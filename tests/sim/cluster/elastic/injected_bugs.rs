@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{All, Any, One, Quorum, Serial};
-use cql_types::PartitionKey;
-use messina_sim::tablets::token;
+use cql_types::{PartitionKey, ShardId};
+use messina_sim::tablets::{tablets, token};
+use node_cluster::TabletReplica;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Deadline, InjectedBug, InjectedBugs};
-use node_group0::{NodeOperation, new_host_id};
+use node_group0::{NodeOperation, TabletMove, new_host_id};
 use node_paxos::ProposerId;
 use node_replica::truncation::fence_of;
 use node_replica::{FencingToken, Operation, Update, WriteError};
@@ -384,6 +385,46 @@ fn a_tablet_that_returns_gets_a_new_space() {
         move_tablet(0, others[0], old[0]).await;
         old[0].node.purge().await.unwrap();
         old[0].run(One, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_space_keeps_its_other_ranges_when_one_leaves() {
+    assert_needed(InjectedBug::DiscardSharedSpace, async |bugs| {
+        let table = format!("{TABLE} WITH tablets = {{'min_tablet_count': 16}}");
+        let cluster = unbalanced(bugs, 2, 1, &table).await;
+        cluster.fill(One).await;
+        let state = cluster.node(1).state();
+        let tablets_of = |member: &Member| {
+            let all = tablets(&state).iter();
+            Vec::from_iter(all.filter(|tablet| tablet.replicas[0].host == member.host()))
+        };
+        let mut members = [cluster.node(1), cluster.node(2)];
+        members.sort_by_key(|member| tablets_of(member).len());
+        let [to, from] = members;
+        // The first move leaves the lowest tablet with a range of its own.
+        for index in [1, 0] {
+            let tablet = tablets_of(from)[index];
+            let wanted = TabletMove {
+                table: state.schema.table("k", "t").unwrap().id,
+                token: tablet.last_token,
+                from: tablet.replicas[0],
+                to: TabletReplica {
+                    host: to.host(),
+                    shard: ShardId(0),
+                },
+                force: false,
+            };
+            let group0 = &from.node.shared.group0;
+            group0.move_tablet(wanted, "move").await.unwrap();
+            sleep(SECOND).await;
+            until("it has moved", || !from.state().tablets.has_transitions()).await;
+            // Until its range is discarded.
+            sleep(SECOND).await;
+        }
+        from.node.purge().await.unwrap();
+        let keys = from.request(One, "SELECT p FROM k.t").await;
+        keys.is_ok_and(|keys| keys == all_keys())
     });
 }
 
