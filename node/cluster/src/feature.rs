@@ -67,6 +67,9 @@ cluster_features! {
     IndexesAndViews = "indexes_and_views",
     /// Tables may enable the guardrails for large data.
     LargeDataGuardrails = "large_data_guardrails",
+    /// A table may have more than 16,384 tablets, and its options may ask for them. A small table
+    /// need not be cut at the ring.
+    LargeTabletMaps = "large_tablet_maps",
     /// Replicas are Paxos acceptors.
     LightweightTransactions = "lightweight_transactions",
     /// Tablets move between nodes.

@@ -2,6 +2,7 @@
 
 pub mod load;
 mod options;
+mod pace;
 pub mod profiles;
 mod rollbacks;
 
@@ -18,6 +19,7 @@ use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
 
 use crate::LOGGER;
+use pace::{Begun, Pace, Size, Urgent};
 use rollbacks::Rollbacks;
 
 pub use options::BalancerOptions;
@@ -99,6 +101,7 @@ pub async fn run(node: BalancerContext) {
     // The inputs of the last plan that found nothing to do.
     let mut settled = None;
     let mut rollbacks = Rollbacks::default();
+    let mut pace: Option<Pace> = None;
     loop {
         let state = Arc::clone(states.load());
         let inputs = (
@@ -111,15 +114,32 @@ pub async fn run(node: BalancerContext) {
             Arc::clone(&state.topology),
             node.group0.leader() == state.local.host_id,
         );
-        let has_work = state.user_tablets().next().is_some()
-            || topology.nodes.values().any(|one| one.request.is_some())
-            || !topology.replication_changes.is_empty()
-            || state.has_idle_session();
-        drop(state);
-        if is_leader && has_work && settled.as_ref() != Some(&inputs) {
-            settled = balance_once(&node, &mut rollbacks).await.then_some(inputs);
+        let has_work = is_leader
+            && (state.tablets.count() > 0
+                || topology.nodes.values().any(|one| one.request.is_some())
+                || !topology.replication_changes.is_empty()
+                || state.has_idle_session());
+        let mut is_deferred = false;
+        if has_work && settled.as_ref() != Some(&inputs) {
+            // A rollback is over within a few commands, so it must not wait for the next plan.
+            let failed = rollbacks.observe(&state);
+            let size = Size::of(&state);
+            drop(state);
+            let urgent = Urgent::new(&topology, Arc::clone(down.seen()), **options.seen());
+            is_deferred = failed.is_empty()
+                && pace
+                    .as_ref()
+                    .is_some_and(|pace| !pace.is_due(&urgent, size));
+            if !is_deferred {
+                let (is_settled, begun) = balance_once(&node, &rollbacks, failed).await;
+                settled = is_settled.then_some(inputs);
+                let size = Size::of(&node.published.load());
+                pace = Some(Pace::after_plan(urgent, begun, size));
+            }
+        } else {
+            drop(state);
         }
-        let is_idle = settled.is_some() || !has_work;
+        let is_idle = settled.is_some() && !is_deferred || !has_work;
         let changed = async {
             // A burst of schema changes is planned for once.
             if Arc::ptr_eq(&states.changed().await.topology, &topology) {
@@ -138,13 +158,17 @@ pub async fn run(node: BalancerContext) {
     }
 }
 
-/// Returns whether there was nothing to do.
-async fn balance_once(node: &BalancerContext, rollbacks: &mut Rollbacks) -> bool {
-    let failed = rollbacks.observe(&node.published.load());
+/// Also takes the steps for the decommissions that have `failed`. Returns whether there was nothing
+/// to do, and what it has begun.
+async fn balance_once(
+    node: &BalancerContext,
+    rollbacks: &Rollbacks,
+    failed: Vec<TopologyStep>,
+) -> (bool, Begun) {
     let throttle = node.env.background.throttle(TIME_PERCENT);
     let began = Stopwatch::start();
     let Some((mut plan, steps)) = node.plan_with_steps().await else {
-        return true;
+        return (true, Begun::Nothing);
     };
     let (is_settled, pause) = (
         plan.actions.is_empty() && steps.is_empty(),
@@ -153,6 +177,7 @@ async fn balance_once(node: &BalancerContext, rollbacks: &mut Rollbacks) -> bool
     // A commit may wait long for a quorum, and needs no share meanwhile.
     drop(throttle);
     plan.actions.retain(|action| !rollbacks.delays(action));
+    let begun = Begun::by(&plan.actions);
     let committed = async {
         for step in failed.into_iter().chain(steps) {
             node.group0.take_step(step).await?;
@@ -166,5 +191,5 @@ async fn balance_once(node: &BalancerContext, rollbacks: &mut Rollbacks) -> bool
         tracing::warn!(target: LOGGER, %error, "failed to commit a plan of the balancer; planning again");
     }
     sleep(pause).await;
-    is_settled
+    (is_settled, begun)
 }

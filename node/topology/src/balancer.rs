@@ -17,6 +17,7 @@ mod rates;
 mod replicas;
 mod resize;
 pub(crate) mod rules;
+pub(crate) mod small;
 mod spread;
 pub(crate) mod view;
 
@@ -24,6 +25,8 @@ pub(crate) mod view;
 mod load_tests;
 #[cfg(test)]
 pub(crate) mod model;
+#[cfg(test)]
+mod scale_tests;
 #[cfg(test)]
 mod tests;
 
@@ -42,8 +45,8 @@ pub use load::BalancerInput;
 pub fn plan(input: &BalancerInput<'_>) -> Plan {
     let keyspaces = view::keyspace_views(input.state);
     let profiles = load_profiles(&input.state.system_cache);
-    let sizes = load::table_sizes(input);
-    let tables = view::table_views(input.state, &keyspaces, &sizes, &profiles);
+    let (sizes, target_bytes) = (load::table_sizes(input), input.target_tablet_bytes);
+    let tables = view::table_views(input.state, &keyspaces, &sizes, &profiles, target_bytes);
     let mut planner = Planner::new(*input, &tables);
     let is_enabled = !planner.topology.is_balancing_disabled;
     let follows_ring = |table: &TableView<'_>| is_enabled || table.keyspace.keyspace.uses_vnodes();

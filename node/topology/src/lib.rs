@@ -43,7 +43,8 @@ pub use data_at_risk::{EmptiedRange, TableRisk, WriteLevel, data_at_risk, emptie
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{
-    PlacementLimits, TABLET_BYTES, check_replication_change, tablets_for_new_table,
+    PlacementLimits, TABLET_BYTES, check_replication_change, tablet_count_warning,
+    tablets_for_new_table,
 };
 pub use operations::{Accepted, Force, NodeOperation, OperationError, check_operation, find_node};
 pub use placement::PlacementError;

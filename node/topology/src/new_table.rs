@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cql_schema::{Diff, Keyspace, Replication, Table, TabletOptions};
-use cql_types::{HostId, ShardId, Token, length_u32};
+use cql_schema::{Diff, Keyspace, Replication, Table};
+use cql_types::{HostId, ShardId, TableId, Token, length_u32};
 use node_cluster::{
     ClusterFeature, ClusterNode, ClusterState, Ring, Tablet, TabletMap, TabletReplica, Topology,
     even_last_tokens,
 };
 use system_tables::types::NodeState;
 
-use crate::balancer::counts::{CLUSTER_TABLETS_MAX, Counts, RING_CUTS_MAX, TABLETS_MIN};
+use crate::balancer::counts::{Counts, TABLETS_MIN, table_tablets_max};
 use crate::balancer::homes::{Homes, has_replica, ring_cuts};
 use crate::balancer::rules::{Rules, goal_of};
+use crate::balancer::small::{SMALL_CUTS_MAX, home_token, scatter};
 use crate::placement::{
     PlacementError, PlacementNode, assign_shards, default_tablet_count, exclude_if_spare,
     place_tablets,
@@ -91,47 +92,37 @@ pub fn tablets_for_new_table(
     }
     let ring = ring_without(topology, &avoided);
     let homes = Homes::new(&ring, &rules.replication);
-    let counts = Counts::new(keyspace, &rules, homes.cuts().len());
+    let counts = Counts::new(keyspace, &rules, homes.cuts().len()).of_small_table();
     // The rows of a Raft group take as much as the replicas.
     let fitting = fitting_tablets(limits.bytes_max, rules.reachable())
         >> u8::from(table.is_strongly_consistent);
     let count = even_count(keyspace, table, counts, fitting, warnings);
+    let has_few = !keyspace.uses_vnodes() && homes.cuts().len() > SMALL_CUTS_MAX;
     let cuts = if keyspace.uses_vnodes() {
         ring_cuts(&ring)
+    } else if has_few {
+        Vec::new()
     } else {
         homes.cuts().to_vec()
     };
     let mut ends = BTreeSet::from_iter(even_last_tokens(count));
-    if !cuts.is_empty() && ends.len() + cuts.len() <= fitting {
-        let others: usize = state
-            .tablets
-            .iter()
-            .map(|(_, map)| map.tablets().len())
-            .sum();
-        let is_sane =
-            cuts.len() <= RING_CUTS_MAX && others + ends.len() + cuts.len() <= CLUSTER_TABLETS_MAX;
-        if is_sane || keyspace.uses_vnodes() {
-            ends.extend(cuts);
-        }
+    let all = ends.len() + cuts.len();
+    let is_sane = state.tablets.count() + all <= counts.cluster_max();
+    if all <= fitting && (is_sane || keyspace.uses_vnodes()) {
+        ends.extend(cuts);
     }
-    let mut first = Token::MIN;
-    let mut tablets = Vec::from_iter(ends.into_iter().map(|last_token| {
-        let (token, _) = homes.largest_part(first, last_token);
-        first = last_token.next().unwrap_or(last_token);
-        let hosts = ring.replicas(&rules.replication, token).into_iter();
-        Tablet {
-            last_token,
-            replicas: hosts
-                .map(|host| TabletReplica {
-                    host,
-                    shard: ShardId(0),
-                })
-                .collect(),
-            transition: None,
-            raft_group: None,
-        }
-    }));
+    let mut tablets = tablets_ending_at(ends, |first, last| {
+        let token = if has_few {
+            home_token(table.id, count, first, last)
+        } else {
+            homes.largest_part(first, last).0
+        };
+        ring.replicas(&rules.replication, token)
+    });
     assign_shards(&mut tablets, &nodes);
+    if has_few {
+        rotate_shards(&mut tablets, topology, table.id);
+    }
     warnings.extend(topology.format_addresses(avoided).map(|nodes| {
         format!("the table has no replicas on nodes that are down ({nodes}); they get their share when they return")
     }));
@@ -147,6 +138,51 @@ pub fn tablets_for_new_table(
         )
     }));
     Ok(TabletMap::new(tablets)?)
+}
+
+/// The tablets with these last tokens, each on the nodes that `hosts_of` gives for its tokens.
+fn tablets_ending_at(
+    ends: BTreeSet<Token>,
+    hosts_of: impl Fn(Token, Token) -> Vec<HostId>,
+) -> Vec<Tablet> {
+    let mut first = Token::MIN;
+    Vec::from_iter(ends.into_iter().map(|last_token| {
+        let hosts = hosts_of(first, last_token).into_iter();
+        first = last_token.next().unwrap_or(last_token);
+        Tablet {
+            last_token,
+            replicas: hosts
+                .map(|host| TabletReplica {
+                    host,
+                    shard: ShardId(0),
+                })
+                .collect(),
+            transition: None,
+            raft_group: None,
+        }
+    }))
+}
+
+/// A node that gets few tablets of each table would otherwise keep them all on its first shards.
+fn rotate_shards(tablets: &mut [Tablet], topology: &Topology, table: TableId) {
+    for replica in tablets.iter_mut().flat_map(|tablet| &mut tablet.replicas) {
+        let node = topology.nodes.get(&replica.host);
+        let shards = node.map_or(1, |node| node.shards.max(1));
+        let offset = scatter(table, replica.host.0.as_u64_pair().0) % u64::from(shards);
+        let shard = (offset + u64::from(replica.shard.0)) % u64::from(shards);
+        replica.shard = ShardId(u32::try_from(shard).unwrap_or(0));
+    }
+}
+
+/// The warning for a table whose `min_tablet_count` is more than this cluster gives it.
+#[must_use]
+pub fn tablet_count_warning(topology: &Topology, table: &Table) -> Option<String> {
+    let max = table_tablets_max(topology);
+    let asked = table.options.tablets.min_count;
+    let asked = asked.filter(|asked| *asked > max)?;
+    Some(format!(
+        "the table asks for {asked} tablets, and gets at most {max} until more nodes join: every node keeps all of them in memory"
+    ))
 }
 
 fn missing_replicas_warning(keyspace: &Keyspace, rules: &Rules<'_>) -> Option<String> {
@@ -238,14 +274,14 @@ fn even_count(
     warnings.extend(initial_warning(keyspace, count));
     let requested = counts.requested(table, TARGET_TABLET_BYTES);
     if u64::from(count) < requested {
-        let reason = if count < TabletOptions::COUNT_MAX {
+        let reason = if count < counts.max {
             "more do not fit in a Raft log entry or in the memory for tablets; the balancer splits them, to at most"
         } else {
-            "every node keeps all tablets in memory, so a table has at most"
+            "every node keeps all tablets in memory, so in this cluster a table has at most"
         };
         warnings.push(format!(
             "the table has {count} tablets, and its options ask for {requested}: {reason} {}",
-            TabletOptions::COUNT_MAX
+            counts.max
         ));
     }
     count

@@ -7,9 +7,9 @@ use super::OptionMap;
 /// Lower bounds for the tablet count of a table; the largest one counts.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct TabletOptions {
-    /// In all, from 1 to [`TabletOptions::COUNT_MAX`].
+    /// In all, from 1 to [`TabletOptions::LARGE_COUNT_MAX`].
     pub min_count: Option<u32>,
-    /// Replicas for each shard, on average; above 0 and at most [`TabletOptions::COUNT_MAX`].
+    /// Replicas for each shard, on average; above 0 and at most [`TabletOptions::LARGE_COUNT_MAX`].
     pub min_per_shard: Option<f64>,
     /// The GiB that one copy of the table will have.
     pub expected_gb: Option<u64>,
@@ -19,8 +19,18 @@ impl TabletOptions {
     /// The name of the property.
     pub const NAME: &str = "tablets";
 
-    /// Neither these options nor its size split a table into more tablets.
+    /// The most tablets of a table in a small cluster, and the most that release 0.4 can read in
+    /// these options.
     pub const COUNT_MAX: u32 = 1 << 14;
+
+    /// The most tablets of a table in any cluster.
+    pub const LARGE_COUNT_MAX: u32 = 1 << 20;
+
+    /// Whether a count is above [`TabletOptions::COUNT_MAX`].
+    #[must_use]
+    pub fn has_large_count(self) -> bool {
+        self.min_count > Some(Self::COUNT_MAX) || self.min_per_shard > Some(Self::COUNT_MAX.into())
+    }
 
     /// Reads the map form; 0 is the same as no value. Earlier releases accepted any map, so what is invalid is left out with a
     /// warning.
@@ -33,11 +43,11 @@ impl TabletOptions {
             match (key.as_str(), whole, fraction) {
                 (COUNT, Some(count), _) => {
                     let count = u32::try_from(count).unwrap_or(u32::MAX);
-                    options.min_count = (count > 0).then_some(count.min(Self::COUNT_MAX));
+                    options.min_count = (count > 0).then_some(count.min(Self::LARGE_COUNT_MAX));
                 }
                 (PER_SHARD, _, Some(count)) => {
                     options.min_per_shard =
-                        (count > 0.0).then_some(count.min(Self::COUNT_MAX.into()));
+                        (count > 0.0).then_some(count.min(Self::LARGE_COUNT_MAX.into()));
                 }
                 (EXPECTED_SIZE, Some(size), _) => {
                     options.expected_gb = (size > 0).then_some(size);
@@ -57,11 +67,11 @@ impl TabletOptions {
                     continue;
                 }
             }
-            if fraction > Some(Self::COUNT_MAX.into()) {
+            if fraction > Some(Self::LARGE_COUNT_MAX.into()) {
                 warnings.push(format!(
                     "the tablets option '{key}' is lowered from {value} to {}, the most tablets of a table: every node keeps \
                      all of them in memory",
-                    Self::COUNT_MAX
+                    Self::LARGE_COUNT_MAX
                 ));
             }
         }

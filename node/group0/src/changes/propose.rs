@@ -15,7 +15,7 @@ use node_cluster::{
 use node_env::{Rng, SeededRng};
 use node_topology::{
     JoinStatus, PlacementLimits, TabletChange, TabletRecovery, check_join,
-    check_replication_change, tablets_for_new_table,
+    check_replication_change, tablet_count_warning, tablets_for_new_table,
 };
 use system_tables::{Change, Group0, system};
 
@@ -500,6 +500,10 @@ fn schema_change(
                     return Ok(Proposal::Change(partial_draft(rows)));
                 }
                 draft.rows.add(rows);
+                if before.options.tablets != after.options.tablets {
+                    let warning = tablet_count_warning(&state.topology, after);
+                    draft.outcome.warnings.extend(warning);
+                }
             }
         }
     }
@@ -575,6 +579,10 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .any(|index| index.vector().is_some()),
         ),
         (ClusterFeature::TabletMigration, delta.uses_tablet_options()),
+        (
+            ClusterFeature::LargeTabletMaps,
+            tables().any(|table| table.options.tablets.has_large_count()),
+        ),
         (
             ClusterFeature::Repair,
             tables().any(|table| {

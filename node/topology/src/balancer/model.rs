@@ -118,10 +118,7 @@ impl Model {
         let number = u8::try_from(self.state.topology.nodes.len() + 1).unwrap();
         let (data_center, rack) = place.split_once('/').unwrap();
         let address = IpAddr::V4(Ipv4Addr::new(10, 0, 0, number));
-        let (_, usual) = fixtures::topology(&[(1, NodeState::Normal)])
-            .nodes
-            .pop_first()
-            .unwrap();
+        let usual = fixtures::topology(&[(1, NodeState::Normal)]).nodes[&host(1)].clone();
         let node = ClusterNode {
             data_center: data_center.to_owned(),
             rack: rack.to_owned(),

@@ -11,11 +11,14 @@ use super::rates::Rates;
 use super::view::{TableView, TabletView};
 use crate::plan::{Action, Plan, ReplicaChange, TabletChange};
 
-/// In the whole cluster.
-const TRANSITIONS_MAX: usize = 256;
+/// The whole cluster may have so many transitions for each shard, within these bounds.
+const SHARD_TRANSITIONS: usize = 2;
+const TRANSITIONS_MIN: usize = 256;
+const TRANSITIONS_MAX: usize = 8_192;
 
-/// In one plan, like the next one: it must fit into a command.
-const ACTIONS_MAX: usize = 256;
+/// One plan has as many actions, but no more than this. Like the next limit, it must fit into a
+/// command.
+const ACTIONS_MAX: usize = 1_024;
 
 /// The tokens of all splits and merges.
 const TOKENS_MAX: usize = 2_000;
@@ -42,11 +45,18 @@ pub(super) struct Planner<'a> {
     actions: Vec<Action>,
     claimed: BTreeSet<(TableId, Token)>,
     transitions: usize,
+    transitions_max: usize,
     tokens: usize,
     /// The replicas on each shard, of the tables for which a shard was chosen.
     spread: BTreeMap<TableId, BTreeMap<TabletReplica, usize>>,
     /// How many tablets wait, and for which nodes.
     waiting: BTreeMap<Obstacle, (usize, BTreeSet<HostId>)>,
+}
+
+fn transitions_max(topology: &Topology) -> usize {
+    let nodes = topology.present();
+    let shards: usize = nodes.map(|(_, node)| node.shards as usize).sum();
+    (SHARD_TRANSITIONS * shards).clamp(TRANSITIONS_MIN, TRANSITIONS_MAX)
 }
 
 impl<'a> Planner<'a> {
@@ -63,6 +73,7 @@ impl<'a> Planner<'a> {
             actions: Vec::new(),
             claimed: BTreeSet::new(),
             transitions: 0,
+            transitions_max: transitions_max(&input.state.topology),
             tokens: 0,
             spread: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -110,11 +121,11 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn can_act(&self) -> bool {
-        self.actions.len() < ACTIONS_MAX
+        self.actions.len() < self.transitions_max.min(ACTIONS_MAX)
     }
 
     pub(super) fn can_begin(&self) -> bool {
-        self.can_act() && self.transitions < TRANSITIONS_MAX
+        self.can_act() && self.transitions < self.transitions_max
     }
 
     /// How many tokens a split or merge may have.

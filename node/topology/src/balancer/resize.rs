@@ -1,10 +1,9 @@
 //! Splitting tablets at the ring, by options and by size, and merging them again. None of it moves data.
 
-use cql_schema::TabletOptions;
 use cql_types::{Token, length_usize};
 use node_env::injected_bug;
 
-use super::counts::{CLUSTER_TABLETS_MAX, RING_CUTS_MAX, even_cuts};
+use super::counts::even_cuts;
 use super::homes::{cuts_within, has_replica};
 use super::planner::Planner;
 use super::ranges::may_merge;
@@ -24,14 +23,14 @@ pub(super) fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
 
 /// Splits the tablets within which the home changes. They move only afterwards.
 pub(super) fn cut_at_ring(planner: &mut Planner<'_>, table: &TableView<'_>) {
-    let (cuts, uses_vnodes) = (table.keyspace.cuts(), table.keyspace.keyspace.uses_vnodes());
-    if cuts.is_empty() || (cuts.len() > RING_CUTS_MAX && !uses_vnodes) {
+    let (cuts, uses_vnodes) = (table.cuts(), table.keyspace.keyspace.uses_vnodes());
+    if cuts.is_empty() || (cuts.len() > table.counts.cuts_max && !uses_vnodes) {
         return;
     }
     let mut tokens = Vec::new();
     for view in table.tablets() {
         let within = cuts_within(cuts, view.first, view.last());
-        let fits = uses_vnodes || planner.tablet_count + within.len() <= CLUSTER_TABLETS_MAX;
+        let fits = uses_vnodes || planner.tablet_count + within.len() <= table.counts.cluster_max();
         if !within.is_empty() && fits && can_split(planner, view) {
             planner.claim(view);
             planner.tablet_count += within.len();
@@ -49,10 +48,7 @@ pub(super) fn cut_at_ring(planner: &mut Planner<'_>, table: &TableView<'_>) {
 
 /// Splits a table to its minimum count, and tablets above twice the target size.
 pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
-    let (counts, target) = (
-        table.keyspace.counts,
-        planner.input.target_tablet_bytes.max(1),
-    );
+    let (counts, target) = (table.counts, planner.input.target_tablet_bytes.max(1));
     // `initial` concerns new tables only, and the default matters once there is load to spread.
     let count = if table.is_small || counts.initial.is_some() {
         counts.granted(table.table, target)
@@ -75,7 +71,7 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
         }
     }
     let size_max = target.saturating_mul(2);
-    let room = (TabletOptions::COUNT_MAX as usize).saturating_sub(table.map.tablets().len());
+    let room = (counts.max as usize).saturating_sub(table.map.tablets().len());
     let room = room.min(planner.tokens_left());
     let mut tokens = Vec::new();
     // Equal parts of its tokens would not divide the bytes of a tablet whose partitions are uneven.
@@ -106,10 +102,7 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
 
 /// Merges neighbours that are under half the target size on average, unless the ring or the minimum count divides them.
 pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
-    let (counts, target) = (
-        table.keyspace.counts,
-        planner.input.target_tablet_bytes.max(1),
-    );
+    let (counts, target) = (table.counts, planner.input.target_tablet_bytes.max(1));
     let (count, minimum) = (
         table.map.tablets().len(),
         counts.minimum(table.table, target),
@@ -126,7 +119,7 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
         |planner: &Planner<'_>, first: Token, left: TabletView<'_>, right: TabletView<'_>| {
             let (these, those) = (left.replicas(), right.replicas());
             even_cuts(minimum, left.last(), right.first).next().is_none()
-            && cuts_within(table.keyspace.kept_cuts(), first, right.last()).is_empty()
+            && cuts_within(table.kept_cuts(), first, right.last()).is_empty()
             && table.bytes_of(first, right.last()) < target
             && may_merge(planner, first, left, right)
             && these.len() == those.len()
@@ -167,7 +160,7 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
     // Neighbours on different shards would pile up with every join and leave. An operator may have put them there, so they
     // are brought together only when the table has twice the tablets that it needs.
     let by_size = length_usize((table.bytes / target).min(count as u64));
-    let needed = minimum.max(counts.default) as usize + table.keyspace.cuts().len() + by_size;
+    let needed = minimum.max(counts.default) as usize + table.cuts().len() + by_size;
     let mut surplus = count.saturating_sub(2 * needed);
     for (left, right) in pairs() {
         if surplus == 0 || !planner.can_act() {

@@ -81,7 +81,7 @@ pub(crate) enum Step<'r> {
 /// What the replication of one keyspace demands.
 #[derive(Debug)]
 pub(crate) struct Rules<'a> {
-    topology: &'a Topology,
+    pub(crate) topology: &'a Topology,
     pub(crate) domains: Vec<Domain<'a>>,
     /// For the last replica, if no domain has a node for it.
     pub(crate) anywhere: Domain<'a>,

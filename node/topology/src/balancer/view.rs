@@ -6,13 +6,15 @@ use std::rc::Rc;
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Table};
 use cql_types::{HostId, TableId, Token};
 use node_cluster::{
-    ClusterState, LoadProfile, LoadProfiles, Measure, Ring, Tablet, TabletMap, TabletReplica,
+    ClusterFeature, ClusterState, LoadProfile, LoadProfiles, Measure, Ring, Tablet, TabletMap,
+    TabletReplica,
 };
 
 use super::counts::Counts;
 use super::homes::{Homes, ring_cuts};
 use super::load::range_bytes;
 use super::rules::{Rules, goal_of};
+use super::small::{has_few_tablets, home_token};
 
 /// A table with fewer bytes on each node is small: moving it would even out nothing.
 const SMALL_TABLE_BYTES: u64 = 64 << 20;
@@ -53,9 +55,28 @@ pub(super) struct TableView<'a> {
     /// The profiles of its bytes and of its requests.
     pub(super) sizes: Option<&'a LoadProfile>,
     pub(super) rates: Option<&'a LoadProfile>,
+    pub(super) counts: Counts,
+    /// If it has [few tablets](super::small) instead of the cuts of the ring, its equal parts.
+    parts: Option<u32>,
 }
 
 impl TableView<'_> {
+    /// The tokens at which its tablets should end.
+    pub(super) fn cuts(&self) -> &[Token] {
+        match self.parts {
+            Some(_) => &[],
+            None => self.keyspace.cuts(),
+        }
+    }
+
+    /// The tokens across which they are not merged.
+    pub(super) fn kept_cuts(&self) -> &[Token] {
+        match self.parts {
+            Some(_) => &[],
+            None => self.keyspace.kept_cuts(),
+        }
+    }
+
     pub(super) fn tablets(&self) -> impl Iterator<Item = TabletView<'_>> {
         self.map.ranges().map(move |(first, tablet)| TabletView {
             table: self,
@@ -108,11 +129,12 @@ impl<'a> TabletView<'a> {
     }
 
     pub(super) fn home(self) -> &'a [HostId] {
-        self.table
-            .keyspace
-            .homes
-            .largest_part(self.first, self.last())
-            .1
+        let (table, first, last) = (self.table, self.first, self.last());
+        let (first, last) = table.parts.map_or((first, last), |parts| {
+            let token = home_token(table.table.id, parts, first, last);
+            (token, token)
+        });
+        table.keyspace.homes.largest_part(first, last).1
     }
 
     /// Its replicas once its transition, if any, has ended.
@@ -179,11 +201,31 @@ pub(super) fn keyspace_views(state: &ClusterState) -> Vec<KeyspaceView<'_>> {
     views.collect()
 }
 
+/// The equal parts of a table of so many `bytes`, if it is to have few tablets.
+fn small_parts(
+    keyspace: &KeyspaceView<'_>,
+    (table, map): (&Table, &TabletMap),
+    (bytes, small): (u64, u64),
+    target_bytes: u64,
+) -> Option<u32> {
+    let (counts, cuts) = (keyspace.counts, keyspace.homes.cuts().len());
+    let parts = counts.of_small_table().minimum(table, target_bytes);
+    let (minimum, count) = (counts.minimum(table, target_bytes), map.tablets().len());
+    let is_cut = count > parts as usize + cuts / 2 || minimum > parts && count >= minimum as usize;
+    // A leader of an earlier release would cut again what this one has merged.
+    let topology = keyspace.rules.topology;
+    let may_have_few = !keyspace.keyspace.uses_vnodes()
+        && (!is_cut || topology.feature_enabled(ClusterFeature::LargeTabletMaps));
+    let has_few = may_have_few && has_few_tablets(cuts, bytes, small, is_cut);
+    has_few.then_some(parts)
+}
+
 pub(super) fn table_views<'a>(
     state: &'a ClusterState,
     keyspaces: &'a [KeyspaceView<'a>],
     sizes: &BTreeMap<TableId, u64>,
     profiles: &'a LoadProfiles,
+    target_bytes: u64,
 ) -> Vec<TableView<'a>> {
     let mut views = Vec::new();
     for keyspace in keyspaces {
@@ -200,7 +242,11 @@ pub(super) fn table_views<'a>(
                 Some(measured) => measured.amount(Token::MIN, Token::MAX),
                 None => sizes.get(&table.id).copied().unwrap_or(0),
             };
+            let parts = small_parts(keyspace, (table, map), (bytes, small), target_bytes);
+            let counts = keyspace.counts;
             TableView {
+                counts: parts.map_or(counts, |_| counts.of_small_table()),
+                parts,
                 keyspace,
                 table,
                 map,
