@@ -151,13 +151,33 @@ impl Node {
         Self::spawn(program, &[arguments, &["--api-port", &port]].concat())
     }
 
+    fn api_port(&self) -> BenchResult<&String> {
+        let mut from_option = self.arguments.iter().skip_while(|one| *one != "--api-port");
+        Ok(from_option.nth(1).ok_or("the node has no REST API")?)
+    }
+
+    /// Sends a request without a body to the REST API, and returns the whole response.
+    ///
+    /// # Errors
+    /// The request fails, or the node has no REST API.
+    pub fn rest(&self, method: &str, path: &str) -> BenchResult<String> {
+        let mut stream = TcpStream::connect((self.ip, self.api_port()?.parse::<u16>()?))?;
+        let headers = "Host: 127.0.0.1\r\nContent-Length: 0\r\nConnection: close";
+        stream.write_all(format!("{method} {path} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        if !response.starts_with("HTTP/1.1 200") {
+            return Err(format!("{method} {path} failed: {response}").into());
+        }
+        Ok(response)
+    }
+
     /// Runs a command of `nodetool` to its end.
     ///
     /// # Errors
     /// The command fails, or the node has no REST API.
     pub fn nodetool(&self, command: &str) -> BenchResult {
-        let mut from_option = self.arguments.iter().skip_while(|one| *one != "--api-port");
-        let port = from_option.nth(1).ok_or("the node has no REST API")?;
+        let port = self.api_port()?;
         let output = Command::new(&self.program)
             .args(["nodetool", "--host", &self.ip.to_string()])
             .args(["--port", port, command])
