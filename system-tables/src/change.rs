@@ -285,11 +285,3 @@ impl<H: Home> Extend<Self> for Change<H> {
         }
     }
 }
-
-impl<H: Home> FromIterator<Self> for Change<H> {
-    fn from_iter<I: IntoIterator<Item = Self>>(changes: I) -> Self {
-        let mut all = Self::new();
-        all.extend(changes);
-        all
-    }
-}
