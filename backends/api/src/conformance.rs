@@ -10,6 +10,7 @@
 //! skipped, and a report leaves it out.
 
 mod bytes;
+mod changes;
 mod compaction;
 mod concurrency;
 mod durability;
@@ -102,6 +103,8 @@ macro_rules! for_each_conformance_check {
 macro_rules! for_each_optional_check {
     ($callback:path) => {
         $callback! {
+            changes_are_what_came_later "C43" Changes changes,
+            changes_outlast_compactions_and_reopens "C43" Changes changes,
             ingests_apply_in_install_order "C34" Concurrency parallel,
             threads_ingest_and_compact "C34 C35" Concurrency parallel,
             compactions_do_not_wait_for_each_other "C35" Concurrency parallel,

@@ -108,6 +108,12 @@
 //!   refused. Nothing is visible before the `finish` of the import's ingest, which keeps C9 to C12.
 //!   The range then reads as it did in the export, under the import's prefix and below the entries of
 //!   that ingest. No key outside of it changes unless the ingest has it, and C39 holds for the files.
+//! - **C43 changes**: `changes_since` shows as changed each key that has a value, and that an ingest has put or merged which
+//!   finished after `sequence` returned the number. That holds across compactions, and in a checkpoint. It holds across a reopen
+//!   while an entry of such an ingest lives, so a caller that stores the number in the engine can rely on it. Until a compaction,
+//!   no other key is shown as changed.
+//! - **C44 watched sequence numbers**: an engine whose merges make old keys look changed avoids merges across the numbers that the
+//!   range hooks name. That saves work only, so it may merge across them for the sake of space or of reads.
 //!
 //! # Less than everything
 //!

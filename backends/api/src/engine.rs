@@ -15,6 +15,7 @@ use bytes::Bytes;
 use self::files::{Export, FileRange, Import};
 use crate::budget::DiskBudget;
 use crate::capability::Capability;
+use crate::changes::Changes;
 use crate::error::Error;
 use crate::properties::Sstable;
 
@@ -52,6 +53,21 @@ pub trait Engine: Send + Sync {
     /// that a flush can overwrite them (C31).
     fn survivors(&self) -> Arc<dyn Snapshot> {
         self.snapshot()
+    }
+
+    /// A sequence number that divides the ingests which have finished from all later ones (C43).
+    /// It does not touch the disk.
+    ///
+    /// `None`, the default, without [`Factory::supports_changes`](crate::Factory::supports_changes)
+    /// or when the engine is closed.
+    fn sequence(&self) -> Option<u64> {
+        None
+    }
+
+    /// What was ingested since [`sequence`](Self::sequence) returned this number (C43). It does not
+    /// touch the disk, and is `None` where that method is.
+    fn changes_since(&self, _sequence: u64) -> Option<Arc<dyn Changes>> {
+        None
     }
 
     /// The damage that the engine knows of. Cheap; an engine that cannot isolate damage reports none.

@@ -16,6 +16,7 @@
 
 mod budget;
 mod capability;
+mod changes;
 pub mod conformance;
 pub mod contract;
 pub mod directory;
@@ -34,6 +35,7 @@ mod range_options;
 pub use budget::DiskBudget;
 pub use bytes::Bytes;
 pub use capability::Capability;
+pub use changes::{ChangeVisitor, Changes, Visited};
 pub use engine::files::{EntryCheck, Export, FileRange, Import};
 pub use engine::{
     Backlog, CacheLookups, CompactionGoal, Damage, Direction, Engine, Entry, FilterMemory, Health,

@@ -32,6 +32,11 @@ pub trait Factory: Send + Sync {
         false
     }
 
+    /// Whether its engines can tell [what was ingested](crate::Engine::changes_since) since a sequence number (C43).
+    fn supports_changes(&self) -> bool {
+        false
+    }
+
     /// Whether its engines obey [`RangeHooks`](crate::RangeHooks) (C40).
     fn supports_range_options(&self) -> bool {
         false

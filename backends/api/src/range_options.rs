@@ -16,6 +16,17 @@ pub trait RangeHooks: Send + Sync {
     fn is_ready(&self) -> bool {
         true
     }
+
+    /// The lowest [sequence number](crate::Engine::sequence) above `above` for which the owner will
+    /// ask for the changes of some keys in `start..end` (C44). `end: None` is the end of the key space.
+    fn next_watched_sequence(
+        &self,
+        _start: &[u8],
+        _end: Option<&[u8]>,
+        _above: u64,
+    ) -> Option<u64> {
+        None
+    }
 }
 
 /// Finds the prefix that the keys of a partition share, so that a filter can rule out a scan within one partition.

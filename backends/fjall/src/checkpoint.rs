@@ -36,6 +36,7 @@ pub(crate) fn checkpoint(map: &Map, target: &Path) -> Result<(), Error> {
         cache_bytes: CACHE_BYTES,
         hooks: Arc::new(KeepAll),
         losses: Losses::read(folder.path())?,
+        sequence_floor: 0.into(),
         has_worker: false.into(),
     };
     let tree = opener.open(&folder)?.map.keyspace.path().to_owned();

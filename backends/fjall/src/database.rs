@@ -5,7 +5,7 @@ use std::io;
 use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
@@ -45,6 +45,9 @@ pub(crate) struct Opener {
     pub(crate) cache_bytes: u64,
     pub(crate) hooks: Arc<dyn GcHooks>,
     pub(crate) losses: Losses,
+    /// The highest sequence number that a caller has got. A reopened tree goes on from there, also if
+    /// its newest entries are gone.
+    pub(crate) sequence_floor: AtomicU64,
     /// Whether the database compacts by itself.
     pub(crate) has_worker: AtomicBool,
 }
@@ -62,9 +65,11 @@ impl Opener {
             .open_files(&path)
             .map_err(|error| translate("open the database", error))?;
         // New values must count as newer than a loss, even if that has taken the newest ones.
-        if let Some(lost) = self.losses.newest() {
-            database.supervisor.seqno.fetch_max(lost + 1);
-            database.supervisor.snapshot_tracker.set(lost + 1);
+        let after_losses = self.losses.newest().map_or(0, |lost| lost + 1);
+        let floor = after_losses.max(self.sequence_floor.load(Ordering::SeqCst));
+        if floor > 0 {
+            database.supervisor.seqno.fetch_max(floor);
+            database.supervisor.snapshot_tracker.set(floor);
         }
         Ok(Opened {
             database,

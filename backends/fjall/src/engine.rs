@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress, Reclaimed,
-    Snapshot, Stats, VerifyReport,
+    Bytes, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress,
+    Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use backend_lsm::in_place::bytes_between;
 use backend_lsm::salvage::{Loss, verify_tables_with_progress};
@@ -16,7 +16,7 @@ use fjall::{AbstractTree as _, Keyspace};
 use crate::checkpoint::checkpoint;
 use crate::error::translate;
 use crate::ingest::FjallIngest;
-use crate::snapshot::{FjallSnapshot, View};
+use crate::snapshot::{FjallChanges, FjallSnapshot, View};
 use crate::state::FjallState;
 
 /// From this many runs on, an ingest rewrites everything first: the worker has fallen far behind, and the manifest has
@@ -108,6 +108,15 @@ impl Engine for FjallEngine {
     fn survivors(&self) -> Arc<dyn Snapshot> {
         let view = self.view().ok().map(View::survivors);
         Arc::new(FjallSnapshot { view })
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.state.sequence().ok()
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        let (map, losses) = (self.state.map().ok()?, self.state.losses());
+        Some(Arc::new(FjallChanges::new(map, losses, sequence)))
     }
 
     fn damage(&self) -> Damage {

@@ -20,6 +20,10 @@ impl Factory for FjallFactory {
         "fjall"
     }
 
+    fn supports_changes(&self) -> bool {
+        true
+    }
+
     fn capabilities(&self) -> &'static [Capability] {
         &[
             Capability::Persistent,
@@ -40,6 +44,7 @@ impl Factory for FjallFactory {
             hooks,
             has_worker: (!is_checkpoint(folder.path())).into(),
             losses: Losses::read(folder.path())?,
+            sequence_floor: 0.into(),
         };
         Ok(Arc::new(FjallEngine::new(FjallState::open(
             opener, &folder,

@@ -4,7 +4,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::{Bytes, Direction, Entry, Error, MAX_KEY_BYTES, Scan, Snapshot};
+use backend::{
+    Bytes, ChangeVisitor, Changes, Direction, Entry, Error, MAX_KEY_BYTES, Scan, Snapshot,
+};
+use backend_lsm::changes::NewerTables;
 use backend_lsm::salvage::{Loss, Losses};
 use fjall::{AbstractTree as _, Readable};
 
@@ -97,6 +100,40 @@ impl Snapshot for FjallSnapshot {
             damaged: Arc::clone(&view.damaged),
             _map: Arc::clone(&view.map),
         }))
+    }
+}
+
+/// The changes since a sequence number. All entries are in tables, since there are only ingests.
+pub(crate) struct FjallChanges {
+    tables: NewerTables,
+    damaged: Arc<AtomicBool>,
+    /// It keeps the files from being reopened, and so must go after the tables.
+    _map: Arc<Map>,
+}
+
+impl FjallChanges {
+    pub(crate) fn new(map: Arc<Map>, losses: &Losses, sequence: u64) -> Self {
+        let version = map.keyspace.tree.current_version();
+        let runs = version.iter_levels().flat_map(|level| level.iter());
+        let tables = NewerTables::of(runs.map(|run| run.iter()), sequence);
+        Self {
+            tables,
+            damaged: Arc::clone(&losses.damaged),
+            _map: map,
+        }
+    }
+}
+
+impl Changes for FjallChanges {
+    fn visit(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visitor: &mut ChangeVisitor<'_>,
+    ) -> Result<(), Error> {
+        let doing = "read the changes of a range";
+        let visited = self.tables.visit(start, end, visitor);
+        visited.map_err(|error| read_error(&self.damaged, doing, error.into()))
     }
 }
 

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use backend::directory::DatabaseDirectory;
 use backend::{Error, Health};
+use backend_lsm::changes::sequence_after;
 use backend_lsm::in_place::InPlace;
 use backend_lsm::salvage::Losses;
-use fjall::PersistMode;
+use fjall::{AbstractTree as _, PersistMode};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 
 use crate::database::{BLOCK_BYTES, Map, Opened, Opener};
@@ -94,6 +95,18 @@ impl FjallState {
 
     pub(crate) const fn losses(&self) -> &Losses {
         &self.opener.losses
+    }
+
+    /// As [`backend::Engine::sequence`].
+    pub(crate) fn sequence(&self) -> Result<u64, Error> {
+        // The database is not reopened meanwhile.
+        self.with(|opened| {
+            let version = opened.map.keyspace.tree.current_version();
+            let sequence = sequence_after(version.iter_tables());
+            let floor = &self.opener.sequence_floor;
+            floor.fetch_max(sequence, Ordering::SeqCst);
+            sequence
+        })
     }
 
     fn status(&self) -> RwLockReadGuard<'_, Status> {

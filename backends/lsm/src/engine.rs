@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
+    Bytes, CacheLookups, Changes, CompactionGoal, Damage, Direction, DiskBudget, Engine, Error,
     FilterMemory, Health, Ingest, Progress, ReadOptions, Reclaimed, Scan, Snapshot, Stats,
     VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
+use crate::changes::{ViewChanges, sequence_after};
 use crate::discards::KeyRange;
 use crate::ingest::LsmIngest;
 use crate::losses::Loss;
@@ -128,6 +129,22 @@ impl Engine for LsmEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         Arc::new(self.new_snapshot(OnLoss::IsAbsent))
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        // The tree is not reopened while a replaced view is held.
+        let view = self.state.view().ok()?;
+        let sequence = sequence_after(view.tables());
+        let floor = &self.state.opener.sequence_floor;
+        floor.fetch_max(sequence, Ordering::SeqCst);
+        Some(sequence)
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        Some(Arc::new(ViewChanges::new(
+            self.state.view().ok()?,
+            sequence,
+        )))
     }
 
     fn damage(&self) -> Damage {

@@ -96,6 +96,7 @@ impl LsmFactory {
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,
             losses: Losses::read(&directory.path)?,
+            sequence_floor: 0.into(),
         };
         // The engine trusts the manifest; a changed byte in it must not get that far. Without one nothing was ever written,
         // and the files are made when something is.
@@ -118,6 +119,10 @@ impl LsmFactory {
 impl Factory for LsmFactory {
     fn name(&self) -> &'static str {
         "lsm"
+    }
+
+    fn supports_changes(&self) -> bool {
+        true
     }
 
     fn capabilities(&self) -> &'static [Capability] {

@@ -28,6 +28,7 @@
 //! A value is a slice of the engine's block: no copy per read, and a value that is kept keeps its block of 4 KiB or more.
 //! Key-value separation stays off: its files miss a sync that a loss of power would find.
 
+pub mod changes;
 pub mod checkpoint;
 mod compaction;
 mod compaction_filter;

@@ -1,5 +1,6 @@
 //! Opens the tree of a directory: at the start, when its first entry comes, and again when a damaged table was replaced.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use backend::Error;
@@ -64,6 +65,9 @@ pub(crate) struct Opener {
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,
     pub(crate) losses: Losses,
+    /// The highest sequence number that a caller has got. A reopened tree goes on from there, also if
+    /// its newest entries are gone.
+    pub(crate) sequence_floor: AtomicU64,
 }
 
 impl Opener {
@@ -92,6 +96,7 @@ impl Opener {
         // Newer than everything that was ever lost, also when nothing of that age is left.
         let newest = tree.get_highest_seqno().max(self.losses.newest());
         let next = newest.map_or(0, |newest| newest + 1);
+        let next = next.max(self.sequence_floor.load(Ordering::SeqCst));
         seqno.set(next);
         visible_seqno.set(next);
         sync_directory(&directory.path).map_err(syncing)?;

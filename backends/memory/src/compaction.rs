@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use backend::{Bytes, Direction, Gc, GcRun};
 
-use crate::run::{Cell, Range, Run, Version};
+use crate::run::{Range, Run, Version};
 
 /// The runs at which a compaction is due.
 pub(crate) const DUE_RUNS: usize = 4;
@@ -37,7 +37,7 @@ pub(crate) fn merge(version: &Version, discards: &[Range], gc: &mut dyn GcRun) -
         match gc.visit(key, value) {
             Gc::Keep => merged.insert(key.clone(), cell.clone()),
             Gc::Replace(value) => {
-                merged.insert(key.clone(), Cell::new(key, Some(Bytes::from(value))))
+                merged.insert(key.clone(), cell.replaced(key, Bytes::from(value)))
             }
             Gc::Remove => {}
         }
@@ -50,6 +50,7 @@ pub(crate) fn merge(version: &Version, discards: &[Range], gc: &mut dyn GcRun) -
     Version {
         runs,
         lost: Vec::new(),
+        sequence: version.sequence,
     }
 }
 
@@ -61,5 +62,6 @@ pub(crate) fn replace(current: &Version, merged_from: &Version, merged: Version)
     Version {
         runs,
         lost: current.lost.clone(),
+        sequence: current.sequence,
     }
 }

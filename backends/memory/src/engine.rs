@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::{
-    Bytes, CompactionGoal, Engine, Error, GcHooks, Health, Ingest, Progress, Reclaimed, Snapshot,
-    Stats, VerifyReport,
+    Bytes, Changes, CompactionGoal, Engine, Error, GcHooks, Health, Ingest, Progress, Reclaimed,
+    Snapshot, Stats, VerifyReport,
 };
 use parking_lot::Mutex;
 
@@ -14,7 +14,7 @@ use crate::compaction::{self, DUE_RUNS, RUNS_SOFT_LIMIT};
 use crate::disk::{DirectoryLock, Lease, MemoryDisk, Operation};
 use crate::ingest::MemoryIngest;
 use crate::run::{Range, Version};
-use crate::snapshot::{Damaged, MemorySnapshot};
+use crate::snapshot::{Damaged, MemoryChanges, MemorySnapshot};
 
 /// An engine on a [`MemoryDisk`].
 pub struct MemoryEngine {
@@ -148,6 +148,16 @@ impl Engine for MemoryEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         Arc::new(self.new_snapshot(Damaged::IsAbsent))
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.version().ok().map(|version| version.sequence)
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        let snapshot = self.new_snapshot(Damaged::Fails);
+        snapshot.version.as_ref()?;
+        Some(Arc::new(MemoryChanges { snapshot, sequence }))
     }
 
     fn damage(&self) -> backend::Damage {

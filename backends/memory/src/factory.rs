@@ -57,6 +57,10 @@ impl Factory for MemoryFactory {
         "memory"
     }
 
+    fn supports_changes(&self) -> bool {
+        true
+    }
+
     fn capabilities(&self) -> &'static [Capability] {
         match self.disk_owner {
             DiskOwner::Nobody => VOLATILE,

@@ -55,15 +55,16 @@ impl MemoryIngest {
         if self.run.is_empty() {
             return Ok(self.entries.taken());
         }
-        let run = Arc::new(self.run.clone());
+        let run = self.run.clone();
         self.state
             .disk
             .install(&self.state.lease, Operation::Install, 0, |version| {
-                let mut runs = vec![run];
+                let mut runs = vec![Arc::new(run.with_sequence(version.sequence))];
                 runs.extend(version.runs.iter().cloned());
                 Version {
                     runs,
                     lost: version.lost.clone(),
+                    sequence: version.sequence + 1,
                 }
             })?;
         Ok(self.entries.taken())

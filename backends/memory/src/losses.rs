@@ -20,6 +20,7 @@ impl Version {
         Self {
             runs: self.runs.iter().map(rest).collect(),
             lost: [&self.lost[..], &[keys]].concat(),
+            sequence: self.sequence,
         }
     }
 
@@ -42,6 +43,7 @@ impl Version {
         Self {
             runs: self.runs.clone(),
             lost: lost.filter(|keys| !keys.is_empty()).collect(),
+            sequence: self.sequence,
         }
     }
 

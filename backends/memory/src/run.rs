@@ -14,13 +14,27 @@ const ENTRY_OVERHEAD_BYTES: u64 = 16;
 #[derive(Clone, Debug)]
 pub(crate) struct Cell {
     pub(crate) value: Option<Bytes>,
+    /// The sequence number of its ingest, once that is installed.
+    pub(crate) sequence: u64,
     checksum: u32,
 }
 
 impl Cell {
     pub(crate) fn new(key: &[u8], value: Option<Bytes>) -> Self {
         let checksum = checksum(key, value.as_deref());
-        Self { value, checksum }
+        Self {
+            value,
+            sequence: 0,
+            checksum,
+        }
+    }
+
+    /// The same version of a key with another value.
+    pub(crate) fn replaced(&self, key: &[u8], value: Bytes) -> Self {
+        Self {
+            sequence: self.sequence,
+            ..Self::new(key, Some(value))
+        }
     }
 
     /// The value, if the bytes are those that were stored.
@@ -61,6 +75,14 @@ impl Run {
     pub(crate) fn insert(&mut self, key: Bytes, cell: Cell) {
         self.bytes += cell.stored_bytes(&key);
         self.cells.insert(key, cell);
+    }
+
+    /// Gives all its entries the sequence number of their ingest.
+    pub(crate) fn with_sequence(mut self, sequence: u64) -> Self {
+        for cell in self.cells.values_mut() {
+            cell.sequence = sequence;
+        }
+        self
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<&Cell> {
@@ -182,6 +204,8 @@ pub(crate) struct Version {
     pub(crate) runs: Vec<Arc<Run>>,
     /// The keys whose entries went with a damaged block.
     pub(crate) lost: Vec<ops::Range<Vec<u8>>>,
+    /// The sequence number of the next ingest.
+    pub(crate) sequence: u64,
 }
 
 impl Version {

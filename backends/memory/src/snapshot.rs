@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use backend::{Bytes, Direction, Entry, Error, Scan, Snapshot};
+use backend::{Bytes, ChangeVisitor, Changes, Direction, Entry, Error, Scan, Snapshot, Visited};
 
 use crate::disk::{DirectoryLock, Lease, MemoryDisk, Operation};
 use crate::run::{Cell, Range, Version};
@@ -74,6 +74,38 @@ impl Snapshot for MemorySnapshot {
             rest: Some(Range::new(start, end)),
             direction,
         }))
+    }
+}
+
+/// The entries of a snapshot from a sequence number on. The older ones count as unread.
+pub(crate) struct MemoryChanges {
+    pub(crate) snapshot: MemorySnapshot,
+    pub(crate) sequence: u64,
+}
+
+impl Changes for MemoryChanges {
+    fn visit(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visitor: &mut ChangeVisitor<'_>,
+    ) -> Result<(), Error> {
+        let version = self.snapshot.version()?;
+        let mut rest = Range::new(Bound::Included(start), Bound::Excluded(end));
+        while let Some((key, cell)) = version.edge(&rest, Direction::Forward) {
+            rest.advance(key.clone(), Direction::Forward);
+            if cell.sequence < self.sequence {
+                continue;
+            }
+            let visited = match cell.check(key)? {
+                Some(value) => Visited::Changed(value),
+                None => Visited::Skipped { bytes: 0 },
+            };
+            if visitor(key, visited).is_break() {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 

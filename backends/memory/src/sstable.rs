@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Damage, DiskBudget, Engine,
+    Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Damage, DiskBudget, Engine,
     EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
     Ingested, OpenOptions, Progress, ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
@@ -55,6 +55,10 @@ impl Factory for SimulatedSstableFactory {
     /// A node would look for the checkpoints of an engine named `sstable` on the real disk.
     fn name(&self) -> &'static str {
         "simulated-sstable"
+    }
+
+    fn supports_changes(&self) -> bool {
+        self.real().supports_changes()
     }
 
     fn capabilities(&self) -> &'static [Capability] {
@@ -144,6 +148,14 @@ impl Engine for SimulatedEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         self.engine.survivors()
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.engine.sequence()
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        self.engine.changes_since(sequence)
     }
 
     fn damage(&self) -> Damage {

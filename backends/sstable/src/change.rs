@@ -18,6 +18,8 @@ pub(crate) type Estimator<'a> = dyn Fn(&VirtualSstable, &[u8], &[u8]) -> u64 + '
 /// Its methods panic if their conditions do not hold, before anything is stored.
 pub(crate) struct Change<'a> {
     version: Version,
+    /// The sequence number of the new entries that it adds.
+    sequence: u64,
     estimate: &'a Estimator<'a>,
     edits: Vec<Edit>,
     touched: Touched,
@@ -35,6 +37,7 @@ pub(crate) struct Touched {
 impl<'a> Change<'a> {
     pub(crate) fn new(version: Version, estimate: &'a Estimator<'a>) -> Self {
         Self {
+            sequence: version.next_sequence(),
             version,
             estimate,
             edits: Vec::new(),
@@ -54,7 +57,10 @@ impl<'a> Change<'a> {
         let parts: Vec<_> = groups
             .filter_map(|group| self.narrow(sstable, &group.range))
             .collect();
-        for sstable in parts {
+        for mut sstable in parts {
+            if sstable.sequence == VirtualSstable::NEW {
+                sstable.sequence = self.sequence;
+            }
             self.push(Edit::Add { run, sstable });
         }
     }
@@ -187,6 +193,7 @@ impl<'a> Change<'a> {
             start: start.clone(),
             end: end.clone(),
             bytes: bytes.min(sstable.bytes),
+            sequence: sstable.sequence,
         })
     }
 

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use backend::{
-    Backlog, CacheLookups, CompactionGoal, Damage, DiskBudget, Engine, Error, Export, FileRange,
-    FilterMemory, Health, Import, Ingest, Progress, ReadOptions, Reclaimed, Snapshot, Stats,
-    VerifyReport,
+    Backlog, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Export,
+    FileRange, FilterMemory, Health, Import, Ingest, Progress, ReadOptions, Reclaimed, Snapshot,
+    Stats, VerifyReport,
 };
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::compaction::Compactor;
 use crate::ingest::{IngestCounts, SstableIngest};
+use crate::newer_sstables::NewerSstables;
 use crate::sizes::{INGEST_REMOVALS, RUNS_LIMIT};
 use crate::state::{State, estimate};
 use crate::transfer::{SstableExport, SstableImport};
@@ -94,6 +95,17 @@ impl Engine for SstableEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         self.snapshot_of(OnLoss::Skip, ReadOptions::default())
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        Some(self.state.version().ok()?.next_sequence())
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        Some(Arc::new(NewerSstables::new(
+            self.state.view().ok()?,
+            sequence,
+        )))
     }
 
     fn damage(&self) -> Damage {

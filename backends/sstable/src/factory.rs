@@ -38,6 +38,10 @@ impl Factory for SstableFactory {
         "sstable"
     }
 
+    fn supports_changes(&self) -> bool {
+        true
+    }
+
     fn capabilities(&self) -> &'static [Capability] {
         Capability::ALL
     }

@@ -24,6 +24,7 @@ mod hooks;
 mod ingest;
 mod key_range;
 mod manifest;
+mod newer_sstables;
 mod number_hasher;
 mod open;
 mod output;

@@ -55,7 +55,7 @@ pub(crate) fn salvage(
     let add = |key: &[u8], kind, value: &[u8]| output.add(key, kind, value);
     let losses = read_entries(claim, run, &sstable, add)?;
     let sstables = output.finish()?;
-    let keys = sstable.range();
+    let (keys, sequence) = (sstable.range(), sstable.sequence);
     if !losses.is_empty() {
         let kept = keep_file(state, &sstable)?;
         confirm(claim, run, &sstable, &losses).inspect_err(|_| {
@@ -69,7 +69,9 @@ pub(crate) fn salvage(
         if !claim.is_cancelled() {
             read_bytes = change.remove(&keys, run..=run);
             written_bytes = sstables.iter().map(|it| it.bytes).sum();
-            sstables.iter().for_each(|sstable| change.add(run, sstable));
+            for sstable in sstables {
+                change.add(run, &sstable.clone().with_sequence(sequence));
+            }
             change.set_losses([change.version().losses(), &losses].concat());
             if let (Some(first), Some(last)) = (losses.first(), losses.last()) {
                 change.split(&first.start);

@@ -125,11 +125,12 @@ impl<'a> Strategy<'a> {
         is_busy: impl Fn(RunId) -> bool,
     ) -> Vec<Runs<'g>> {
         let option = self.option(group);
-        self.merges_in(&self.segments_with(group, option), option, is_busy)
+        self.merges_in(group, &self.segments_with(group, option), option, is_busy)
     }
 
     fn merges_in<'g>(
         &self,
+        group: &Group,
         segments: &[Runs<'g>],
         option: CompactionStrategy,
         is_busy: impl Fn(RunId) -> bool,
@@ -155,12 +156,25 @@ impl<'a> Strategy<'a> {
                 let chosen = if position > 0 && is_whole {
                     Some(0..free.len()).filter(|all| all.len() > 1)
                 } else {
-                    tiers.choose(&Vec::from_iter(free.iter().map(|run| run.bytes)))
+                    let sizes = Vec::from_iter(free.iter().map(|run| run.bytes));
+                    tiers.choose_apart(&sizes, || self.count_watched(group, free))
                 };
                 merges.extend(chosen.and_then(|positions| free.get(positions)));
             }
         }
         merges
+    }
+
+    /// How many of the newest of some runs have entries whose changes the hooks will ask for (C44).
+    fn count_watched(&self, group: &Group, runs: Runs<'_>) -> usize {
+        let (start, end) = (&group.range.start, group.range.end.as_deref());
+        let oldest = runs.iter().map(|run| run.sequence()).min();
+        let watched = (self.hooks.ranges.as_ref().zip(oldest))
+            .and_then(|(hooks, oldest)| hooks.next_watched_sequence(start, end, oldest));
+        watched.map_or(0, |watched| {
+            let newer = runs.iter().take_while(|run| run.sequence() >= watched);
+            newer.count()
+        })
     }
 
     /// Whether the hooks find that merging all runs of a group would free much.
@@ -205,7 +219,7 @@ impl<'a> Strategy<'a> {
         }
         let option = self.option(group);
         let segments = self.segments_with(group, option);
-        let due = self.merges_in(&segments, option, |_| false);
+        let due = self.merges_in(group, &segments, option, |_| false);
         Rating {
             runs: counted_runs(&segments),
             backlog_bytes: due.into_iter().flatten().map(|run| run.bytes).sum(),

@@ -77,6 +77,7 @@ pub(crate) struct Version {
     losses: Arc<[Loss]>,
     totals: Totals,
     next_run: RunId,
+    next_sequence: u64,
 }
 
 impl Default for Version {
@@ -88,6 +89,7 @@ impl Default for Version {
             losses: Arc::default(),
             totals: Totals::default(),
             next_run: 1,
+            next_sequence: 1,
         }
     }
 }
@@ -170,6 +172,11 @@ impl Version {
         self.next_run
     }
 
+    /// A sequence number above that of every SSTable.
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.next_sequence
+    }
+
     /// The edits that make this version out of an empty one.
     pub(crate) fn edits(&self) -> impl Iterator<Item = Edit> {
         let groups = self.groups().flat_map(|group| {
@@ -234,6 +241,8 @@ impl Version {
 
     fn add(&mut self, id: RunId, sstable: VirtualSstable) -> Result<(), Misfit> {
         require(sstable.start < sstable.end, "an SSTable has no keys")?;
+        require(sstable.sequence < 1 << 63, "a sequence number is too high")?;
+        self.next_sequence = self.next_sequence.max(sstable.sequence + 1);
         self.use_run(id)?;
         self.count_in(&sstable)?;
         let group = self.groups.get_mut(&sstable.start);

@@ -9,6 +9,8 @@ use crate::open::Factory;
 pub enum Feature {
     /// [`Factory::supports_concurrency`].
     Concurrency,
+    /// [`Factory::supports_changes`].
+    Changes,
     /// [`Factory::supports_merge`].
     Merge,
     /// [`Factory::supports_range_options`].
@@ -23,6 +25,7 @@ impl Feature {
     pub fn is_supported_by(self, factory: &dyn Factory) -> bool {
         match self {
             Self::Concurrency => factory.supports_concurrency(),
+            Self::Changes => factory.supports_changes(),
             Self::Merge => factory.supports_merge(),
             Self::RangeOptions => factory.supports_range_options(),
             Self::Files => factory.file_format().is_some(),
@@ -34,6 +37,7 @@ impl Feature {
     pub fn name(self) -> &'static str {
         match self {
             Self::Concurrency => "concurrent ingests and compactions",
+            Self::Changes => "changes since a sequence number",
             Self::Merge => "merge operands",
             Self::RangeOptions => "range options",
             Self::Files => "the export and import of files",

@@ -43,6 +43,10 @@ impl Factory for Remembering {
         self.factory.name()
     }
 
+    fn supports_changes(&self) -> bool {
+        true
+    }
+
     fn capabilities(&self) -> &'static [Capability] {
         self.factory.capabilities()
     }

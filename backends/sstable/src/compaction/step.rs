@@ -81,6 +81,8 @@ pub(super) fn run(
         }
         (sstables, None)
     } else {
+        let sources = runs.iter().flat_map(|(_, sstables)| sstables);
+        let sequence = sources.map(|it| it.sequence).max().unwrap_or(0);
         output.set_last_run(is_last);
         let cut = if let (Limit::CopyUpTo(bytes), [(_, sstables)]) = (limit, runs.as_slice())
             && block_copy::is_worthwhile(sstables, bytes)
@@ -99,7 +101,9 @@ pub(super) fn run(
         if cut.is_some() && matches!(limit, Limit::Whole(_)) {
             return Ok(Outcome::TooLarge);
         }
-        (output.finish()?.to_vec(), cut)
+        let written = output.finish()?.iter().cloned();
+        let written = written.map(|it| it.with_sequence(sequence));
+        (Vec::from_iter(written), cut)
     };
     let bytes: u64 = sstables.iter().map(|it| it.bytes).sum();
     if matches!(limit, Limit::Whole(max) if bytes > max) {

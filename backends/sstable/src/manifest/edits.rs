@@ -17,6 +17,8 @@ const REMOVE: u8 = 3;
 const SPLIT: u8 = 4;
 const JOIN: u8 = 5;
 const LOSSES: u8 = 6;
+/// Precedes an added SSTable, which otherwise has the sequence number 0.
+const SEQUENCE: u8 = 7;
 
 /// Appends an edit to a record.
 pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
@@ -27,6 +29,10 @@ pub(crate) fn encode_edit(edit: &Edit, out: &mut Vec<u8>) {
             let is_whole = sstable.start == descriptor.first_key
                 && sstable.end.strip_suffix(&[0]) == Some(&descriptor.last_key)
                 && sstable.bytes == descriptor.length;
+            if sstable.sequence > 0 {
+                out.push(SEQUENCE);
+                put_number(out, sstable.sequence);
+            }
             out.push(if is_whole { ADD_WHOLE } else { ADD_PART });
             for number in [*run, physical.file.number, physical.file.bytes] {
                 put_number(out, number);
@@ -103,10 +109,17 @@ impl<'a> Replay<'a> {
     }
 
     fn decode(&mut self, tag: u8, input: &mut &[u8]) -> Option<Edit> {
+        let (sequence, tag) = if tag == SEQUENCE {
+            let (sequence, tag) = (take_number(input)?, *input.split_off_first()?);
+            matches!(tag, ADD_WHOLE | ADD_PART).then_some((sequence, tag))?
+        } else {
+            (0, tag)
+        };
         Some(match tag {
             ADD_WHOLE => Edit::Add {
                 run: take_number(input)?,
-                sstable: VirtualSstable::whole(self.decode_physical(input)?),
+                sstable: VirtualSstable::whole(self.decode_physical(input)?)
+                    .with_sequence(sequence),
             },
             ADD_PART => Edit::Add {
                 run: take_number(input)?,
@@ -115,6 +128,7 @@ impl<'a> Replay<'a> {
                     start: take_key(input)?,
                     end: take_key(input)?,
                     bytes: take_number(input)?,
+                    sequence,
                 },
             },
             REMOVE => Edit::Remove {

@@ -15,6 +15,8 @@ pub(crate) struct Bounds {
     start: Key,
     end: Option<Key>,
     pub(super) direction: Direction,
+    /// SSTables with a lower sequence number are left out.
+    pub(super) sequence_min: u64,
 }
 
 impl Bounds {
@@ -36,7 +38,14 @@ impl Bounds {
                 Bound::Unbounded => None,
             },
             direction,
+            sequence_min: 0,
         }
+    }
+
+    /// The same keys in the SSTables from a sequence number on.
+    pub(crate) fn since(mut self, sequence: u64) -> Self {
+        self.sequence_min = sequence;
+        self
     }
 
     #[inline]

@@ -122,6 +122,9 @@ impl Source {
         recent: Option<&Arc<RecentBlocks>>,
     ) -> Result<bool, Error> {
         let sstable = self.sstable(group, bounds.direction);
+        if sstable.sequence < bounds.sequence_min {
+            return Ok(false);
+        }
         let table = &sstable.physical.table;
         let (start, lower) = match bounds.start() {
             start if *start > *sstable.start => (start, Limit::Scan),

@@ -11,6 +11,10 @@ const RUNS_MAX: usize = 24;
 /// A higher fanout would let runs pile up until writes are delayed.
 const FANOUT_MAX: usize = 32;
 
+/// Watched runs are merged with all others once they are this part of the whole. Reading the whole
+/// then costs at most so many times as much as reading them.
+const WATCHED_SHARE: u64 = 8;
+
 /// The parameters of lazy leveling.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tiers {
@@ -65,6 +69,38 @@ impl Tiers {
             runs.end = older.runs.end;
         }
         Some(runs)
+    }
+
+    /// As [`Self::choose`], but it avoids merging the newest runs, of which there are `watched`, with
+    /// older ones. The entries of those would look new afterwards (C44).
+    pub(crate) fn choose_apart(
+        &self,
+        sizes: &[u64],
+        watched: impl FnOnce() -> usize,
+    ) -> Option<Range<usize>> {
+        let (usual, watched) = (self.choose(sizes)?, watched());
+        let is_crowded = sizes.len() >= RUNS_MAX + self.fanout.min(FANOUT_MAX);
+        if watched <= usual.start || usual.end <= watched || is_crowded {
+            return Some(usual);
+        }
+        let (newer, older) = sizes.split_at(watched);
+        if usual.end == sizes.len() {
+            if newer.iter().sum::<u64>() >= sizes.iter().sum::<u64>() / WATCHED_SHARE {
+                return Some(usual);
+            }
+            if older.len() > 1 {
+                return Some(watched..sizes.len());
+            }
+        }
+        let side = Self {
+            last_run: None,
+            ..*self
+        };
+        let among_older = || {
+            let runs = side.choose(older)?;
+            Some(watched + runs.start..watched + runs.end)
+        };
+        side.choose(newer).or_else(among_older)
     }
 
     /// Cuts the runs into tiers, from the oldest on. A tier reaches up to the newest run that is

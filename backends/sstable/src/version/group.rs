@@ -52,18 +52,30 @@ pub(crate) struct VirtualSstable {
     pub(crate) end: Bytes,
     /// About how many bytes of the file lie between the bounds.
     pub(crate) bytes: u64,
+    /// The sequence number of the newest install that has brought some of its entries (C43).
+    pub(crate) sequence: u64,
 }
 
 impl VirtualSstable {
-    /// All of a physical SSTable.
+    /// Stands for the sequence number of the install that adds an SSTable. So its entries count as
+    /// new in whichever run they land, unless a compaction says what they were made of.
+    pub(crate) const NEW: u64 = u64::MAX;
+
+    /// All of a physical SSTable, with new entries.
     pub(crate) fn whole(physical: Arc<PhysicalSstable>) -> Self {
         let descriptor = physical.table.descriptor();
         Self {
             start: descriptor.first_key.clone(),
             end: successor(&descriptor.last_key),
             bytes: descriptor.length,
+            sequence: Self::NEW,
             physical,
         }
+    }
+
+    /// The same with another sequence number.
+    pub(crate) fn with_sequence(self, sequence: u64) -> Self {
+        Self { sequence, ..self }
     }
 
     /// Whether its bounds hide nothing of the physical SSTable.
@@ -120,6 +132,12 @@ impl Run {
         self.sstables
             .get(index)
             .filter(|it| compare(&it.start, key).is_le())
+    }
+
+    /// The highest sequence number of its SSTables.
+    pub(crate) fn sequence(&self) -> u64 {
+        let sequences = self.sstables.iter().map(|it| it.sequence);
+        sequences.max().unwrap_or(0)
     }
 
     /// The positions of the SSTables that overlap `start..end`.

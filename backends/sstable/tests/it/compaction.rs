@@ -6,6 +6,7 @@ mod discards;
 mod groups;
 mod merges;
 mod random;
+mod watched;
 mod windows;
 
 use std::collections::BTreeMap;
@@ -38,6 +39,7 @@ struct Knobs {
     minds_deletes: Mutex<bool>,
     overdue_below: AtomicU8,
     is_starting: Mutex<bool>,
+    watched: Mutex<Option<u64>>,
 }
 
 #[derive(Clone, Default)]
@@ -87,6 +89,10 @@ impl RangeHooks for Hooks {
 
     fn is_ready(&self) -> bool {
         !*self.0.is_starting.lock()
+    }
+
+    fn next_watched_sequence(&self, _: &[u8], _: Option<&[u8]>, above: u64) -> Option<u64> {
+        self.0.watched.lock().filter(|watched| *watched > above)
     }
 
     fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>) {

@@ -97,3 +97,45 @@ proptest! {
         }
     }
 }
+
+#[rstest]
+#[case::nothing_is_watched(&[1, 1, 1, 1, 999], 0, Some(0..4))]
+#[case::a_tier_of_watched_runs(&[1, 1, 1, 1, 999], 4, Some(0..4))]
+#[case::a_tier_across(&[1, 1, 1, 1, 999], 2, None)]
+#[case::a_full_tier_on_the_older_side(&[1, 1, 1, 1, 1, 999], 1, Some(1..5))]
+#[case::the_last_run_takes_the_older_side(&[10, 400, 999], 1, Some(1..3))]
+#[case::much_is_watched(&[400, 10, 999], 1, Some(0..3))]
+fn watched_runs_stay_apart(
+    #[case] mebibytes: &[u64],
+    #[case] watched: usize,
+    #[case] expected: Option<Range<usize>>,
+) {
+    let sizes = Vec::from_iter(mebibytes.iter().map(|size| size * MIB));
+    assert_eq!(tiers(4).choose_apart(&sizes, || watched), expected);
+}
+
+/// A repair after every 50 flushes watches the runs that follow it.
+#[test]
+fn watched_runs_cost_few_runs_and_are_seldom_merged_with_older_ones() {
+    let (tiers, mut sizes) = (tiers(4), vec![5_000 * MIB]);
+    let (mut watched, mut crossings) = (0, 0);
+    for flush in 0..5_000 {
+        if flush % 50 == 0 {
+            watched = 0;
+        }
+        sizes.insert(0, MIB);
+        watched += 1;
+        while let Some(runs) = tiers.choose_apart(&sizes, || watched) {
+            assert!(runs.len() > 1, "a merge of {runs:?} would never end");
+            if runs.start < watched {
+                crossings += usize::from(runs.end > watched);
+                watched = runs.start + 1 + watched.saturating_sub(runs.end);
+            }
+            let merged = sizes.drain(runs.clone()).sum();
+            sizes.insert(runs.start, merged);
+        }
+        assert!(sizes.len() < RUNS_MAX + 4, "{sizes:?}");
+    }
+    assert_eq!(crossings, 0);
+    assert!(sizes[sizes.len() - 1] > 7_500 * MIB, "{sizes:?}");
+}
