@@ -5,6 +5,8 @@ use std::ops::ControlFlow;
 use cql_mutation::{CellPosition, RowBuf, RowRef, liveness_of_parts, row_of_head};
 
 use crate::error::StorageError;
+use crate::key::PartitionPrefix;
+use crate::long_keys::Reader;
 use crate::parts::StoredParts;
 use crate::value::owned_row;
 
@@ -14,7 +16,18 @@ pub struct LargeRow<'a> {
     pub(crate) parts: Box<StoredParts>,
 }
 
-impl LargeRow<'_> {
+impl<'a> LargeRow<'a> {
+    /// The row with this head, whose cells `reader` has.
+    pub fn new(
+        head: RowRef<'a>,
+        reader: &Reader,
+        prefix: &PartitionPrefix,
+        clustering: &[u8],
+    ) -> Self {
+        let parts = Box::new(StoredParts::new(reader, prefix, clustering));
+        Self { head, parts }
+    }
+
     /// The row without the cells of its parts.
     pub fn head(&self) -> RowBuf {
         row_of_head(self.head)

@@ -13,6 +13,7 @@ const ASSIGNED: u8 = 4;
 const DURABLE: u8 = 5;
 const FIRST_SEGMENT: u8 = 6;
 const DICTIONARY: u8 = 7;
+const REPAIR_MARKS: u8 = 8;
 
 fn own(tag: u8, rest: &[&[u8]]) -> Vec<u8> {
     let mut out = Space::STORE.0.to_be_bytes().to_vec();
@@ -92,6 +93,11 @@ impl MetadataKey {
     pub fn all() -> (Vec<u8>, Vec<u8>) {
         (own(0, &[]), own(DICTIONARY, &[]))
     }
+}
+
+/// What the keys of repair marks begin with. The number of a space follows.
+pub fn repair_marks_prefix() -> Vec<u8> {
+    own(REPAIR_MARKS, &[])
 }
 
 /// Where the two copies of dictionaries begin: before and behind all rows, so that one fault of the disk cannot take both.

@@ -15,7 +15,6 @@ use crate::error::StorageError;
 use crate::key::{Kind, PartitionPrefix, STATIC_ROW, parse_front, prefix_len};
 use crate::large_row::LargeRow;
 use crate::long_keys::{KeyScan, Reader};
-use crate::parts::StoredParts;
 use crate::value::decode_header;
 
 /// The partition that an entry belongs to.
@@ -94,10 +93,8 @@ impl Item {
 
     /// Decodes it. A large row reads its cells from `reader`, which must be that of the scan.
     pub fn content(&self, reader: &Reader) -> Result<Content<'_>, StorageError> {
-        let large = |head, clustering| LargeRow {
-            head,
-            parts: Box::new(StoredParts::new(reader, &self.partition.prefix, clustering)),
-        };
+        let large =
+            |head, clustering| LargeRow::new(head, reader, &self.partition.prefix, clustering);
         Ok(match self.partition.split(&self.key)? {
             (Kind::Header, _) => {
                 let header = decode_header(&self.value)?;

@@ -27,6 +27,7 @@
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `compression` | Zstandard for rows, and its dictionaries |
+//! | `repair`, `repair_marks` | rows and changes in a form that replicas can compare, and what earlier repairs have covered |
 //! | `row_cache` | flushed rows that were read singly |
 //! | `read` | merging memtables with the engine |
 //!
@@ -80,6 +81,7 @@ mod purge;
 mod range_options;
 mod read;
 mod repair;
+mod repair_marks;
 mod replay;
 mod request_samples;
 mod row_cache;
@@ -125,7 +127,10 @@ pub use purge::compaction_filter::offline_hooks;
 pub use purge::rules::{SpaceOptions, TombstoneHold};
 pub use purge::watermark;
 pub use read::{BareRow, ReadOutput};
-pub use repair::{LostRange, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch};
+pub use repair::{
+    LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
+};
+pub use repair_marks::{RepairMark, fuzz_repair_marks};
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use request_samples::{RequestRates, RequestSamples};
 pub use space::SpaceRange;

@@ -128,6 +128,7 @@ impl Node {
         let compression = Arc::clone(&hooks.compression);
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = found.find_logs(env, &options)?;
+        hooks.ranges.repair_marks.load(&*engine, &found.dead);
 
         let watermarks = Arc::new(PurgeWatermarks::before_replay());
         let spaces = found.purge_rules(env, &*engine)?;
@@ -297,6 +298,19 @@ impl Node {
         MetadataChange::new(entries.into_iter().chain(removed))
     }
 
+    /// Makes the repair marks durable as they are now.
+    pub(crate) async fn save_repair_marks(&self) -> Result<(), StorageError> {
+        let marks = &self.ranges.repair_marks;
+        let _alone = marks.saving.lock().await;
+        let unsaved = marks.unsaved();
+        if !unsaved.entries.is_empty() {
+            let change = MetadataChange::of_repair_marks(unsaved.entries);
+            self.flush_workers.store(change).await?;
+            marks.saved(unsaved.change);
+        }
+        Ok(())
+    }
+
     /// A number that no space ever had and none will have again, durably.
     pub(crate) async fn new_space(&self) -> Result<Space, StorageError> {
         loop {
@@ -350,6 +364,7 @@ impl Node {
             .filter(|range| **range == SpaceRange::whole(range.space));
         let whole = Vec::from_iter(whole.map(|range| range.space));
         self.ranges.forget(&whole);
+        self.ranges.repair_marks.forget(&ranges);
         // Index builds discard these too, but they wait while the disk is full.
         let indexes = self.indexes.load();
         let marks = whole.iter().flat_map(|space| indexes.marks_of(*space));

@@ -4,7 +4,7 @@
 //! has succeeded, and ingesting again changes nothing. So a panic needs no rule of its own.
 //!
 //! Snapshots and scans are not wrapped, which would cost every read an allocation; their one user, `layout::long_keys`, calls
-//! [`catch_panic`] itself.
+//! [`catch_panic`] itself. So does repair for the changes that it reads.
 
 use std::ops::{Bound, Range};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine,
+    Backlog, Bytes, CacheLookups, Changes, CompactionGoal, Damage, Direction, DiskBudget, Engine,
     EntryCheck, Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
     ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
@@ -49,6 +49,14 @@ impl Engine for PanicSafeEngine {
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
         snapshot(|| self.0.survivors())
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        catch_panic(|| Ok(self.0.sequence())).ok()?
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        catch_panic(|| Ok(self.0.changes_since(sequence))).ok()?
     }
 
     fn damage(&self) -> Damage {

@@ -10,12 +10,14 @@ use cql_types::{Space, Token};
 use parking_lot::{Mutex, RwLock};
 
 use crate::layout::key::{SpaceToken, first_key};
+use crate::repair_marks::RepairMarks;
 use crate::tablets::{TabletBoundaries, position_of};
 
 /// What an engine may know of the node's key space.
 #[derive(Default)]
 pub(crate) struct KeyRanges {
     pub(crate) tablets: TabletBoundaries,
+    pub(crate) repair_marks: RepairMarks,
     /// The options of each space that has a table.
     spaces: Mutex<BTreeMap<Space, RangeOptions>>,
     /// The spaces at which the options change. Those before the first have the defaults.
@@ -107,6 +109,17 @@ impl RangeHooks for KeyRanges {
 
     fn is_ready(&self) -> bool {
         self.is_ready.load(Ordering::SeqCst)
+    }
+
+    fn next_watched_sequence(&self, start: &[u8], end: Option<&[u8]>, above: u64) -> Option<u64> {
+        // An end lies at the first token of the next tablet, whose mark does not count.
+        let before = |end: SpaceToken| {
+            let token = Token(end.token().0.saturating_sub(1));
+            SpaceToken::new(end.space(), token)
+        };
+        let last = end.map(position_of).map(before);
+        self.repair_marks
+            .next_sequence(position_of(start), last, above)
     }
 
     fn options(&self, key: &[u8]) -> (RangeOptions, Option<Vec<u8>>) {

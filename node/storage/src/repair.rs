@@ -1,23 +1,34 @@
-//! What repair needs of storage: rows in a form that replicas can compare, and the ranges that were lost to damage.
+//! What repair needs of storage: rows and changes in a form that replicas can compare, the marks of earlier repairs, and the
+//! ranges that were lost to damage.
 
+mod changes;
 mod chunk;
 mod scan;
 pub mod sketch;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use cql_types::{Space, Token};
+use cql_types::{Seconds, Space, Token};
+use node_env::{injected_bug, offload};
 
+pub use changes::RepairChanges;
 pub use chunk::RepairChunk;
 pub use scan::RepairRead;
 
 use crate::error::StorageError;
+use crate::estimate::sample;
+use crate::export::ExportCursor;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::Reader;
 use crate::node::Node;
 use crate::purge::rules::{PurgeRules, TombstoneHold, key_bounds};
+use crate::repair_marks::{RepairMark, RepairMarks};
 use crate::space::SpaceRange;
+
+/// An engine that cannot tell the size of a range is sampled for about so many bytes.
+const SAMPLE_BYTES: u64 = 16 << 10;
 
 /// Keys that a damaged block may have held. They can span several spaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,6 +82,32 @@ impl RepairSnapshot {
         )
     }
 
+    /// For the entries with some hashes in a chunk of [changes](RepairChanges), the rows that they belong to. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; a key is damaged.
+    pub fn changed_rows(
+        &self,
+        chunk: &RepairChunk,
+        hashes: &BTreeSet<u64>,
+    ) -> Result<Vec<(u64, ExportCursor)>, StorageError> {
+        changes::rows_of(&Reader::of(self.rows()), chunk, hashes)
+    }
+
+    /// As [`Self::read_chunk`], with only the rows that [`Self::changed_rows`] has named on some replica. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged, or a row is no key.
+    pub fn read_rows(
+        &self,
+        read: &RepairRead,
+        rows: &BTreeSet<ExportCursor>,
+    ) -> Result<RepairChunk, StorageError> {
+        let rules = self.spaces.rules();
+        let dropped = rules.dropped_columns(read.range.space);
+        scan::read_rows(&Reader::of(self.rows()), read, dropped, rows)
+    }
+
     /// For [`export_snapshot`](crate::export_snapshot).
     #[must_use]
     pub fn rows(&self) -> Arc<dyn backend::Snapshot> {
@@ -101,6 +138,108 @@ impl RepairStorage {
             },
             spaces: Arc::clone(&self.0.spaces),
         }
+    }
+
+    /// A sequence number that divides what is flushed now from what comes later; `None` if the engine has none.
+    #[must_use]
+    pub fn sequence(&self) -> Option<u64> {
+        self.0.engine.sequence()
+    }
+
+    /// What was flushed since a [sequence number](Self::sequence). It says nothing of lost ranges.
+    #[must_use]
+    pub fn changes_since(&self, sequence: u64) -> Option<RepairChanges> {
+        Some(RepairChanges {
+            entries: self.0.engine.changes_since(sequence)?,
+            spaces: Arc::clone(&self.0.spaces),
+        })
+    }
+
+    /// About how many bytes the engine has of a range. Blocks.
+    #[must_use]
+    pub fn approximate_bytes(&self, range: SpaceRange) -> u64 {
+        let (engine, (start, end)) = (&self.0.engine, key_bounds(range));
+        let sampled = || {
+            let sample = sample(&**engine, range, SAMPLE_BYTES).unwrap_or_default();
+            let estimate = sample.estimate(range.first, range.last);
+            estimate.partitions.saturating_mul(estimate.partition_bytes)
+        };
+        engine
+            .approximate_size(&start, &end)
+            .unwrap_or_else(sampled)
+    }
+
+    fn marks(&self) -> &RepairMarks {
+        &self.0.ranges.repair_marks
+    }
+
+    /// The mark that all tokens of a range have, unless some of them are lost.
+    #[must_use]
+    pub fn mark(&self, range: SpaceRange) -> Option<RepairMark> {
+        self.marks().get(range).filter(|_| !self.has_loss(range))
+    }
+
+    /// Gives a range a mark, unless some of it is lost. The mark is durable after [`Self::save_marks`].
+    pub fn set_mark(&self, range: SpaceRange, mark: RepairMark) {
+        if !self.has_loss(range) {
+            self.marks().set(range, mark);
+        }
+    }
+
+    fn has_loss(&self, range: SpaceRange) -> bool {
+        let mut losses = self.0.engine.damage().lost.into_iter();
+        losses.any(|lost| LostRange(lost).within(range).is_some())
+    }
+
+    /// When the oldest of the full repairs began on which the marks in a range build.
+    #[must_use]
+    pub fn oldest_full_repair(&self, range: SpaceRange) -> Option<Seconds> {
+        self.marks().oldest_full_repair(range)
+    }
+
+    /// Whether [`Self::save_marks`] has something to write.
+    #[must_use]
+    pub fn has_unsaved_marks(&self) -> bool {
+        self.marks().has_unsaved()
+    }
+
+    /// Forgets the marks of lost ranges, and makes all marks durable as they are then. A loss must not end before this, or the next
+    /// repair would not look for the rows that are missing.
+    ///
+    /// # Errors
+    /// The engine's; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; the next call writes them again.
+    pub async fn save_marks(&self) -> Result<(), StorageError> {
+        if !injected_bug!(self.0.env.bugs, KeepRepairMarkAfterLoss) {
+            self.marks().forget_lost(&self.0.engine.damage().lost);
+        }
+        self.0.save_repair_marks().await
+    }
+
+    /// Ends the loss of the marks' own entries, which are written again from memory.
+    ///
+    /// # Errors
+    /// The engine's; asking again is right.
+    ///
+    /// # Cancel safety
+    /// Safe; the next call goes on.
+    pub async fn restore_marks(&self) -> Result<(), StorageError> {
+        let Range { start, end } = RepairMarks::keys();
+        for lost in self.0.engine.damage().lost {
+            let keys = start.clone().max(lost.start.clone())..end.clone().min(lost.end.clone());
+            if keys.is_empty() {
+                continue;
+            }
+            // An older entry may have a mark that was forgotten since.
+            self.0.flush_workers.erase_outdated(keys.clone()).await?;
+            self.marks().unsave_all();
+            let engine = Arc::clone(&self.0.engine);
+            let restore = move || engine.mark_restored(&lost, &keys);
+            offload(&self.0.env.spawn, "restore repair marks", restore).await??;
+        }
+        Ok(())
     }
 
     /// Whether a compaction is about to find the range of some damage, so that [`Self::lost_ranges`] will grow.

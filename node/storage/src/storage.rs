@@ -518,6 +518,10 @@ impl Storage {
     /// # Cancel safety
     /// Safe to call again.
     pub async fn close(&self, deadline: Deadline) -> Result<(), StorageError> {
+        if self.node.ranges.repair_marks.has_unsaved() {
+            // Without them, the next repairs are merely full ones.
+            drop(deadline.run(self.node.save_repair_marks()).await);
+        }
         let flush_workers = self.node.flush_workers.stop();
         for worker in flush_workers.chain(self.node.workers().inspect(|worker| worker.stop())) {
             match deadline.run(worker.ended()).await {

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Backlog, Bytes, CacheLookups, CompactionGoal, Damage, Direction, DiskBudget, Engine, Entry,
-    Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
-    ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats, VerifyReport, Visitor,
+    Backlog, Bytes, CacheLookups, ChangeVisitor, Changes, CompactionGoal, Damage, Direction,
+    DiskBudget, Engine, Entry, Error, Export, FileRange, FilterMemory, Health, Import, Ingest,
+    Ingested, Progress, ReadOptions, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
+    VerifyReport, Visited, Visitor,
 };
 use cql_types::Space;
 
@@ -94,6 +95,21 @@ impl Engine for CompressingEngine {
             compressors: Compressors::new(spaces, FLUSH_LEVEL_MAX),
             written: BTreeMap::new(),
         }))
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.engine.sequence()
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        let changes = self.engine.changes_since(sequence)?;
+        Some(match self.decompressor() {
+            Some(decompressor) => Arc::new(PlainChanges {
+                changes,
+                decompressor,
+            }),
+            None => changes,
+        })
     }
 
     fn damage(&self) -> Damage {
@@ -255,6 +271,39 @@ impl Snapshot for PlainSnapshot {
             scan: Some(self.snapshot.scan(start, end, direction)?),
             decompressor: self.decompressor.clone(),
         }))
+    }
+}
+
+struct PlainChanges {
+    changes: Arc<dyn Changes>,
+    decompressor: Decompressor,
+}
+
+impl Changes for PlainChanges {
+    fn visit(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visitor: &mut ChangeVisitor<'_>,
+    ) -> Result<(), Error> {
+        let Decompressor { spaces } = &self.decompressor;
+        let (mut plain, mut decoded) = (Vec::new(), Ok(()));
+        self.changes.visit(start, end, &mut |key, visited| {
+            let value = match visited {
+                Visited::Changed(value) if is_compressed(key, value) => value,
+                Visited::Changed(_) | Visited::Skipped { .. } => return visitor(key, visited),
+            };
+            decoded = decompress(spaces, (key, value), &mut plain);
+            match decoded {
+                Ok(()) => visitor(key, Visited::Changed(&plain)),
+                Err(_) => ControlFlow::Break(()),
+            }
+        })?;
+        decoded
+    }
+
+    fn is_worth_reading(&self, start: &[u8], end: &[u8]) -> bool {
+        self.changes.is_worth_reading(start, end)
     }
 }
 

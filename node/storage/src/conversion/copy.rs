@@ -6,7 +6,7 @@ use backend::{CompactionGoal, Direction, Engine, Entry, Progress, Scan};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::ConversionError;
-use crate::layout::metadata_keys::dictionary_prefixes;
+use crate::layout::metadata_keys::{dictionary_prefixes, repair_marks_prefix};
 use crate::panic_safe::catch_panic;
 
 /// A crash loses at most one ingest of this size.
@@ -48,6 +48,8 @@ struct Original<'a> {
     scan: Box<dyn Scan>,
     /// The copy has plain rows, so it needs no dictionaries. A node trains new ones if its engine uses them.
     dictionaries: [Vec<u8>; 2],
+    /// Their sequence numbers would mean other entries in the copy.
+    repair_marks: Vec<u8>,
     stage: ConversionStage,
     report: &'a mut dyn FnMut(ConversionProgress),
     entries: u64,
@@ -65,6 +67,7 @@ impl<'a> Original<'a> {
             engine,
             scan: scan(engine, key, Direction::Forward)?,
             dictionaries: dictionary_prefixes(),
+            repair_marks: repair_marks_prefix(),
             stage,
             report,
             entries: 0,
@@ -79,11 +82,8 @@ impl<'a> Original<'a> {
             if self.unreported_bytes >= REPORT_BYTES {
                 self.report_at(&key);
             }
-            if !self
-                .dictionaries
-                .iter()
-                .any(|prefix| key.starts_with(prefix))
-            {
+            let mut left_out = self.dictionaries.iter().chain([&self.repair_marks]);
+            if !left_out.any(|prefix| key.starts_with(prefix)) {
                 return Ok(Some((key, value)));
             }
         }
@@ -172,5 +172,32 @@ pub(super) fn compare(
             hasher.update(&bytes);
         }
         entries += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use backend::{Factory as _, KeepAll, OpenOptions};
+    use backend_memory::{MemoryDisk, MemoryFactory};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_has_no_repair_marks() {
+        let factory = MemoryFactory::new(MemoryDisk::new());
+        let [original, target] = ["/original", "/target"].map(|path| {
+            let options = OpenOptions::new(path);
+            factory.open(&options, Arc::new(KeepAll)).unwrap()
+        });
+        let marks = [repair_marks_prefix(), vec![0, 0, 4, 0]].concat();
+        let mut ingest = original.ingest().unwrap();
+        ingest.put(&marks, b"marks").unwrap();
+        ingest.put(b"row", b"value").unwrap();
+        ingest.finish().unwrap();
+        copy(&*original, &*target, &mut |_| {}).unwrap();
+        let converted = compare(&*original, &*target, &mut |_| {}).unwrap();
+        assert_eq!((converted.entries, target.get(&marks).unwrap()), (1, None));
     }
 }

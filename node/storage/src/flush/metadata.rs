@@ -1,8 +1,8 @@
-//! Changes of storage metadata: space numbers, dead ranges, retired commit logs.
+//! Changes of storage metadata: space numbers, dead ranges, retired commit logs, repair marks.
 
 use std::collections::BTreeMap;
 
-use super::range_locks::{LockSet, SPACE_NUMBERS};
+use super::range_locks::{LockSet, REPAIR_MARKS, SPACE_NUMBERS};
 use super::sink::Sink;
 use super::{FlushContext, FlushJob, Step};
 use crate::error::StorageError;
@@ -13,6 +13,8 @@ use crate::layout::value::encode_number;
 pub(crate) struct MetadataChange {
     /// A value, or nothing to delete the entry.
     entries: BTreeMap<Vec<u8>, Option<u64>>,
+    /// The same for repair marks, whose keys follow those.
+    repair_marks: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// What takes effect with the batch, before its lock is released.
     then: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -22,7 +24,15 @@ impl MetadataChange {
         let entries = entries.into_iter();
         Self {
             entries: entries.map(|(key, value)| (key.encode(), value)).collect(),
+            repair_marks: BTreeMap::new(),
             then: None,
+        }
+    }
+
+    pub(crate) fn of_repair_marks(repair_marks: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Self {
+        Self {
+            repair_marks,
+            ..Self::new([])
         }
     }
 
@@ -45,6 +55,7 @@ impl MetadataChange {
             | MetadataKey::FirstSegment(_)
             | MetadataKey::Assigned => None,
         }))
+        .with_ranges((!self.repair_marks.is_empty()).then_some(REPAIR_MARKS))
     }
 }
 
@@ -60,6 +71,12 @@ impl FlushJob for MetadataChange {
                     sink.put_maximum(context, key, *number)?;
                 }
                 Some(number) => sink.put(key, &encode_number(*number))?,
+                None => sink.delete(key)?,
+            }
+        }
+        for (key, value) in &self.repair_marks {
+            match value {
+                Some(value) => sink.put(key, value)?,
                 None => sink.delete(key)?,
             }
         }

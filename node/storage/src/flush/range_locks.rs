@@ -23,6 +23,9 @@ pub(super) const SPACE_NUMBERS: SpaceRange = metadata_lock(0);
 /// Stands for all compression dictionaries.
 pub(super) const DICTIONARIES: SpaceRange = metadata_lock(1);
 
+/// Stands for all repair marks.
+pub(super) const REPAIR_MARKS: SpaceRange = metadata_lock(2);
+
 /// The space of the metadata has no partitions, so its tokens are free for other uses.
 const fn metadata_lock(number: i64) -> SpaceRange {
     SpaceRange {

@@ -34,6 +34,8 @@ pub struct RepairChunk {
     seed: u64,
     bytes: Vec<u8>,
     fragments: Vec<Fragment>,
+    /// The bytes of the entries that were read, if it keeps only digests of them.
+    pub(super) digested_bytes: Option<usize>,
     /// Where the next chunk begins; `None` at the end of the range.
     pub next: Option<ExportCursor>,
 }
@@ -49,6 +51,7 @@ impl RepairChunk {
             seed,
             bytes: Vec::new(),
             fragments: Vec::new(),
+            digested_bytes: None,
             next: None,
         }
     }
@@ -76,12 +79,21 @@ impl RepairChunk {
     /// The bytes of its keys and values.
     #[must_use]
     pub fn byte_count(&self) -> usize {
-        self.bytes.len()
+        self.digested_bytes.unwrap_or(self.bytes.len())
     }
 
     /// The hashes of the fragments before `end`.
     pub fn hashes(&self, end: Option<&ExportCursor>) -> impl ExactSizeIterator<Item = u64> + Clone {
         self.before(end).iter().map(|fragment| fragment.hash)
+    }
+
+    /// The keys of the fragments with some hashes, ascending.
+    pub(super) fn keys_of(&self, hashes: &BTreeSet<u64>) -> Vec<(u64, &[u8])> {
+        let found = self
+            .fragments
+            .iter()
+            .filter(|one| hashes.contains(&one.hash));
+        found.map(|one| (one.hash, self.pieces(one).0)).collect()
     }
 
     /// The fragments with some hashes.

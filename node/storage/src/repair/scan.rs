@@ -3,6 +3,7 @@
 //! What a replica may or may not have compacted away is left out: shadowed rows, dropped columns, expired values and purgeable
 //! tombstones. A chunk can end among the tombstones of a partition or the cells of a row, so its size depends on neither.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use cql_mutation::{
@@ -17,10 +18,10 @@ use super::chunk::{CELL, RepairChunk, TOMBSTONE, WHOLE_ROW};
 use crate::cpu_priority::YIELD_BYTES;
 use crate::error::StorageError;
 use crate::export::{ExportCursor, entry_key};
-use crate::layout::key::{FRONT, PartitionPrefix, parse_space_token};
+use crate::layout::key::{FRONT, Kind, PartitionPrefix, parse_space_token};
 use crate::layout::large_row::LargeRow;
 use crate::layout::long_keys::Reader;
-use crate::layout::range_scan::{Content, Header, Item, RangeScan, StaticRow};
+use crate::layout::range_scan::{Content, Header, Item, RangeScan, StaticRow, StoredPartition};
 use crate::layout::range_tombstones;
 use crate::space::{SpaceRange, key_bounds};
 
@@ -60,33 +61,158 @@ pub(super) fn read_chunk(
     read: &RepairRead,
     dropped: &[(ColumnNumber, WriteTime)],
 ) -> Result<RepairChunk, StorageError> {
-    let (range_start, end) = key_bounds(read.range);
-    let start = entry_key(read.range.space, &read.from).max(range_start);
-    let mut scan = ChunkScan {
-        reader,
-        read,
-        dropped,
-        start: start.clone(),
-        bytes_left: read.bytes.max(1),
-        deletions: None,
-        chunk: RepairChunk::new(read.table, read.range.space, read.seed),
-    };
-    if let Some(header) = Item::header_before(reader, &start)? {
-        scan.add_item(&header)?;
-    }
-    let mut items = RangeScan::new(reader, start, end)?;
-    while !scan.is_full()
-        && let Some(item) = items.next_item(|key, row| {
-            scan.add_row(key, row);
-            Ok(scan.flow())
-        })?
+    let mut scan = ChunkScan::new(reader, read, dropped);
+    scan.add_range(scan.start.clone(), key_bounds(read.range).1)?;
+    Ok(scan.chunk)
+}
+
+/// As [`read_chunk`], with only some rows. The key of a header stands for the static row and the
+/// tombstones of its partition, and a cursor before a token for all of that token.
+pub(super) fn read_rows(
+    reader: &Reader,
+    read: &RepairRead,
+    dropped: &[(ColumnNumber, WriteTime)],
+    rows: &BTreeSet<ExportCursor>,
+) -> Result<RepairChunk, StorageError> {
+    let (mut scan, space) = (ChunkScan::new(reader, read, dropped), read.range.space);
+    // All before `from` has been read, and so have the tombstones of `known`.
+    let (mut from, mut known) = (scan.start.clone(), None);
+    for row in rows
+        .iter()
+        .filter(|row| read.range.contains(space, row.token))
     {
-        scan.add_item(&item)?;
+        if scan.is_full() {
+            break;
+        }
+        let key = entry_key(space, row);
+        let end = if row.key.is_empty() {
+            let (first, last) = (row.token, row.token);
+            key_bounds(SpaceRange { space, first, last }).1
+        } else {
+            let partition = StoredPartition::of(&key)?;
+            if let (Kind::Row, clustering) = partition.split(&key)? {
+                if key >= from {
+                    if known.as_ref() != Some(&partition.prefix) {
+                        scan.read_deletions(&key)?;
+                    }
+                    scan.look_up(&partition.prefix, &key, clustering)?;
+                    known = Some(partition.prefix);
+                }
+                continue;
+            }
+            partition.prefix.rows().0
+        };
+        if from < end {
+            scan.add_range(key.max(from), end.clone())?;
+            from = end;
+        }
     }
     Ok(scan.chunk)
 }
 
-impl ChunkScan<'_> {
+/// A row without its dropped columns, expired values and purgeable tombstones.
+pub(super) fn normalize(
+    row: RowRef<'_>,
+    dropped: &[(ColumnNumber, WriteTime)],
+    policy: &PurgePolicy,
+) -> Purged {
+    match purge_dropped(row, dropped) {
+        Purged::Nothing => Purged::Nothing,
+        Purged::Unchanged => purge(row, policy),
+        Purged::Changed(rest) => match purge(rest.as_ref(), policy) {
+            Purged::Unchanged => Purged::Changed(rest),
+            less @ (Purged::Changed(_) | Purged::Nothing) => less,
+        },
+    }
+}
+
+/// The cursor at a position under a key of a row.
+pub(super) fn cursor_at(key: &[u8], position: &[u8]) -> ExportCursor {
+    let Some((_, token)) = parse_space_token(key) else {
+        unreachable!("a key between the bounds of tokens has none: {key:?}")
+    };
+    ExportCursor {
+        token,
+        key: key.split_at(FRONT).1.to_vec(),
+        cell: position.to_vec(),
+    }
+}
+
+impl<'s> ChunkScan<'s> {
+    fn new(
+        reader: &'s Reader,
+        read: &'s RepairRead,
+        dropped: &'s [(ColumnNumber, WriteTime)],
+    ) -> Self {
+        Self {
+            reader,
+            read,
+            dropped,
+            start: entry_key(read.range.space, &read.from).max(key_bounds(read.range).0),
+            bytes_left: read.bytes.max(1),
+            deletions: None,
+            chunk: RepairChunk::new(read.table, read.range.space, read.seed),
+        }
+    }
+
+    /// Adds the entries in `start..end`, until it is full.
+    fn add_range(&mut self, start: Vec<u8>, end: Vec<u8>) -> Result<(), StorageError> {
+        if let Some(header) = Item::header_before(self.reader, &start)? {
+            self.add_item(&header)?;
+        }
+        let mut items = RangeScan::new(self.reader, start, end)?;
+        while !self.is_full()
+            && let Some(item) = items.next_item(|key, row| {
+                self.add_row(key, row);
+                Ok(self.flow())
+            })?
+        {
+            self.add_item(&item)?;
+        }
+        Ok(())
+    }
+
+    /// Takes in the tombstones of the partition of a row, without adding them.
+    fn read_deletions(&mut self, row_key: &[u8]) -> Result<(), StorageError> {
+        let Some(item) = Item::header_before(self.reader, row_key)? else {
+            return Ok(());
+        };
+        let Content::Header(header) = item.content(self.reader)? else {
+            unreachable!("the key of a header holds a header")
+        };
+        let prefix = item.partition.prefix.clone();
+        let mut deletions = PartitionUpdate {
+            deletion: header.deletion,
+            ..PartitionUpdate::default()
+        };
+        if header.has_range_tombstones {
+            deletions.tombstones = range_tombstones::read_all(self.reader, &prefix)?;
+            if let Some(deletion) = header.deletion {
+                deletions.tombstones.shadow(deletion);
+            }
+        }
+        self.deletions = Some((prefix, deletions));
+        Ok(())
+    }
+
+    /// Adds one row. Unlike a scan, this asks the filters first.
+    fn look_up(
+        &mut self,
+        prefix: &PartitionPrefix,
+        key: &[u8],
+        clustering: &[u8],
+    ) -> Result<(), StorageError> {
+        let Some(value) = self.reader.get(key)? else {
+            return Ok(());
+        };
+        let head = RowRef::trusted(&value);
+        if !head.is_head() {
+            self.add_row(key, head);
+            return Ok(());
+        }
+        self.add_large_row(key, LargeRow::new(head, self.reader, prefix, clustering))
+    }
+
     const fn is_full(&self) -> bool {
         self.chunk.next.is_some()
     }
@@ -105,14 +231,7 @@ impl ChunkScan<'_> {
             return false;
         }
         if self.bytes_left == 0 {
-            let Some((_, token)) = parse_space_token(key) else {
-                unreachable!("a key without a token was admitted: {key:?}")
-            };
-            self.chunk.next = Some(ExportCursor {
-                token,
-                key: key.split_at(FRONT).1.to_vec(),
-                cell: position.to_vec(),
-            });
+            self.chunk.next = Some(cursor_at(key, position));
             return false;
         }
         let left = self
@@ -250,16 +369,11 @@ impl ChunkScan<'_> {
             Some(Shadowed::Partly(rest)) => Some(rest),
             Some(Shadowed::Untouched) | None => None,
         };
-        let steps: [&dyn Fn(RowRef<'_>) -> Purged; 2] =
-            [&|row| purge_dropped(row, self.dropped), &|row| {
-                purge(row, &self.read.policy)
-            }];
-        for step in steps {
-            match step(changed.as_ref().map_or(row, RowBuf::as_ref)) {
-                Purged::Nothing => return,
-                Purged::Changed(rest) => changed = Some(rest),
-                Purged::Unchanged => {}
-            }
+        let visible = changed.as_ref().map_or(row, RowBuf::as_ref);
+        match normalize(visible, self.dropped, &self.read.policy) {
+            Purged::Nothing => return,
+            Purged::Changed(rest) => changed = Some(rest),
+            Purged::Unchanged => {}
         }
         self.chunk.push(
             key,
