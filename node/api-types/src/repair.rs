@@ -33,6 +33,8 @@ pub struct RepairRequest {
     pub data_centers: Vec<String>,
     /// Nodes that do not.
     pub ignored_hosts: Vec<String>,
+    /// Whether only the changes since the last repair are compared, where that proves as much.
+    pub is_incremental: bool,
 }
 
 /// A repair that is queued.

@@ -211,6 +211,9 @@ pub struct TableReport {
     pub data_files: Option<u64>,
     /// Seconds since all its tablets were repaired, or it was empty; `None` with one replica.
     pub repair_age_seconds: Option<u64>,
+    /// Seconds since the oldest full repair on which this node's replicas build; `None` before the first.
+    #[serde(default)]
+    pub full_repair_age_seconds: Option<u64>,
     /// The addresses of the nodes that keep it from being repaired.
     #[serde(default)]
     pub repair_blocked_by: Vec<String>,

@@ -43,6 +43,7 @@ function merged(nodes) {
     errors: sum(nodes, (node) => node.errors),
     tombstones: sum(nodes, (node) => node.tombstones_read),
     repairAge: max(nodes, (node) => node.repair_age_seconds),
+    fullRepairAge: max(nodes, (node) => node.full_repair_age_seconds),
     repairBlockedBy: [...new Set(nodes.flatMap((node) => node.repair_blocked_by ?? []))].join(", "),
     hitRate: ratio(
       sum(nodes, (node) => node.cache_hits),
@@ -140,6 +141,7 @@ function summary(cluster, grid) {
         Writes: format.count(total.writes),
         Errors: format.count(total.errors),
         "Repair age": format.seconds(total.repairAge),
+        "Full repair age": format.seconds(total.fullRepairAge),
         ...(total.repairBlockedBy && { "Repair held back by": total.repairBlockedBy }),
       }),
     grid.render(

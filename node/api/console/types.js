@@ -35,7 +35,7 @@
  * @typedef {{time: number} & Partial<Record<string, number>>} Sample The figures that are known, by name.
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency
  * @typedef {TableName & {disk_bytes: Figure, partitions: Figure, tablets: Figure, tombstones_read: Figure,
- *   memtable_bytes?: Figure,
+ *   memtable_bytes?: Figure, full_repair_age_seconds?: Figure,
  *   cache_hits: Figure, cache_misses: Figure, errors: Figure, reads: Latency, writes: Latency,
  *   repair_age_seconds?: Figure, repair_blocked_by?: string[], is_strongly_consistent?: boolean}} TableStats
  * @typedef {TableName & {key: string, kind: string, rate: Figure, share: Figure}} HotKey

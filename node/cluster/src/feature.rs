@@ -63,6 +63,9 @@ cluster_features! {
     FullDiskStatus = "full_disk_status",
     /// Replicas accept hints.
     Hints = "hints",
+    /// Replicas keep repair marks, take part in several sessions of one coordinator on any shard, and
+    /// relay the steps of a session within their data center.
+    IncrementalRepair = "incremental_repair",
     /// Tables may have secondary indexes, materialized views and masks.
     IndexesAndViews = "indexes_and_views",
     /// Tables may enable the guardrails for large data.

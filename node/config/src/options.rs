@@ -472,6 +472,8 @@ options! {
         auto_repair_enabled: bool = true, Yes;
         /// Time between automatic repairs of a tablet; 0 means half of its `gc_grace_seconds`, from one hour to five days.
         auto_repair_interval_in_seconds: u32 = 0, Yes, in 0..=31_536_000;
+        /// Time after the last full repair of a tablet from which an incremental one compares all its data again; 0 makes every repair a full one.
+        full_repair_interval_in_seconds: u32 = 2_592_000, Yes, in 0..=31_536_000;
     }
     "Data placement" {
         /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.

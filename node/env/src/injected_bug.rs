@@ -183,6 +183,17 @@ pub enum InjectedBug {
     ReplayAfterRepair,
     /// Tombstones are purged between a repair's read and its write.
     PurgeDuringRepair,
+    /// A repair compares only changes although a replica has no mark of the same session.
+    IgnoreMissingRepairMark,
+    /// A replica keeps the repair marks of a range that it has lost.
+    KeepRepairMarkAfterLoss,
+    /// A repair mark has the sequence number of the session's end, not that of its snapshot.
+    RepairMarkAtEnd,
+    /// A session marks the tablets that it has not finished.
+    RepairMarkWithoutComparison,
+    /// Where changes differ, a replica compares only the rows that it has changed itself, and so
+    /// gets the others again at every repair.
+    CompareOnlyOwnChanges,
     /// Pending view updates are not in the commit log frame of their base write.
     ViewUpdatesOutsideFrame,
     /// View updates are sent before their base write is durable.

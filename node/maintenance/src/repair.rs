@@ -28,6 +28,7 @@ pub fn request_repair(
         ));
     }
     let mut scope = RepairScope::whole(tables(&state, request)?);
+    scope.is_incremental = request.is_incremental;
     if !request.ranges.is_empty() {
         scope.ranges = ring_ranges(&request.ranges);
     }

@@ -10,6 +10,9 @@ use crate::operations::{Watched, list, with_progress};
 use crate::output::Output;
 use crate::progress::Console;
 
+/// How a node of release 0.4 refuses an incremental repair.
+const ONLY_FULL: &str = "every repair is a full one";
+
 /// The command for the tablets of all nodes.
 pub(crate) fn cluster_command() -> Command {
     let option = |name: &'static str, help: &'static str| Arg::new(name).long(name).help(help);
@@ -42,7 +45,10 @@ pub(crate) fn cluster_command() -> Command {
                 "Only within this node's data center; also -local",
             )
             .conflicts_with("in-dc"),
-            flag("full", "Compare all data, as every repair does; also -full"),
+            flag(
+                "full",
+                "Compare all data, and not only what has changed since the last repair; also -full",
+            ),
         ])
 }
 
@@ -54,6 +60,16 @@ pub(crate) fn command() -> Command {
     cluster_command()
         .about("Repair this node's tablets now, at full speed unless clients keep the nodes busy")
         .arg(share)
+}
+
+/// Queues a repair, and returns its number.
+async fn begin(node: &Client<'_>, path: &str, is_full: bool) -> Result<u32, String> {
+    let with_kind = format!("{path}&incremental={}", !is_full);
+    let response = match node.request(Method::POST, &with_kind).await {
+        Err(why) if why.contains(ONLY_FULL) => node.request(Method::POST, path).await?,
+        response => response?,
+    };
+    Client::parse::<u32>(&response)
 }
 
 pub(crate) async fn run(
@@ -85,7 +101,9 @@ pub(crate) async fn run(
             "/storage_service/repair_async/{}?{query}",
             escaped(&keyspace)
         );
-        let number = Client::parse::<u32>(&node.request(Method::POST, &path).await?)?.to_string();
+        let number = begin(node, &path, given.get_flag("full"))
+            .await?
+            .to_string();
         let find = async || {
             Ok::<_, String>(
                 list(node, TaskModule::Repair.as_str())

@@ -6,7 +6,7 @@ use clap::error::ContextKind;
 const REASONS: &[(&str, &str)] = &[
     (
         "repair_admin autorepairstatus getautorepairconfig setautorepairconfig sstablerepairedset",
-        "repairs are always full, and the live options `auto_repair_*` schedule them; see `tasks list repair` and docs/operations/repair.md",
+        "incremental repairs need no administration, and the live options `auto_repair_*` schedule them; see `tasks list repair` and docs/operations/repair.md",
     ),
     (
         "backup restore enablebackup disablebackup statusbackup getsnapshotthrottle setsnapshotthrottle",

@@ -6,12 +6,13 @@ use bytes::Bytes;
 use cql_types::{HostId, TableId};
 use futures_util::future::join_all;
 use node_env::Deadline;
-use node_rpc::{Peer, body, verb};
+use node_rpc::body;
 use serde::de::DeserializeOwned;
 
 use crate::error::{NodeError, RepairError};
 use crate::message::{Request, Step};
-use crate::participant::{Participant, STEP_TIMEOUT};
+use crate::participant::Participant;
+use crate::remote::{STEP_TIMEOUT, call_remote};
 
 pub(crate) struct SessionClient<'p> {
     pub(crate) local: &'p Participant,
@@ -30,11 +31,35 @@ impl SessionClient<'_> {
         let response = Box::pin(self.send(host, step)).await;
         response
             .and_then(|bytes| body::from_bytes(&bytes)?)
-            .map_err(|error| RepairError::Node {
-                host,
-                address: self.local.node.name_of(host),
-                error,
-            })
+            .map_err(|error| self.blame(host, error))
+    }
+
+    /// Has the first of some replicas relay a step that names them all. Returns the result of each.
+    pub(crate) async fn relay<T: DeserializeOwned>(
+        &self,
+        hosts: &[HostId],
+        step: impl FnOnce(Vec<u128>) -> Step,
+    ) -> Result<Vec<T>, RepairError> {
+        let Some(&relay) = hosts.first() else {
+            unreachable!("a step is relayed to no replica")
+        };
+        let step = step(hosts.iter().map(|host| host.0.as_u128()).collect());
+        let results: Vec<Result<T, NodeError>> = self.call(relay, step).await?;
+        if results.len() != hosts.len() {
+            return Err(RepairError::BadResponse("its relay leaves a replica out"));
+        }
+        let results = hosts.iter().zip(results);
+        results
+            .map(|(host, result)| result.map_err(|error| self.blame(*host, error)))
+            .collect()
+    }
+
+    fn blame(&self, host: HostId, error: NodeError) -> RepairError {
+        RepairError::Node {
+            host,
+            address: self.local.node.name_of(host),
+            error,
+        }
     }
 
     /// Waits for all, also if one fails, so that no step outlasts its session.
@@ -50,50 +75,26 @@ impl SessionClient<'_> {
     }
 
     async fn send(&self, host: HostId, step: Step) -> Result<Bytes, NodeError> {
-        let (node, deadline) = (&self.local.node, Deadline::after(STEP_TIMEOUT));
         let is_write = matches!(step, Step::Apply(_));
         let request = body::to_bytes(&Request {
             session: self.session,
             table: self.table.0.as_u128(),
             step,
         });
-        let state = node.states.load();
-        if host == state.local.host_id {
+        let own = self.local.node.states.load().local.host_id;
+        if host == own {
             // Storage bounds the wait of a write, which must not be cancelled.
-            let response = if is_write {
+            let deadline = if is_write {
                 Deadline::never()
             } else {
-                deadline
-            }
-            .run(self.local.serve(host, &request))
-            .await;
+                Deadline::after(STEP_TIMEOUT)
+            };
+            let response = deadline.run(self.local.serve(host, &request)).await;
             return response.map_err(|late| NodeError::Failed(late.to_string()));
         }
-        let addresses = state
-            .topology
-            .nodes
-            .get(&host)
-            .and_then(|node| node.addresses)
-            .ok_or(NodeError::Down)?;
-        let peer = Peer {
-            address: (addresses.internal, state.local.storage_port).into(),
-            host_id: Some(host),
-        };
-        drop(state);
-        let is_down = async {
-            let mut down = node.down.subscribe();
-            while node.is_up(host) {
-                down.changed().await;
-            }
-        };
-        let response = tokio::select! {
-            biased;
-            () = is_down => return Err(NodeError::Down),
-            response = node.peers.call(peer, &verb::REPAIR, &request, deadline) => response?,
-        };
+        let response = call_remote(&self.local.node, host, &request).await?;
         let bytes = (request.len() + response.len()) as u64;
         self.network_bytes.update(|sum| sum + bytes);
-        node.repairs.counters.network_bytes.add(bytes);
         Ok(response)
     }
 }

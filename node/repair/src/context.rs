@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::HostId;
+use cql_types::{HostId, length_u32};
 use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, HintBacklog};
 use node_env::{Env, Published, Throttle};
@@ -17,8 +17,13 @@ use node_storage::Storage;
 use crate::message::Open;
 use crate::tasks::Repairs;
 
-/// The percentage of a thread's time that an automatic repair takes, even on an idle node.
+/// The percentage of a thread's time that automatic repairs take for each shard, even on an idle node.
 const AUTOMATIC_PERCENT: u32 = 10;
+/// Sessions pause for the work of all, but not during each other's steps. So together they take up to
+/// twice this share.
+const AUTOMATIC_PERCENT_MAX: u32 = 50;
+/// Whatever the coordinator asks for.
+pub(crate) const CHUNK_BYTES_MAX: u64 = 1 << 20;
 
 /// The live options of repair.
 #[derive(Debug, Clone, Copy)]
@@ -27,13 +32,15 @@ pub struct RepairOptions {
     pub is_automatic: bool,
     /// The seconds between the repairs of a tablet; 0 derives them from its table.
     pub interval_s: u32,
+    /// The seconds after a full repair of a tablet from which the next is full again.
+    pub full_interval_s: u32,
     /// The limit for what a coordinator sends and receives; 0 is none.
     pub bytes_per_second: u64,
     /// After this time a write has reached its replicas or become a hint.
     pub write_timeout: Duration,
 }
 
-/// The parts of a node, as its shard 0 has them.
+/// The parts of a node, as one of its shards has them.
 pub struct RepairContext {
     /// Clock, threads, injection points.
     pub env: Env,
@@ -69,10 +76,16 @@ impl RepairContext {
     pub(crate) fn throttle(&self, session: &Open) -> Throttle {
         let budget = &self.env.background;
         if session.is_automatic {
-            budget.shared_throttle("automatic repairs", AUTOMATIC_PERCENT)
+            let percent = AUTOMATIC_PERCENT * length_u32(self.shards.len());
+            budget.shared_throttle("automatic repairs", percent.min(AUTOMATIC_PERCENT_MAX))
         } else {
             budget.parallel_throttle("requested repairs")
         }
+    }
+
+    /// About how much a replica reads at a time.
+    pub(crate) fn chunk_bytes(&self) -> u64 {
+        (self.storage.memtable_bytes() / 32).min(CHUNK_BYTES_MAX)
     }
 
     /// The address of a node, for a message.

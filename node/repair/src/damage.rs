@@ -124,6 +124,8 @@ pub(crate) async fn mark_restored(
     range: SpaceRange,
 ) -> Result<(), RepairError> {
     let storage = local.node.storage.for_repair();
+    // This forgets the marks of the range while it still counts as lost.
+    storage.save_marks().await?;
     Ok(offload(
         &local.node.env.spawn,
         "mark a range as restored",

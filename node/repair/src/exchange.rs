@@ -22,6 +22,15 @@ pub(crate) struct Differences {
     pub(crate) counters: Option<(CounterFold, Fragments)>,
 }
 
+/// A mutation for some replicas.
+pub(crate) struct Write {
+    pub(crate) mutation: ByteBuf,
+    /// The hash under which all other replicas have it; `None` if no replica has it.
+    pub(crate) hash: Option<u64>,
+    /// The positions of the replicas that lack it, ascending.
+    pub(crate) lacking: Vec<usize>,
+}
+
 struct Version {
     hash: u64,
     is_on_reference: bool,
@@ -32,12 +41,12 @@ struct Version {
 type RowKey = (Token, PartitionKey, Option<ClusteringKey>);
 
 impl Differences {
-    /// The encoded mutations for each replica, and the last token so far with a partition or range tombstone that some lacked.
+    /// The writes in their order, and the last token so far with a partition or range tombstone that some lacked.
     /// The next chunk needs that as `last_deleted`, since the tombstone is not in the engine yet.
     pub(crate) fn into_writes(
         mut self,
         last_deleted: Option<Token>,
-    ) -> Result<(Vec<Vec<ByteBuf>>, Option<Token>), DecodeError> {
+    ) -> Result<(Vec<Write>, Option<Token>), DecodeError> {
         let (fold, counters) = self.counters.unzip();
         let foldable = BTreeSet::from_iter(counters.iter().flatten().map(|(hash, _)| *hash));
         self.of_reference
@@ -62,7 +71,7 @@ impl Differences {
                     });
             }
         }
-        let mut writes = vec![Vec::new(); self.by_replica.len()];
+        let (mut writes, replicas) = (Vec::new(), self.by_replica.len());
         for ((token, ..), mut versions) in rows {
             let fold = fold.as_ref().filter(|_| {
                 !deleted.contains(&token) && versions.iter().any(|one| foldable.contains(&one.hash))
@@ -88,16 +97,26 @@ impl Differences {
                     })
                 });
             }
-            for (differing, writes) in self.by_replica.iter().zip(&mut writes) {
-                let lacking = versions
-                    .iter()
-                    .filter(|one| differing.contains(&one.hash) == one.is_on_reference);
-                writes.extend(
-                    lacking
-                        .map(|one| encode_mutation(&one.mutation))
-                        .chain(folded.clone()),
-                );
+            for one in versions {
+                let lacks = |differing: &BTreeSet<u64>| {
+                    differing.contains(&one.hash) == one.is_on_reference
+                };
+                let lacking = self.by_replica.iter().enumerate();
+                let lacking = lacking.filter_map(|(at, differing)| lacks(differing).then_some(at));
+                let lacking = Vec::from_iter(lacking);
+                if !lacking.is_empty() {
+                    writes.push(Write {
+                        mutation: encode_mutation(&one.mutation),
+                        hash: Some(one.hash),
+                        lacking,
+                    });
+                }
             }
+            writes.extend(folded.map(|mutation| Write {
+                mutation,
+                hash: None,
+                lacking: Vec::from_iter(0..replicas),
+            }));
         }
         Ok((writes, deleted.pop_last()))
     }

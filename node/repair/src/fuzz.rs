@@ -1,20 +1,26 @@
 //! The fuzz target of the messages of repair.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use node_rpc::body;
 
 use crate::error::NodeError;
 use crate::exchange::Differences;
-use crate::message::{Fold, Fragments, PaxosPage, Request, Summary, decode_hashes};
+use crate::message::{
+    Cursor, Fold, Fragments, Mark, PaxosPage, Request, Step, Summary, decode_hashes,
+};
+use crate::relay::batches;
 use crate::sketch;
 
-/// Reads any bytes as a request, as responses, as a sketch and as a set of hashes.
+/// Reads any bytes as a request, as responses, as a sketch, as a set of hashes and as stored marks.
 ///
 /// # Panics
 /// A request does not survive another encoding, or a sketch gives a wrong difference.
 pub fn repair(bytes: &[u8]) {
     if let Ok(request) = body::from_bytes::<Request>(bytes) {
+        if let Step::RelayWrites(_, writes) = &request.step {
+            drop(batches(3, writes, &BTreeMap::new()));
+        }
         assert_eq!(
             body::from_bytes(&body::to_bytes(&request)).ok(),
             Some(request)
@@ -22,6 +28,10 @@ pub fn repair(bytes: &[u8]) {
     }
     drop(body::from_bytes::<Result<Summary, NodeError>>(bytes));
     drop(body::from_bytes::<Result<PaxosPage, NodeError>>(bytes));
+    drop(body::from_bytes::<Vec<Result<Summary, NodeError>>>(bytes));
+    drop(body::from_bytes::<Vec<Option<Mark>>>(bytes));
+    drop(body::from_bytes::<Vec<(u64, Cursor)>>(bytes));
+    node_storage::fuzz_repair_marks(bytes);
     let fragments =
         body::from_bytes::<Fragments>(bytes).unwrap_or_else(|_| vec![(1, bytes.to_vec().into())]);
     let fold = Fold {
@@ -51,7 +61,36 @@ mod tests {
     use node_env::{Rng as _, SeededRng};
 
     use super::*;
-    use crate::message::{Cursor, Step};
+    use crate::message::{Read, RelayedWrite, Selection, Source};
+
+    fn read(selection: Selection) -> Read {
+        Read {
+            tokens: (1, 2),
+            from: Cursor::before(1),
+            bytes: 3,
+            gc_before: 4,
+            now: 5,
+            selection,
+        }
+    }
+
+    /// A read of release 0.4.
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct EarlierRead {
+        tokens: (i64, i64),
+        from: Cursor,
+        bytes: u64,
+        gc_before: i64,
+        now: i64,
+    }
+
+    #[test]
+    fn a_read_of_all_rows_is_that_of_the_earlier_release() {
+        let earlier: EarlierRead =
+            body::from_bytes(&body::to_bytes(&read(Selection::All))).unwrap();
+        let again = body::from_bytes(&body::to_bytes(&earlier));
+        assert_eq!(again, Ok(read(Selection::All)));
+    }
 
     #[test]
     fn requests_survive_encoding_and_damaged_ones_cause_no_panic() {
@@ -61,6 +100,18 @@ mod tests {
             Step::ScanPaxos((i64::MIN, 7), Cursor::before(3)),
             Step::Apply(vec![vec![7; 5_000].into()]),
             Step::Close(vec![(1, 2)]),
+            Step::CloseAndMark(vec![(1, 2)], vec![((1, 2), -3)]),
+            Step::RelayRead(
+                vec![u128::MAX, 1],
+                read(Selection::Rows(vec![Cursor::before(4)])),
+            ),
+            Step::RelayWrites(
+                vec![1, 2],
+                vec![
+                    RelayedWrite(Source::Bytes(vec![7; 9].into()), vec![0, 1]),
+                    RelayedWrite(Source::Held(0, u64::MAX), vec![1]),
+                ],
+            ),
         ] {
             let request = Request {
                 session: rng.next_u64(),

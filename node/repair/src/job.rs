@@ -1,21 +1,31 @@
-//! Divides the repair of a table into sessions, and repeats those that a move or another repair has interrupted.
+//! Divides the repair of a table into sessions, runs them on all shards, and repeats those that a move or another repair has interrupted.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{HostId, TableId, Token};
-use node_cluster::{ClusterState, Tablet, TokenRanges};
+use cql_schema::Table;
+use cql_types::{HostId, TableId, Token, length_u32, length_usize};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use node_cluster::{ClusterFeature, ClusterState, Tablet, TokenRanges};
 use node_env::Deadline;
+use node_env::spawn::offload;
 
+use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
-use crate::local_session::hosts_of;
+use crate::local_session::{hosts_of, stored_ranges};
 use crate::message::Tokens;
-use crate::participant::Participant;
-use crate::session::Session;
-use crate::tasks::{RepairScope, RepairTask, TabletChoice};
+use crate::tasks::{Assignment, RepairScope, RepairTask, SessionOutcome, TabletChoice};
 
 /// The times of so many tablets fit into any group 0 command.
 const SESSION_TABLETS_MAX: usize = 64;
+/// A session costs a flush and a group 0 command, so tablets share one until they fill so many chunks.
+const SESSION_CHUNKS_MIN: u64 = 4;
+/// One session of a shard can read while the other waits for its replicas.
+const SESSIONS_PER_SHARD: u32 = 2;
+/// An automatic repair is slow on purpose, and more sessions would only keep their snapshots for longer.
+const AUTOMATIC_SESSIONS_MAX: u32 = 4;
 /// A requested repair that makes no progress waits so long for a move, and so long for other repairs.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const BUSY_TIMEOUT: Duration = Duration::from_secs(3_600);
@@ -74,10 +84,120 @@ fn parts<'s>(
     })
 }
 
+/// The ranges that are to be repaired, by their replicas.
+type Groups = BTreeMap<Vec<HostId>, Vec<Tokens>>;
+
+/// How widely the sessions of a table are spread.
+#[derive(Clone, Copy)]
+struct Spread {
+    /// They run on the first so many shards. All replicas have these, so the steps of a coordinator and
+    /// of its relay arrive on the same one.
+    shards: u32,
+    /// So many run at once.
+    sessions: u32,
+}
+
+impl Spread {
+    fn of(node: &RepairContext, state: &ClusterState, task: &RepairTask, groups: &Groups) -> Self {
+        if !state.feature_enabled(ClusterFeature::IncrementalRepair) {
+            // A node of an earlier release has one session for each coordinator, on shard 0.
+            return Self {
+                shards: 1,
+                sessions: 1,
+            };
+        }
+        let replicas = groups.keys().flatten();
+        let counts = replicas.filter_map(|host| Some(state.topology.nodes.get(host)?.shards));
+        let shards = counts.fold(length_u32(node.shards.len()), u32::min).max(1);
+        let mut sessions = shards * SESSIONS_PER_SHARD;
+        if !task.is_requested() {
+            sessions = sessions.min(AUTOMATIC_SESSIONS_MAX);
+        }
+        // Each session gets at least a chunk a second, or its pauses would be cut short.
+        let limit = (node.options)().bytes_per_second;
+        if limit > 0 {
+            let chunks = u32::try_from(limit / node.chunk_bytes().max(1)).unwrap_or(u32::MAX);
+            sessions = sessions.min(chunks.max(1));
+        }
+        Self { shards, sessions }
+    }
+
+    /// How many tablets go into one session: few enough to keep all sessions busy, unless they are small.
+    async fn session_tablets(
+        self,
+        node: &RepairContext,
+        state: &ClusterState,
+        table: TableId,
+        groups: &Groups,
+    ) -> usize {
+        let (tablets, sessions) = (groups.values().flatten(), self.sessions as usize);
+        if groups.len() >= sessions || groups.values().all(|ranges| ranges.len() == 1) {
+            return SESSION_TABLETS_MAX;
+        }
+        let even = tablets.clone().count().div_ceil(sessions);
+        // Tablets have about the same size, so the first on this node stands for all.
+        let sample = state.space_assignments(table).and_then(|spaces| {
+            let mut stored = tablets.flat_map(|tokens| stored_ranges(spaces, *tokens));
+            stored.next()
+        });
+        let storage = node.storage.for_repair();
+        let estimate = move || sample.map_or(0, |range| storage.approximate_bytes(range));
+        let bytes = offload(&node.env.spawn, "estimate a tablet", estimate).await;
+        let filling = (SESSION_CHUNKS_MIN * node.chunk_bytes()).div_ceil(bytes.unwrap_or(0).max(1));
+        even.max(length_usize(filling))
+            .clamp(1, SESSION_TABLETS_MAX)
+    }
+}
+
+/// Runs sessions for all ranges, until one is aborted. Returns the ranges of each, and its outcome.
+async fn run_sessions(
+    node: &RepairContext,
+    task: &Arc<RepairTask>,
+    (state, table): (&Arc<ClusterState>, &Arc<Table>),
+    groups: &Groups,
+) -> Vec<(Vec<Tokens>, SessionOutcome)> {
+    let spread = Spread::of(node, state, task, groups);
+    let tablets = spread.session_tablets(node, state, table.id, groups).await;
+    let mut sessions: Vec<(usize, &Vec<HostId>, &[Tokens])> = Vec::new();
+    for (replicas, ranges) in groups {
+        let cut = ranges.chunks(tablets).enumerate();
+        sessions.extend(cut.map(|(turn, ranges)| (turn, replicas, ranges)));
+    }
+    // Sessions that run at once then have different replicas.
+    sessions.sort_by_key(|(turn, ..)| *turn);
+    let parallelism = spread.sessions.min(length_u32(sessions.len()));
+    let (mut waiting, mut running) = (sessions.into_iter(), FuturesUnordered::new());
+    let (mut outcomes, mut is_aborted) = (Vec::new(), false);
+    loop {
+        while !is_aborted
+            && running.len() < parallelism as usize
+            && let Some((_, replicas, ranges)) = waiting.next()
+        {
+            let assignment = Assignment {
+                task: Arc::clone(task),
+                state: Arc::clone(state),
+                table: Arc::clone(table),
+                replicas: replicas.clone(),
+                participants: task.job.scope.participants(replicas.clone()),
+                ranges: ranges.to_vec(),
+                parallelism,
+            };
+            let assigned = node.repairs.assign(assignment, spread.shards);
+            running.push(async move { (ranges.to_vec(), assigned.await) });
+        }
+        // It waits for all, since the next repair may want the same tablets.
+        let Some((ranges, outcome)) = running.next().await else {
+            return outcomes;
+        };
+        is_aborted |= matches!(outcome, (_, Err(RepairError::Aborted)));
+        outcomes.push((ranges, outcome));
+    }
+}
+
 /// Repairs what it can of some ranges. A table that is dropped counts as repaired.
 pub(crate) async fn repair_table(
-    local: &Participant,
-    task: &RepairTask,
+    node: &RepairContext,
+    task: &Arc<RepairTask>,
     table: TableId,
     wanted: &TokenRanges,
 ) -> Result<(), RepairError> {
@@ -86,8 +206,8 @@ pub(crate) async fn repair_table(
     // What has failed for good is not tried again.
     let mut ended = TokenRanges::default();
     loop {
-        let (state, before) = (local.node.states.load(), ended.clone());
-        let (mut groups, mut transient) = (BTreeMap::<Vec<HostId>, Vec<Tokens>>::new(), None);
+        let (state, before) = (node.states.load(), ended.clone());
+        let (mut groups, mut transient) = (Groups::new(), None);
         for ((first, last), tablet) in parts(&state, table, wanted)
             .filter(|((first, last), _)| ended.first_gap(*first, *last).is_some())
         {
@@ -109,13 +229,9 @@ pub(crate) async fn repair_table(
         else {
             return lasting.map_or(Ok(()), Err);
         };
-        for (replicas, mut ranges) in groups {
-            ranges.truncate(SESSION_TABLETS_MAX);
-            let mut session =
-                Session::new(local, task, (&state, schema), &replicas, ranges.clone());
-            let outcome = Box::pin(session.run(&task.job.scope.participants(replicas))).await;
-
-            add_all(&mut ended, &session.repaired);
+        let outcomes = run_sessions(node, task, (&state, schema), &groups).await;
+        for (ranges, (repaired, outcome)) in outcomes {
+            add_all(&mut ended, &repaired);
             match outcome {
                 Ok(()) => {}
                 Err(RepairError::Aborted) => return Err(RepairError::Aborted),

@@ -1,17 +1,20 @@
 //! Anti-entropy repair: makes the replicas of a tablet equal, and records when, so that tombstones can be purged.
 //!
 //! ```text
-//! service: requests, damage, what is due ─► job: tablets by replica set ─► session ─► compare ─► exchange
-//!                                                                            │ verb `repair`
-//!                                                                       participant, on each replica
+//! shard 0    service: requests, damage, what is due ─► job: tablets by replica set
+//!                                                       │
+//! any shard  worker ─► session ─► walk ─► compare ─► exchange
+//!                         │ verb `repair`
+//!                      participant, on the same shard of each replica ─► relay, to the others of its data center
 //! ```
 //!
 //! Any node can coordinate a repair. `docs/internals/repair.md` explains why a session is safe.
 //!
 //! # Cost
-//! Everything runs on shard 0, with scans and hashes on offload threads. A node coordinates one session at a time, and holds
-//! one chunk of up to 1 MiB for each session that it takes part in.
+//! Shard 0 only chooses the work. Sessions run on all shards, with scans and hashes on offload threads. A node coordinates up to
+//! two sessions for each shard, and holds one chunk of up to 1 MiB for each session that it takes part in.
 
+mod claims;
 mod client;
 mod compare;
 mod context;
@@ -25,20 +28,25 @@ mod job;
 pub mod local_damage;
 mod local_session;
 mod lost_paxos;
+mod marks;
 mod message;
 mod only_copies;
 mod participant;
+mod relay;
+mod remote;
 mod schedule;
 mod service;
 mod session;
 mod status;
 mod tasks;
+mod walk;
+mod worker;
 
 use node_storage::sketch;
 
 pub use context::{RepairContext, RepairOptions};
 pub use service::RepairService;
-pub use status::RepairStatus;
+pub use status::{RepairStatus, full_repair_age_s};
 pub use tasks::{
     RepairCounters, RepairJob, RepairProgress, RepairScope, RepairTask, Repairs, TabletChoice,
 };

@@ -27,7 +27,7 @@ pub struct DamageContext {
     pub storage: Storage,
 }
 
-/// Has new damage isolated, and forgets the losses of dropped data; never ends.
+/// Has new damage isolated, and forgets the losses of dropped data and the repair marks of lost ranges; never ends.
 pub async fn run(node: DamageContext) {
     let mut last_error = None;
     loop {
@@ -41,7 +41,7 @@ pub async fn run(node: DamageContext) {
             tracing::warn!(
                 target: LOGGER,
                 error,
-                "failed to forget the lost keys of dropped data; retrying"
+                "failed to forget the lost keys of dropped data, or their repair marks; retrying"
             );
         }
         last_error = error;
@@ -57,7 +57,11 @@ async fn release(node: &DamageContext) -> Result<(), StorageError> {
         }
         storage.release_dead()
     };
-    offload(&node.env.spawn, "release unused lost keys", release).await?
+    let released = offload(&node.env.spawn, "release unused lost keys", release).await?;
+    // An operator may end a loss without its rows, and the next repair must then look for them.
+    let storage = node.storage.for_repair();
+    released.and(storage.save_marks().await)?;
+    storage.restore_marks().await
 }
 
 /// The tables that have lost keys, such as "k.a, k.b"; `None` if those are only in snapshots or system tables.

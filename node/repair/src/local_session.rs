@@ -20,14 +20,14 @@ use node_storage::{
 };
 use serde_bytes::ByteBuf;
 
-use crate::context::RepairContext;
+use crate::context::{CHUNK_BYTES_MAX, RepairContext};
 use crate::error::NodeError;
+use crate::marks::{SessionMarks, StoredTokens};
 use crate::message::{
-    Cursor, Fold, Fragments, Open, PaxosPage, Read, Summary, Tokens, decode_hashes, encode_mutation,
+    Cursor, Fold, Fragments, Mark, Open, PaxosPage, Read, Selection, Summary, Tokens,
+    decode_hashes, encode_mutation,
 };
 
-/// Whatever the coordinator asks for.
-pub(crate) const CHUNK_BYTES_MAX: u64 = 1 << 20;
 /// Mutations of about so many bytes are applied in one poll, and so many such frames share a sync.
 const FRAME_BYTES: usize = 4 << 10;
 const FRAMES_IN_FLIGHT: usize = 16;
@@ -70,15 +70,15 @@ struct CurrentChunk {
 }
 
 pub(crate) struct LocalSession {
-    node: Rc<RepairContext>,
+    pub(crate) node: Rc<RepairContext>,
     pub(crate) id: u64,
     pub(crate) table: TableId,
     pub(crate) open: Open,
-    pub(crate) idle: Cell<Stopwatch>,
     /// A tablet that leaves and comes back gets another space.
     spaces: Arc<[SpaceAssignment]>,
     current: RefCell<Option<CurrentChunk>>,
     snapshot: RefCell<Option<(RepairSnapshot, Deadline)>>,
+    marks: SessionMarks,
     has_written: Cell<bool>,
     /// For each range, when the oldest deletion was made that this node has stored, and that the snapshot may lack.
     pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
@@ -86,7 +86,7 @@ pub(crate) struct LocalSession {
     /// The coordinator knows only its own clients, so every other replica throttles its reads too.
     throttle: Option<Throttle>,
     /// The time that writes have taken since the last read, which pays for them.
-    pub(crate) applying: Cell<Duration>,
+    applying: Cell<Duration>,
     next_read: Cell<Option<Deadline>>,
 }
 
@@ -113,10 +113,10 @@ impl LocalSession {
             id,
             table,
             open,
-            idle: Cell::new(Stopwatch::start()),
             spaces,
             current: RefCell::default(),
             snapshot: RefCell::default(),
+            marks: SessionMarks::default(),
             has_written: Cell::new(false),
             pending_deletions: RefCell::default(),
             holds: Vec::new(),
@@ -207,7 +207,11 @@ impl LocalSession {
     }
 
     /// Replicas flush at different times, so their newest files would differ in all recent writes.
-    pub(crate) async fn take_snapshot(&self) -> Result<(), NodeError> {
+    /// With `reads_changes`, it returns the mark of each range from which its changes can be read.
+    pub(crate) async fn take_snapshot(
+        &self,
+        reads_changes: bool,
+    ) -> Result<Vec<Option<Mark>>, NodeError> {
         let table = self
             .node
             .states
@@ -235,15 +239,25 @@ impl LocalSession {
             self.pending_deletions.replace(oldest);
         }
         self.flush().await?;
+        let stored = |tokens: &Tokens| -> StoredTokens {
+            (*tokens, stored_ranges(&self.spaces, *tokens).collect())
+        };
+        let ranges = self.open.ranges.iter().filter(|_| reads_changes);
+        let ranges = Vec::from_iter(ranges.map(stored));
+        self.marks.begin(&self.node, &ranges);
         self.snapshot.take();
         self.snapshot();
-        Ok(())
+        if ranges.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.marks.usable(&self.node, ranges).await
     }
 
     fn snapshot(&self) -> RepairSnapshot {
         let mut kept = self.snapshot.borrow_mut();
         kept.take_if(|(_, expiry)| expiry.has_passed());
         let take = || {
+            self.marks.take_changes(&self.node);
             (
                 self.node.storage.for_repair().snapshot(self.open.restores),
                 Deadline::after(SNAPSHOT_AGE_MAX),
@@ -359,7 +373,6 @@ impl LocalSession {
         Ok(PaxosPage { undecided, next })
     }
 
-    /// `sessions` is how many of its kind the node has open.
     pub(crate) async fn read(
         &self,
         Read {
@@ -368,9 +381,10 @@ impl LocalSession {
             bytes,
             gc_before,
             now,
+            selection,
         }: Read,
-        sessions: u32,
     ) -> Result<Summary, NodeError> {
+        let sessions = self.node.repairs.claims.count(self.open.is_automatic);
         if let Some(due) = self.next_read.take().filter(|due| !due.has_passed()) {
             tokio::time::sleep_until(due.instant()).await;
         }
@@ -388,17 +402,13 @@ impl LocalSession {
             },
             seed: self.id,
         };
-        self.current.take();
-        let snapshot = self.snapshot();
-        let chunk = offload(&self.node.env.spawn, "read a chunk for repair", move || {
-            snapshot.read_chunk(&read)
-        })
-        .await??;
-        self.node
-            .repairs
-            .counters
-            .read_bytes
-            .add(chunk.byte_count() as u64);
+        let is_incremental = selection != Selection::All;
+        let chunk = self.read_chunk(tokens, read, selection).await?;
+        let (counters, bytes) = (&self.node.repairs.counters, chunk.byte_count() as u64);
+        counters.read_bytes.add(bytes);
+        if is_incremental {
+            counters.incremental_read_bytes.add(bytes);
+        }
         self.current.replace(Some(CurrentChunk {
             tokens,
             end: chunk.next.clone().or(behind),
@@ -415,6 +425,37 @@ impl LocalSession {
             busy: watch.elapsed() * sessions,
             ..self.shorten(None)?
         })
+    }
+
+    /// Drops the current chunk, and reads another.
+    async fn read_chunk(
+        &self,
+        tokens: Tokens,
+        read: RepairRead,
+        selection: Selection,
+    ) -> Result<RepairChunk, NodeError> {
+        let (last, snapshot) = (self.current.take(), self.snapshot());
+        let last = last.filter(|_| injected_bug!(self.node.env.bugs, CompareOnlyOwnChanges));
+        let changes = self.marks.changes_of(tokens);
+        let work = move || -> Result<RepairChunk, NodeError> {
+            Ok(match (selection, changes) {
+                (Selection::All, _) => snapshot.read_chunk(&read)?,
+                (Selection::Changes, Some((_, changes))) => changes.read_chunk(&read)?,
+                (Selection::Changes, None) => {
+                    let why = "it has no repair mark for the tablet";
+                    return Err(NodeError::Failed(why.to_owned()));
+                }
+                (Selection::Rows(rows), _) => {
+                    let mut rows = BTreeSet::from_iter(rows.into_iter().map(ExportCursor::from));
+                    if let Some(CurrentChunk { chunk, .. }) = last {
+                        let own = snapshot.changed_rows(&chunk, &chunk.hashes(None).collect())?;
+                        rows.retain(|row| own.iter().any(|(_, own)| own == row));
+                    }
+                    snapshot.read_rows(&read, &rows)?
+                }
+            })
+        };
+        offload(&self.node.env.spawn, "read a chunk for repair", work).await?
     }
 
     /// Checks the tablet again: a range that was discarded during the read may have returned anything.
@@ -463,6 +504,22 @@ impl LocalSession {
         .await?
     }
 
+    pub(crate) async fn changed_rows(
+        &self,
+        hashes: ByteBuf,
+    ) -> Result<Vec<(u64, Cursor)>, NodeError> {
+        let snapshot = self.snapshot();
+        let found = self
+            .with_chunk(move |chunk, _| {
+                snapshot.changed_rows(chunk, &decode_hashes(&hashes).collect())
+            })
+            .await??;
+        let rows = found
+            .into_iter()
+            .map(|(hash, row)| (hash, Cursor::from(row)));
+        Ok(rows.collect())
+    }
+
     pub(crate) async fn fetch_counters(&self, fold: Fold) -> Result<Fragments, NodeError> {
         let fold = CounterFold::from(fold);
         self.with_chunk(move |chunk, end| {
@@ -473,6 +530,13 @@ impl LocalSession {
 
     /// Rows take the write path, so that views and indexes follow.
     pub(crate) async fn apply(&self, mutations: &[ByteBuf]) -> Result<(), NodeError> {
+        let watch = Stopwatch::start();
+        let written = self.write_frames(mutations).await;
+        self.applying.update(|time| time + watch.elapsed());
+        written
+    }
+
+    async fn write_frames(&self, mutations: &[ByteBuf]) -> Result<(), NodeError> {
         let (tokens, mut bytes) = (self.current_chunk()?.tokens, 0);
         // A chunk was read from one of the session's ranges, and `open` has a hold for each.
         assert!(
@@ -608,14 +672,29 @@ impl LocalSession {
     }
 
     /// A tablet that has not begun to move here will take along what the session has written.
-    pub(crate) async fn close(&self, mut repaired: Vec<Tokens>) -> Result<Vec<Tokens>, NodeError> {
-        if self.has_written.get() && !repaired.is_empty() {
+    /// The ranges to be `marked` come with the second of their last full repair.
+    pub(crate) async fn close(
+        &self,
+        mut repaired: Vec<Tokens>,
+        marked: Vec<(Tokens, i64)>,
+    ) -> Result<Vec<Tokens>, NodeError> {
+        if self.has_written.get() && !(repaired.is_empty() && marked.is_empty()) {
             // The commit log may sync only periodically.
             self.flush().await?;
         }
         // The check follows the flush, so that a move which begins later streams the rows that the
         // session has written.
         repaired.retain(|tokens| self.check(*tokens).is_ok());
+        for (tokens, full_repair) in marked {
+            if self.check(tokens).is_ok() {
+                let (stored, session) = (stored_ranges(&self.spaces, tokens), self.id);
+                let mark = Mark {
+                    session,
+                    full_repair,
+                };
+                self.marks.leave(&self.node, stored, mark);
+            }
+        }
         Ok(repaired)
     }
 }

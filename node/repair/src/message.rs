@@ -45,6 +45,39 @@ pub(crate) enum Step {
     Apply(Vec<ByteBuf>),
     /// Makes the writes durable, and ends the session. Returns those of these ranges that have not begun to move.
     Close(Vec<Tokens>),
+
+    // The steps below need the cluster feature `incremental_repair`.
+    /// As `Flush`. Returns for each range of the session its [`Mark`], if its changes are worth reading.
+    FlushChanges,
+    /// Returns the rows to which the changes with these hashes belong, each with the hash.
+    ChangedRows(ByteBuf),
+    /// As `Close`, and gives some ranges a mark of this session, each with the second of its last full repair.
+    CloseAndMark(Vec<Tokens>, Vec<(Tokens, i64)>),
+    /// Has these replicas read. Returns the result of each.
+    RelayRead(Vec<u128>, Read),
+    /// Has these replicas write. Returns the result of each.
+    RelayWrites(Vec<u128>, Vec<RelayedWrite>),
+}
+
+/// What the replicas of a range compare of their repair marks. Their sequence numbers differ.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    pub(crate) session: u64,
+    /// The second at which the last full repair began.
+    pub(crate) full_repair: i64,
+}
+
+/// A mutation for some replicas of one data center. Numbers are positions among the replicas of its step.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RelayedWrite(pub(crate) Source, pub(crate) Vec<usize>);
+
+/// Where a relay finds a mutation.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Source {
+    /// It is encoded here.
+    Bytes(ByteBuf),
+    /// The replica at this position has the fragment with this hash.
+    Held(usize, u64),
 }
 
 /// The nodes for which a node may keep writes at ANY that no replica has, each with a second before which none of those began.
@@ -82,6 +115,20 @@ pub(crate) struct Read {
     pub(crate) gc_before: i64,
     /// The second at which expiry is judged.
     pub(crate) now: i64,
+    /// A node without the feature `incremental_repair` neither sends nor reads it.
+    #[serde(default)]
+    pub(crate) selection: Selection,
+}
+
+/// What a chunk holds of the data behind its cursor.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Selection {
+    #[default]
+    All,
+    /// The digests of the entries that were flushed since the mark of the range.
+    Changes,
+    /// The rows that `ChangedRows` has returned on some replica.
+    Rows(Vec<Cursor>),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -133,6 +180,15 @@ pub(crate) struct Cursor(i64, ByteBuf, ByteBuf);
 impl Cursor {
     pub(crate) fn before(token: i64) -> Self {
         ExportCursor::before(Token(token)).into()
+    }
+
+    pub(crate) const fn token(&self) -> i64 {
+        self.0
+    }
+
+    /// About how many bytes it takes in a message.
+    pub(crate) fn byte_count(&self) -> usize {
+        16 + self.1.len() + self.2.len()
     }
 }
 

@@ -4,13 +4,13 @@
 //! In a large cluster nearly every tablet has a session of its own. So the sessions of one run share the reports, and a session's
 //! repair time is no later than the oldest report that it uses.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_types::{HostId, Seconds, Uuid};
 use futures_util::future::join_all;
 use node_env::Stopwatch;
+use parking_lot::Mutex;
 
 use crate::message::OnlyCopies;
 
@@ -19,7 +19,7 @@ const AGE_MAX: Duration = Duration::from_secs(300);
 
 /// The last report of each node, with the time since it was asked.
 #[derive(Default)]
-pub(crate) struct OnlyCopyReports(RefCell<BTreeMap<HostId, (Stopwatch, OnlyCopies)>>);
+pub(crate) struct OnlyCopyReports(Mutex<BTreeMap<HostId, (Stopwatch, OnlyCopies)>>);
 
 /// How far undelivered writes hold back the repair time of a session.
 #[derive(Clone, Copy)]
@@ -41,7 +41,7 @@ impl Hold {
 impl OnlyCopyReports {
     /// Begins a run, which must cover the writes before it.
     pub(crate) fn clear(&self) {
-        self.0.borrow_mut().clear();
+        self.0.lock().clear();
     }
 
     /// Asks those of the `live` nodes that have no recent report. One that does not respond is passed by, or any node could keep
@@ -52,25 +52,22 @@ impl OnlyCopyReports {
         ask: impl AsyncFn(HostId) -> Option<OnlyCopies>,
         is_relevant: impl Fn(HostId) -> bool,
     ) -> Hold {
-        let (age_s, missing) = {
-            let mut reports = self.0.borrow_mut();
-            reports.retain(|_, (asked, _)| asked.elapsed() < AGE_MAX);
-            let ages = live
-                .iter()
-                .filter_map(|host| Some(reports.get(host)?.0.elapsed().as_secs()));
-            let missing = live
-                .iter()
-                .copied()
-                .filter(|host| !reports.contains_key(host));
-            (ages.max().unwrap_or(0), Vec::from_iter(missing))
-        };
+        // A copy, since other sessions replace reports while this one waits.
+        let mut reports = self.0.lock().clone();
+        reports.retain(|_, (asked, _)| asked.elapsed() < AGE_MAX);
+        let ages = live
+            .iter()
+            .filter_map(|host| Some(reports.get(host)?.0.elapsed().as_secs()));
+        let age_s = ages.max().unwrap_or(0);
+        let missing = live.iter().copied();
+        let missing = Vec::from_iter(missing.filter(|host| !reports.contains_key(host)));
         let calls = missing.into_iter().map(async |host| {
             let asked = Stopwatch::start();
             Some((host, (asked, ask(host).await?)))
         });
-        let responses = join_all(calls).await;
-        let mut reports = self.0.borrow_mut();
-        reports.extend(responses.into_iter().flatten());
+        let responses = Vec::from_iter(join_all(calls).await.into_iter().flatten());
+        self.0.lock().extend(responses.clone());
+        reports.extend(responses);
         let oldest = live.iter().filter_map(|host| match &reports.get(host)?.1 {
             None => Some(Seconds::MIN.0),
             Some(queues) => {

@@ -1,4 +1,4 @@
-//! The handler of the verb `repair`, and the sessions that are open on this node.
+//! The handler of the verb `repair`, and the sessions that are open on one shard.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,29 +6,34 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{HostId, TableId, Token, Uuid, length_u32};
-use node_env::{Deadline, Stopwatch};
+use cql_types::{HostId, TableId, Token, Uuid};
+use node_env::Deadline;
 use node_rpc::body;
 use serde::Serialize;
 use serde_bytes::ByteBuf;
+use tokio::sync::Notify;
 
+use crate::claims::{Claim, RunningStep};
 use crate::context::RepairContext;
 use crate::error::NodeError;
 use crate::local_session::LocalSession;
-use crate::message::{OnlyCopies, Open, Opened, Request, Step, encode_hashes};
-use crate::only_copies::OnlyCopyReports;
+use crate::message::{Mark, OnlyCopies, Open, Opened, Request, Step, Tokens, encode_hashes};
+use crate::relay::Relay;
+use crate::remote::STEP_TIMEOUT;
 use crate::sketch;
 
-const SESSIONS_MAX: usize = 16;
-/// A step may take so long, and a session is closed after twice as long without one.
-pub(crate) const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+/// A node takes part in so many sessions, and in so many more for each of its shards.
+const SESSIONS_MIN: usize = 16;
+const SESSIONS_PER_SHARD: usize = 4;
 const HINT_FLUSH_TIMEOUT: Duration = Duration::from_secs(30);
+/// Between two looks for abandoned sessions.
+const SWEEP_PERIOD: Duration = Duration::from_secs(2);
 
 pub(crate) struct Participant {
     pub(crate) node: Rc<RepairContext>,
-    pub(crate) only_copies: OnlyCopyReports,
-    /// By coordinator. A step in progress has a second reference.
-    sessions: RefCell<BTreeMap<HostId, Rc<LocalSession>>>,
+    /// By their IDs. One whose claim is gone is closed, and only waits to be dropped.
+    sessions: RefCell<BTreeMap<u64, Rc<LocalSession>>>,
+    has_sessions: Notify,
 }
 
 fn respond(value: impl Serialize) -> Vec<u8> {
@@ -39,12 +44,12 @@ impl Participant {
     pub(crate) fn new(node: Rc<RepairContext>) -> Self {
         Self {
             node,
-            only_copies: OnlyCopyReports::default(),
             sessions: RefCell::default(),
+            has_sessions: Notify::new(),
         }
     }
 
-    /// Serves a coordinator, which may be this node.
+    /// Serves a coordinator, which may be this node, or its relay.
     pub(crate) async fn serve(&self, from: HostId, request: &[u8]) -> Bytes {
         let response = Box::pin(self.run_step(from, request)).await;
         response
@@ -59,42 +64,32 @@ impl Participant {
             step,
         } = body::from_bytes(request)?;
         let table = TableId(Uuid::from_u128(table));
-        let session = || {
-            let found = self
-                .sessions
-                .borrow()
-                .get(&from)
-                .filter(|session| session.id == id)
-                .cloned();
-            found
-                .inspect(|session| session.idle.set(Stopwatch::start()))
-                .ok_or(NodeError::SessionClosed)
-        };
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
             Step::OnlyCopies => respond(self.own_only_copies()),
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
-            Step::Flush => {
-                let session = session()?;
-                // A Raft entry that is applied after the repair could bring back a row whose tombstone is purged by then.
-                for &(first, last) in &session.open.ranges {
-                    self.node
-                        .coordinator
-                        .strong()
-                        .catch_up(table, Token(first), Token(last))
-                        .await?;
-                }
-                session.take_snapshot().await.map(respond)?
+            Step::Flush => self.flush(id, false).await.map(drop).map(respond)?,
+            Step::FlushChanges => respond(self.flush(id, true).await?),
+            Step::ScanPaxos(tokens, from) => {
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.scan_paxos(tokens, from).await?)
             }
-            Step::ScanPaxos(tokens, from) => respond(session()?.scan_paxos(tokens, from).await?),
             Step::Read(read) => {
-                let session = session()?;
-                let count = self.count_sessions(session.open.is_automatic);
-                respond(session.read(read, count).await?)
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.read(read).await?)
             }
-            Step::Shorten(end) => respond(session()?.shorten(end)?),
+            Step::RelayRead(replicas, read) => {
+                let (session, _step) = self.begin_step(id)?;
+                let relay = Relay::new(&session, &replicas)?;
+                respond(relay.read(&read).await)
+            }
+            Step::Shorten(end) => {
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.shorten(end)?)
+            }
             Step::Sketch(first, behind) => {
-                session()?
+                let (session, _step) = self.begin_step(id)?;
+                session
                     .with_chunk(move |chunk, end| {
                         respond(ByteBuf::from(sketch::encode(
                             chunk.hashes(end),
@@ -104,49 +99,98 @@ impl Participant {
                     .await?
             }
             Step::Hashes => {
-                session()?
+                let (session, _step) = self.begin_step(id)?;
+                session
                     .with_chunk(|chunk, end| respond(encode_hashes(chunk.hashes(end))))
                     .await?
             }
-            Step::Fetch(hashes) => respond(session()?.fetch(hashes).await?),
-            Step::FetchCounters(fold) => respond(session()?.fetch_counters(fold).await?),
-            Step::Apply(mutations) => {
-                let (session, watch) = (session()?, Stopwatch::start());
-                let applied = session.apply(&mutations).await;
-                session.applying.update(|time| time + watch.elapsed());
-                applied.map(respond)?
+            Step::ChangedRows(hashes) => {
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.changed_rows(hashes).await?)
             }
-            Step::Close(repaired) => {
-                let closed = session()?.close(repaired).await;
-                self.close_if(|host, session| (host, session.id) == (from, id));
-                respond(closed?)
+            Step::Fetch(hashes) => {
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.fetch(hashes).await?)
+            }
+            Step::FetchCounters(fold) => {
+                let (session, _step) = self.begin_step(id)?;
+                respond(session.fetch_counters(fold).await?)
+            }
+            Step::Apply(mutations) => {
+                let (session, _step) = self.begin_step(id)?;
+                session.apply(&mutations).await.map(respond)?
+            }
+            Step::RelayWrites(replicas, writes) => {
+                let (session, _step) = self.begin_step(id)?;
+                let relay = Relay::new(&session, &replicas)?;
+                respond(relay.write(&writes).await?)
+            }
+            Step::Close(repaired) => respond(self.close(id, repaired, Vec::new()).await?),
+            Step::CloseAndMark(repaired, marked) => {
+                respond(self.close(id, repaired, marked).await?)
             }
         })
     }
 
-    /// Counts the open sessions of one kind, which share a throttle.
-    fn count_sessions(&self, is_automatic: bool) -> u32 {
-        let sessions = self.sessions.borrow();
-        let alike = sessions
-            .values()
-            .filter(|one| one.open.is_automatic == is_automatic);
-        length_u32(alike.count())
+    /// The session stays open until the step is dropped.
+    fn begin_step(&self, id: u64) -> Result<(Rc<LocalSession>, RunningStep<'_>), NodeError> {
+        let session = self.sessions.borrow().get(&id).cloned();
+        let session = session.ok_or(NodeError::SessionClosed)?;
+        Ok((session, self.node.repairs.claims.begin_step(id)?))
     }
 
-    /// Closing is safe between any two steps: the next one fails.
-    fn close_if(&self, is_meant: impl Fn(HostId, &LocalSession) -> bool) {
-        self.sessions
-            .borrow_mut()
-            .retain(|host, session| Rc::strong_count(session) > 1 || !is_meant(*host, session));
+    async fn flush(&self, id: u64, reads_changes: bool) -> Result<Vec<Option<Mark>>, NodeError> {
+        let (session, _step) = self.begin_step(id)?;
+        // A Raft entry that is applied after the repair could bring back a row whose tombstone is purged by then.
+        for &(first, last) in &session.open.ranges {
+            self.node
+                .coordinator
+                .strong()
+                .catch_up(session.table, Token(first), Token(last))
+                .await?;
+        }
+        session.take_snapshot(reads_changes).await
     }
 
-    pub(crate) fn close_abandoned(&self) {
-        self.close_if(|host, session| {
-            !self.node.is_up(host) || session.idle.get().elapsed() > 2 * STEP_TIMEOUT
-        });
+    async fn close(
+        &self,
+        id: u64,
+        repaired: Vec<Tokens>,
+        marked: Vec<(Tokens, i64)>,
+    ) -> Result<Vec<Tokens>, NodeError> {
+        let (local, step) = self.begin_step(id)?;
+        let closed = local.close(repaired, marked).await;
+        drop(step);
+        self.node.repairs.claims.close(id);
+        self.drop_closed();
+        closed
     }
 
-    /// A tablet is in one session at a time, which the folding of counters relies on.
+    /// Lets go of the snapshots and tombstones that closed sessions hold.
+    fn drop_closed(&self) {
+        let claims = &self.node.repairs.claims;
+        let mut sessions = self.sessions.borrow_mut();
+        sessions.retain(|id, _| claims.is_open(*id));
+    }
+
+    fn close_abandoned(&self) {
+        let claims = &self.node.repairs.claims;
+        claims.close_abandoned(2 * STEP_TIMEOUT, |host| self.node.is_up(host));
+    }
+
+    /// Drops the sessions that are abandoned, or that another shard has closed; never ends.
+    pub(crate) async fn sweep(&self) {
+        loop {
+            let is_idle = self.sessions.borrow().is_empty();
+            if is_idle {
+                self.has_sessions.notified().await;
+            }
+            tokio::time::sleep(SWEEP_PERIOD).await;
+            self.close_abandoned();
+            self.drop_closed();
+        }
+    }
+
     fn open_session(
         &self,
         from: HostId,
@@ -154,20 +198,23 @@ impl Participant {
         table: TableId,
         open: Open,
     ) -> Result<Opened, NodeError> {
-        let conflicts =
-            |other: &LocalSession| other.table == table && other.open.replicas == open.replicas;
+        let claims = &self.node.repairs.claims;
+        let sessions_max = SESSIONS_MIN + SESSIONS_PER_SHARD * self.node.shards.len();
         self.close_abandoned();
-        self.close_if(|host, other| {
-            host == from || conflicts(other) && other.open.is_automatic && !open.is_automatic
-        });
-        let mut sessions = self.sessions.borrow_mut();
-        if sessions.len() >= SESSIONS_MAX
-            || sessions
-                .iter()
-                .any(|(host, other)| *host == from || conflicts(other))
-        {
-            return Err(NodeError::Busy);
-        }
+        let claimed = claims.open(id, Claim::new(from, table, &open), sessions_max);
+        self.drop_closed();
+        claimed?;
+        let opened = self.open_claimed(from, id, table, open);
+        opened.inspect_err(|_| claims.close(id))
+    }
+
+    fn open_claimed(
+        &self,
+        from: HostId,
+        id: u64,
+        table: TableId,
+        open: Open,
+    ) -> Result<Opened, NodeError> {
         let opened = Opened {
             second: self.node.env.clock.expiry_seconds().0,
             ballot_floor: self
@@ -181,10 +228,9 @@ impl Participant {
                 .0,
             process_id: self.node.coordinator.local_shards().replica().process_id(),
         };
-        sessions.insert(
-            from,
-            Rc::new(LocalSession::open(&self.node, id, table, open, from)?),
-        );
+        let session = Rc::new(LocalSession::open(&self.node, id, table, open, from)?);
+        self.sessions.borrow_mut().insert(id, session);
+        self.has_sessions.notify_one();
         Ok(opened)
     }
 

@@ -1,13 +1,15 @@
 //! Runs a node's repairs one at a time: first those of damage, then the requested ones, then those that are due.
 
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::{TableId, Token};
+use cql_types::{ShardId, TableId, Token};
 use node_cluster::{ClusterFeature, TokenRanges};
 use node_env::Deadline;
 use node_rpc::{Handlers, Reply, verb};
+use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
@@ -22,15 +24,20 @@ use crate::schedule::Schedule;
 use crate::session::BEFORE_CLOSE;
 use crate::status::RepairStatus;
 use crate::tasks::RepairTask;
+use crate::worker;
 
-/// Between two looks at what is due, and at damage and abandoned sessions.
+/// Between two looks at what is due, and at damage.
 const SCHEDULE_PERIOD_S: u32 = 15;
 const WATCH_PERIOD: Duration = Duration::from_secs(2);
 /// Between two warnings about overdue tables, of which so many are named.
 const WARNING_PERIOD: Duration = Duration::from_secs(3_600);
 const WARNINGS_MAX: usize = 20;
+/// Between two saves of repair marks, each of which is an ingest. A crash loses the marks since the last.
+const MARKS_PERIOD: Duration = Duration::from_secs(10);
+/// The sessions that may wait for a shard to begin them.
+const ORDERS_MAX: usize = 8;
 
-/// Repair on shard 0 of a node.
+/// Repair on one shard of a node. Shard 0 also chooses the work of all.
 pub struct RepairService {
     local: Rc<Participant>,
 }
@@ -60,6 +67,18 @@ impl RepairService {
     /// # Cancel safety
     /// Safe: the other nodes close its session.
     pub async fn run(self, may_have_lost_writes: bool) {
+        let (node, (sender, orders)) = (&self.local.node, mpsc::channel(ORDERS_MAX));
+        let shard = node.coordinator.shard();
+        node.repairs.workers.lock().insert(shard, sender);
+        let leading = async {
+            if shard == ShardId(0) {
+                Box::pin(self.lead(may_have_lost_writes)).await;
+            }
+        };
+        tokio::join!(biased; worker::run(&self.local, orders), self.local.sweep(), leading);
+    }
+
+    async fn lead(&self, may_have_lost_writes: bool) {
         let node = &self.local.node;
         let mut schedule = Schedule::new(node.env.rng("repair backoff"));
         if may_have_lost_writes {
@@ -76,7 +95,24 @@ impl RepairService {
                 );
             }
         }
-        tokio::join!(self.coordinate(schedule), self.watch());
+        tokio::join!(self.coordinate(schedule), self.watch(), self.save_marks());
+    }
+
+    async fn save_marks(&self) {
+        let (node, mut has_failed) = (&self.local.node, false);
+        let storage = node.storage.for_repair();
+        loop {
+            if !storage.has_unsaved_marks() {
+                node.repairs.has_new_marks.notified().await;
+                continue;
+            }
+            let saved = storage.save_marks().await;
+            if let Some(error) = saved.as_ref().err().filter(|_| !has_failed) {
+                tracing::warn!(%error, "failed to save the marks of repairs; retrying");
+            }
+            has_failed = saved.is_err();
+            sleep(MARKS_PERIOD).await;
+        }
     }
 
     /// A node that is alone needs no timer.
@@ -112,7 +148,7 @@ impl RepairService {
                     && node.env.clock.is_checked()
                     && !node.env.clock.is_outvoted()
             };
-            node.repairs.take_damage_alert();
+            node.repairs.clear_damage_alert();
             let mut restored = Ok(());
             if is_automatic() || node.repairs.tasks.next_queued().is_some() {
                 restored = restore_all(&self.local).await;
@@ -125,7 +161,7 @@ impl RepairService {
                 tracing::warn!(error, "failed to restore a damaged range; retrying");
             }
             last_failure = failure;
-            self.local.only_copies.clear();
+            node.repairs.only_copies.clear();
             if let Some(task) = node.repairs.tasks.next_queued() {
                 self.run_requested(&task).await;
                 node.repairs.has_work.notify_one();
@@ -135,7 +171,7 @@ impl RepairService {
         }
     }
 
-    async fn run_requested(&self, task: &RepairTask) {
+    async fn run_requested(&self, task: &Arc<RepairTask>) {
         let (node, mut work, mut failures) = (&self.local.node, Vec::new(), Vec::new());
         task.set_waiting(None);
         for table in &task.job.scope.tables {
@@ -200,12 +236,12 @@ impl RepairService {
 
     async fn repair(
         &self,
-        task: &RepairTask,
+        task: &Arc<RepairTask>,
         table: &Table,
         ranges: &TokenRanges,
     ) -> Result<(), RepairError> {
         let (repairs, before) = (&self.local.node.repairs, task.job.progress());
-        let outcome = repair_table(&self.local, task, table.id, ranges).await;
+        let outcome = repair_table(&self.local.node, task, table.id, ranges).await;
         let (Table { keyspace, name, .. }, after) = (table, task.job.progress());
         let (tablets, rows_written) = (
             after.tablets_done - before.tablets_done,
@@ -256,7 +292,6 @@ impl RepairService {
         );
         loop {
             sleep(WATCH_PERIOD).await;
-            self.local.close_abandoned();
             if std::mem::replace(&mut lost, node.storage.for_repair().lost_ranges()) != lost {
                 node.repairs.raise_damage_alert();
             }

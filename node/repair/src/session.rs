@@ -20,11 +20,11 @@ use crate::compare::Comparison;
 use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
 use crate::invariants::assert_established;
-use crate::local_session::CHUNK_BYTES_MAX;
-use crate::message::{Cursor, Fold, Open, Opened, PaxosPage, Read, Step, Tokens};
+use crate::message::{Cursor, Fold, Mark, Open, Opened, PaxosPage, Read, Selection, Step, Tokens};
 use crate::only_copies::Hold;
 use crate::participant::Participant;
 use crate::tasks::RepairTask;
+use crate::walk::Walk;
 
 pub(crate) const BEFORE_CLOSE: InjectionPoint = InjectionPoint::new(
     "repair_before_close",
@@ -48,11 +48,15 @@ pub(crate) struct Session<'s> {
     state: &'s ClusterState,
     table: &'s Arc<Table>,
     request: Open,
-    /// The replicas that have opened it, this node first.
+    /// How many sessions share the limit of traffic.
+    pub(crate) parallelism: u32,
+    /// The replicas that have opened it: this node, then the others of its data center, then the rest by theirs.
     hosts: Vec<HostId>,
     opened: Vec<Opened>,
     /// The first ballot of the oldest undecided Paxos value in each range that has one.
     undecided: BTreeMap<Tokens, WriteTime>,
+    /// The ranges of which only the changes are compared, each with the second of its last full repair.
+    incremental: BTreeMap<Tokens, i64>,
     /// After [`Session::close`], the ranges that all those replicas have confirmed.
     pub(crate) repaired: Vec<Tokens>,
 }
@@ -83,9 +87,11 @@ impl<'s> Session<'s> {
                 is_automatic: !task.is_requested(),
                 restores: false,
             },
+            parallelism: 1,
             hosts: Vec::new(),
             opened: Vec::new(),
             undecided: BTreeMap::new(),
+            incremental: BTreeMap::new(),
             repaired: Vec::new(),
         }
     }
@@ -110,7 +116,7 @@ impl<'s> Session<'s> {
             Ok(()) => self.compare(is_complete).await,
             Err(error) => Err(error),
         };
-        let closed = self.close().await;
+        let closed = self.close(is_complete).await;
         if is_complete && !self.repaired.is_empty() {
             let flushed = match flushed {
                 Err(_) if injected_bug!(bugs, RepairTimeAfterFailedFlush) => None,
@@ -140,7 +146,7 @@ impl<'s> Session<'s> {
             self.compare(false).await
         };
         let compared = comparing.await;
-        compared.and(self.close().await)
+        compared.and(self.close(false).await)
     }
 
     /// Returns when the earliest flush began, if the table needs any.
@@ -195,7 +201,7 @@ impl<'s> Session<'s> {
         };
         async move {
             let ask = async |host| client.call(host, Step::OnlyCopies).await.ok();
-            client.local.only_copies.hold(&live, ask, is_relevant).await
+            node.repairs.only_copies.hold(&live, ask, is_relevant).await
         }
     }
 
@@ -231,9 +237,70 @@ impl<'s> Session<'s> {
                 }) if self.request.restores => continue,
                 opened => self.opened.push(opened?),
             }
-            self.hosts
-                .insert(if is_local { 0 } else { self.hosts.len() }, host);
+            self.hosts.push(host);
         }
+        let state = self.state;
+        let own = state.local.host_id;
+        self.hosts
+            .sort_by_key(|host| (*host != own, other_data_center(state, *host)));
+        Ok(())
+    }
+
+    fn repair_times(&self, tokens: Tokens) -> RepairTimes {
+        let map = self.state.tablets.get(self.table.id);
+        map.map(|map| map.repair_times(Token(tokens.0)))
+            .unwrap_or_default()
+    }
+
+    /// Whether the repair time of a range is from clocks that were ahead. The sessions since then have left out tombstones
+    /// that no repair had covered.
+    fn is_time_ahead(&self, tokens: Tokens) -> bool {
+        self.repair_times(tokens).repaired > Some(self.began())
+    }
+
+    /// Whether a replica may have purged a delete that no repair has covered. Its changes would not show that the others
+    /// still have the row.
+    fn may_have_purged_changes(&self, tokens: Tokens) -> bool {
+        let covered = self.repair_times(tokens).repaired_before(self.table);
+        !self.table.options.tombstone_gc.awaits_repair()
+            && self.began().before(self.grace_s()) >= covered
+    }
+
+    /// Has the replicas flush and take their snapshots, and decides which ranges need no full repair.
+    async fn flush(&mut self) -> Result<(), RepairError> {
+        let full_interval_s = u64::from((self.node.options)().full_interval_s);
+        let may_be_incremental = self.task.job.scope.is_incremental
+            && !self.request.restores
+            && full_interval_s > 0
+            && self
+                .state
+                .feature_enabled(ClusterFeature::IncrementalRepair);
+        if !may_be_incremental {
+            let flushed = self.client.call_all::<()>(&self.hosts, Step::Flush).await;
+            return flushed.map(drop);
+        }
+        let by_replica: Vec<Vec<Option<Mark>>> = self
+            .client
+            .call_all(&self.hosts, Step::FlushChanges)
+            .await?;
+        let accepts_any = injected_bug!(self.node.env.bugs, IgnoreMissingRepairMark);
+        let mut incremental = BTreeMap::new();
+        for (position, &tokens) in self.request.ranges.iter().enumerate() {
+            let mut marks = by_replica
+                .iter()
+                .map(|marks| marks.get(position).copied().flatten());
+            // Only a session that all have finished proves that each has what the others had before it.
+            let first = marks.next().flatten();
+            let common = first.filter(|_| accepts_any || marks.all(|other| other == first));
+            if let Some(Mark { full_repair, .. }) = common
+                && full_repair.abs_diff(self.began().0) < full_interval_s
+                && !self.is_time_ahead(tokens)
+                && !self.may_have_purged_changes(tokens)
+            {
+                incremental.insert(tokens, full_repair);
+            }
+        }
+        self.incremental = incremental;
         Ok(())
     }
 
@@ -260,7 +327,7 @@ impl<'s> Session<'s> {
         }
         // All replicas hold their tombstones by now. So a delete is either in what the session
         // reads, or still there to shadow the older rows that the session writes.
-        self.client.call_all::<()>(&self.hosts, Step::Flush).await?;
+        self.flush().await?;
         // A total would count twice if it came back after its tombstone was purged.
         // A strongly consistent counter has only one.
         let has_totals = self.table.is_counter() && !self.table.is_strongly_consistent;
@@ -269,8 +336,14 @@ impl<'s> Session<'s> {
             before: self.began().before(gc.propagation_delay_s).0,
             now: self.node.env.clock.request_time().0,
         });
+        let state = self.state;
+        let has_relays = state.feature_enabled(ClusterFeature::IncrementalRepair);
+        let share_relay = |one: HostId, other: HostId| {
+            let center = other_data_center(state, one);
+            has_relays && center.is_some() && center == other_data_center(state, other)
+        };
         let (comparison, throttle, deadline) = (
-            Comparison::new(&self.client, &self.hosts, fold),
+            Comparison::new(&self.client, &self.hosts, share_relay, fold),
             self.node.throttle(&self.request),
             Deadline::after(DURATION_MAX),
         );
@@ -298,7 +371,11 @@ impl<'s> Session<'s> {
             }
             self.compare_range(&comparison, tokens, &throttle).await?;
             self.repaired.push(tokens);
-            self.task.job.update(|progress| progress.tablets_done += 1);
+            let is_incremental = self.incremental.contains_key(&tokens);
+            self.task.job.update(|progress| {
+                progress.tablets_done += 1;
+                progress.tablets_incremental += u64::from(is_incremental);
+            });
         }
         Ok(self.node.env.injections.pass(BEFORE_CLOSE).await?)
     }
@@ -335,45 +412,37 @@ impl<'s> Session<'s> {
         throttle: &Throttle,
     ) -> Result<(), RepairError> {
         let now = self.node.env.clock.purge_seconds().min(self.began());
-        let times = self
-            .state
-            .tablets
-            .get(self.table.id)
-            .map(|map| map.repair_times(Token(tokens.0)))
-            .unwrap_or_default();
         // Leaving out a tombstone that no repair has covered would keep it from a replica that
         // still has the deleted row.
         let gc_before = match now.before(self.grace_s()) {
-            _ if self.request.restores => Seconds::MIN,
+            _ if self.request.restores || self.is_time_ahead(tokens) => Seconds::MIN,
             // Also where tombstones do not wait for repair: the repair time must hold if the mode changes.
-            by_age => by_age.min(times.repaired_before(self.table)),
+            by_age => by_age.min(self.repair_times(tokens).repaired_before(self.table)),
         };
-        let bytes = (self.node.storage.memtable_bytes() / 32).min(CHUNK_BYTES_MAX);
-        let mut next = Some(Cursor::before(tokens.0));
-        while let Some(from) = next {
-            let read = Read {
-                tokens,
-                from: from.clone(),
-                bytes,
-                gc_before: gc_before.0,
-                now: now.before(EXPIRY_MARGIN_S).0,
-            };
+        let mut walk = Walk::new(Read {
+            tokens,
+            from: Cursor::before(tokens.0),
+            bytes: self.node.chunk_bytes(),
+            gc_before: gc_before.0,
+            now: now.before(EXPIRY_MARGIN_S).0,
+            selection: if self.incremental.contains_key(&tokens) {
+                Selection::Changes
+            } else {
+                Selection::All
+            },
+        });
+        loop {
             let watch = Stopwatch::start();
-            let outcome = comparison.repair_chunk(read).await?;
-            // `repair_chunk` rejects a response that would break this.
-            assert!(
-                outcome.next.as_ref().is_none_or(|next| *next > from),
-                "the cursor of a repair does not advance in {tokens:?}"
-            );
+            let Some(outcome) = walk.step(comparison).await? else {
+                return Ok(());
+            };
             self.task
                 .job
                 .update(|progress| progress.rows_written += outcome.written);
             let work = outcome.busy.min(watch.elapsed());
             self.pause(throttle.charge_weighted(work, outcome.busy))
                 .await?;
-            next = outcome.next;
         }
-        Ok(())
     }
 
     /// Keeps to the throttles, and ends a repair that is no longer wanted.
@@ -382,12 +451,12 @@ impl<'s> Session<'s> {
         self.task
             .job
             .update(|progress| progress.network_bytes += bytes);
-        let for_traffic = (bytes * 1_000_000)
+        let for_traffic = (bytes * 1_000_000 * u64::from(self.parallelism))
             .checked_div(options.bytes_per_second)
             .map_or(Duration::ZERO, Duration::from_micros);
         if self.request.is_automatic {
             let has_other_work = self.node.repairs.tasks.next_queued().is_some()
-                || self.node.repairs.take_damage_alert();
+                || self.node.repairs.has_damage_alert();
             if has_other_work || !options.is_automatic {
                 return Err(RepairError::Aborted);
             }
@@ -402,12 +471,31 @@ impl<'s> Session<'s> {
         Ok(())
     }
 
-    async fn close(&mut self) -> Result<(), RepairError> {
+    /// A session that leaves replicas out keeps the marks as they are, since those replicas could not get the new ones.
+    fn closing_step(&self, compared: &[Tokens], is_complete: bool) -> Step {
+        if !is_complete
+            || !self
+                .state
+                .feature_enabled(ClusterFeature::IncrementalRepair)
+        {
+            return Step::Close(compared.to_vec());
+        }
+        let mut marked = compared;
+        if injected_bug!(self.node.env.bugs, RepairMarkWithoutComparison) {
+            marked = &self.request.ranges;
+        }
+        let with_full_repair = |tokens: &Tokens| {
+            let earlier = self.incremental.get(tokens).copied();
+            (*tokens, earlier.unwrap_or(self.began().0))
+        };
+        let marked = marked.iter().map(with_full_repair).collect();
+        Step::CloseAndMark(compared.to_vec(), marked)
+    }
+
+    async fn close(&mut self, is_complete: bool) -> Result<(), RepairError> {
         let compared = std::mem::take(&mut self.repaired);
-        let confirmed = self
-            .client
-            .call_all::<Vec<Tokens>>(&self.hosts, Step::Close(compared.clone()))
-            .await;
+        let step = self.closing_step(&compared, is_complete);
+        let confirmed = self.client.call_all::<Vec<Tokens>>(&self.hosts, step).await;
         if let Ok(confirmed) = &confirmed {
             assert_eq!(
                 confirmed.len(),
@@ -422,14 +510,16 @@ impl<'s> Session<'s> {
                 .filter(|tokens| confirmed.iter().all(|one| one.contains(tokens)))
                 .collect();
         }
+        let is_incremental = |tokens: &&Tokens| self.incremental.contains_key(*tokens);
+        let incremental = self.repaired.iter().filter(is_incremental).count() as u64;
+        let counted = compared.iter().filter(is_incremental).count() as u64;
         self.task.job.update(|progress| {
-            progress.tablets_done -= (compared.len() - self.repaired.len()) as u64
+            progress.tablets_done -= (compared.len() - self.repaired.len()) as u64;
+            progress.tablets_incremental -= counted - incremental;
         });
-        self.node
-            .repairs
-            .counters
-            .tablets
-            .add(self.repaired.len() as u64);
+        let counters = &self.node.repairs.counters;
+        counters.tablets.add(self.repaired.len() as u64);
+        counters.incremental_tablets.add(incremental);
         match confirmed?
             .iter()
             .zip(&self.hosts)
@@ -513,4 +603,13 @@ impl<'s> Session<'s> {
         }
         Ok(self.node.group0.record_repair(record).await?)
     }
+}
+
+/// The data center of a node, unless it is that of this one.
+fn other_data_center(state: &ClusterState, host: HostId) -> Option<&str> {
+    let [own, other] = [state.local.host_id, host].map(|one| {
+        let node = state.topology.nodes.get(&one);
+        node.map(|node| node.data_center.as_str())
+    });
+    other.filter(|_| other != own)
 }

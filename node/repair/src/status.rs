@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterFeature, ClusterState};
+use node_storage::Storage;
 
+use crate::local_session::stored_ranges;
 use crate::tasks::Repairs;
 
 /// The seconds between two repairs of a tablet; `configured` is 0 to derive them.
@@ -24,6 +26,21 @@ pub(crate) fn empty_at(state: &ClusterState, table: &Table) -> Seconds {
         truncation => truncation,
     }
     .seconds()
+}
+
+/// The seconds since the oldest of the full repairs on which this node's replicas of a table build. A replica that has
+/// had none since it came here does not count, because its next repair is full.
+#[must_use]
+pub fn full_repair_age_s(
+    table: &Table,
+    state: &ClusterState,
+    storage: &Storage,
+    now: Seconds,
+) -> Option<u64> {
+    let (spaces, storage) = (state.space_assignments(table.id)?, storage.for_repair());
+    let ranges = stored_ranges(spaces, (i64::MIN, i64::MAX));
+    let times = ranges.filter_map(|range| storage.oldest_full_repair(range));
+    Some(now.0.saturating_sub(times.min()?.0).max(0).unsigned_abs())
 }
 
 /// The repairs of a table that has several replicas.

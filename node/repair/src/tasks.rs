@@ -2,14 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use cql_types::{HostId, TableId, Token};
-use node_cluster::TokenRanges;
+use cql_schema::Table;
+use cql_types::{HostId, ShardId, TableId, Token};
+use node_cluster::{ClusterState, TokenRanges};
 use node_env::task_manager::{Abortable, QueueFull, Task, TaskLimits};
 use node_env::{Env, Rng as _, SeededRng, TaskManager};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc, oneshot};
+
+use crate::claims::Claims;
+use crate::error::RepairError;
+use crate::message::Tokens;
+use crate::only_copies::OnlyCopyReports;
 
 const LIMITS: TaskLimits = TaskLimits {
     queued_max: 64,
@@ -21,12 +27,18 @@ node_env::counters! {
     pub struct RepairCounters {
         /// Tablets, or parts of tablets, whose repair this node has coordinated.
         tablets: node_env::Counter = "messina_repair_tablets_total",
+        /// Those of them of which only the changes since the last repair were compared; the others got a full repair.
+        incremental_tablets: node_env::Counter = "messina_repair_incremental_tablets_total",
         /// Repairs of a table that this node has coordinated, and that have failed.
         failures: node_env::Counter = "messina_repair_failures_total",
-        /// Bytes that this node has sent and received as the coordinator of repairs.
+        /// Bytes that this node has sent and received as the coordinator or the relay of repairs.
         network_bytes: node_env::Counter = "messina_repair_network_bytes_total",
-        /// Bytes of this node's rows that repairs have compared.
+        /// Those of them that went to or came from another data center, before compression.
+        inter_dc_bytes: node_env::Counter = "messina_repair_inter_dc_bytes_total",
+        /// Bytes of this node's rows that repairs have read.
         read_bytes: node_env::Counter = "messina_repair_read_bytes_total",
+        /// Those of them that incremental repairs have read.
+        incremental_read_bytes: node_env::Counter = "messina_repair_incremental_read_bytes_total",
         /// Rows, cells of large rows and tombstones that repairs have written to this node.
         rows_written: node_env::Counter = "messina_repair_rows_written_total",
         /// Token ranges that were lost to damage and restored from other replicas.
@@ -56,10 +68,12 @@ pub struct RepairScope {
     pub ranges: TokenRanges,
     /// The nodes that take part; `None` for all.
     pub hosts: Option<BTreeSet<HostId>>,
+    /// Whether only the changes since the last repair are compared, where that proves as much.
+    pub is_incremental: bool,
 }
 
 impl RepairScope {
-    /// All of some tables.
+    /// A full repair of all of some tables.
     #[must_use]
     pub fn whole(tables: Vec<TableId>) -> Self {
         Self {
@@ -67,6 +81,7 @@ impl RepairScope {
             tablets: TabletChoice::All,
             ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
             hosts: None,
+            is_incremental: false,
         }
     }
 }
@@ -78,6 +93,8 @@ pub struct RepairProgress {
     pub tablets: u64,
     /// Those that are repaired; more, if some were split.
     pub tablets_done: u64,
+    /// Those of them of which only the changes were compared.
+    pub tablets_incremental: u64,
     /// Rows and tombstones that replicas lacked.
     pub rows_written: u64,
     /// Bytes that the coordinator has sent and received.
@@ -114,6 +131,26 @@ impl RepairJob {
     }
 }
 
+/// A session that some shard is to coordinate.
+pub(crate) struct Assignment {
+    pub(crate) task: Arc<RepairTask>,
+    /// From before the session is opened.
+    pub(crate) state: Arc<ClusterState>,
+    pub(crate) table: Arc<Table>,
+    /// The replicas of its tablets, and those of them that take part; both ascend.
+    pub(crate) replicas: Vec<HostId>,
+    pub(crate) participants: Vec<HostId>,
+    pub(crate) ranges: Vec<Tokens>,
+    /// How many sessions of the task run at once, and so share its limit of traffic.
+    pub(crate) parallelism: u32,
+}
+
+/// The ranges that a session has repaired, and how it has ended.
+pub(crate) type SessionOutcome = (Vec<Tokens>, Result<(), RepairError>);
+
+/// An assignment, and where its outcome goes.
+pub(crate) type Order = (Assignment, oneshot::Sender<SessionOutcome>);
+
 /// The tasks and counters of a node.
 pub struct Repairs {
     /// Its metrics.
@@ -125,6 +162,13 @@ pub struct Repairs {
     pub(crate) failed_at: Mutex<BTreeMap<TableId, HostId>>,
     pub(crate) has_work: Notify,
     has_new_damage: AtomicBool,
+    pub(crate) has_new_marks: Notify,
+    pub(crate) claims: Claims,
+    pub(crate) only_copies: OnlyCopyReports,
+    /// The shards that have started.
+    pub(crate) workers: Mutex<BTreeMap<ShardId, mpsc::Sender<Order>>>,
+    /// Counts the assignments, which go to the shards in turn.
+    turn: AtomicU32,
 }
 
 impl Repairs {
@@ -138,6 +182,11 @@ impl Repairs {
             failed_at: Mutex::default(),
             has_work: Notify::new(),
             has_new_damage: AtomicBool::new(false),
+            has_new_marks: Notify::new(),
+            claims: Claims::default(),
+            only_copies: OnlyCopyReports::default(),
+            workers: Mutex::default(),
+            turn: AtomicU32::new(0),
         }
     }
 
@@ -154,7 +203,10 @@ impl Repairs {
 
     /// Lists an automatic repair, which the caller forgets when it ends.
     pub(crate) fn begin_automatic(&self, table: TableId) -> Arc<RepairTask> {
-        let job = RepairJob::new(RepairScope::whole(vec![table]));
+        let job = RepairJob::new(RepairScope {
+            is_incremental: true,
+            ..RepairScope::whole(vec![table])
+        });
         self.tasks.start(job, Abortable::Yes)
     }
 
@@ -164,8 +216,30 @@ impl Repairs {
         self.has_work.notify_one();
     }
 
-    pub(crate) fn take_damage_alert(&self) -> bool {
-        self.has_new_damage.swap(false, Ordering::Relaxed)
+    pub(crate) fn has_damage_alert(&self) -> bool {
+        self.has_new_damage.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn clear_damage_alert(&self) {
+        self.has_new_damage.store(false, Ordering::Relaxed);
+    }
+
+    /// Runs a session on one of the first `shards` shards.
+    pub(crate) async fn assign(&self, assignment: Assignment, shards: u32) -> SessionOutcome {
+        let shard = ShardId(self.turn.fetch_add(1, Ordering::Relaxed) % shards.max(1));
+        let worker = {
+            let workers = self.workers.lock();
+            workers.get(&shard).or(workers.get(&ShardId(0))).cloned()
+        };
+        let (reply, outcome) = oneshot::channel();
+        let order = (assignment, reply);
+        match worker {
+            Some(worker) => drop(worker.send(order).await),
+            None => drop(order),
+        }
+        // Only a shard that stops drops its order.
+        let stopped = |_| (Vec::new(), Err(RepairError::Aborted));
+        outcome.await.unwrap_or_else(stopped)
     }
 
     pub(crate) fn session_id(&self) -> u64 {

@@ -19,10 +19,15 @@ const WAIT_PERIOD: Duration = Duration::from_millis(20);
 
 const ID: Parameter = Parameter::required("id", "the sequence number of the repair");
 
+const INCREMENTAL: Parameter = Parameter::optional(
+    "incremental",
+    "`true` to compare only what has changed since the last repair; default: a full repair",
+);
+
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/storage_service/repair_async/{keyspace}",
-        "queues a full repair of this node's tablets; returns its sequence number",
+        "queues a repair of this node's tablets; returns its sequence number",
         Handler::Sync(|services, arguments| {
             json(services.admin().repair(&node_request(arguments)?)?.number)
         }),
@@ -43,7 +48,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         ),
         Parameter::optional("dataCenters", "comma-separated data centers that take part"),
         Parameter::optional("ignore_nodes", "comma-separated nodes that do not"),
-        Parameter::optional("incremental", "only `false`"),
+        INCREMENTAL,
     ]),
     Endpoint::get(
         "/storage_service/repair_async/{keyspace}",
@@ -90,6 +95,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         ),
         Parameter::optional("dcs_filter", "comma-separated data centers that take part"),
         Parameter::optional("await_completion", "`true` to respond when it has ended"),
+        INCREMENTAL,
     ]),
 ];
 
@@ -113,11 +119,6 @@ fn token(text: &str) -> Result<Token, ApiError> {
 }
 
 fn node_request(arguments: &Arguments) -> Result<RepairRequest, ApiError> {
-    if arguments.parsed("incremental", false)? {
-        return Err(ApiError::bad(
-            "every repair is a full one; leave `incremental` out".to_owned(),
-        ));
-    }
     let mut ranges = Vec::new();
     for range in list(arguments, "ranges") {
         let (start, end) = range
@@ -152,6 +153,7 @@ fn node_request(arguments: &Arguments) -> Result<RepairRequest, ApiError> {
         hosts: list(arguments, "hosts"),
         data_centers: list(arguments, "dataCenters"),
         ignored_hosts: list(arguments, "ignore_nodes"),
+        is_incremental: arguments.parsed("incremental", false)?,
     })
 }
 
@@ -242,6 +244,7 @@ fn repair_tablets(services: &Services, arguments: &Arguments) -> BoxFuture<'stat
             },
             hosts: list(arguments, "hosts_filter"),
             data_centers: list(arguments, "dcs_filter"),
+            is_incremental: arguments.parsed("incremental", false)?,
             ..RepairRequest::default()
         };
         Ok::<_, ApiError>((

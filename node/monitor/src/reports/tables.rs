@@ -13,7 +13,7 @@ use node_cluster::ClusterState;
 use node_env::metrics;
 use node_query::Clients;
 use node_query::stats::TableRequests;
-use node_repair::RepairStatus;
+use node_repair::{RepairStatus, full_repair_age_s};
 
 use super::context::ReportContext;
 
@@ -62,6 +62,7 @@ pub(crate) struct TableStats {
     size: Option<Size>,
     cache: Option<CacheLookups>,
     repair: Option<RepairStatus>,
+    full_repair_age_s: Option<u64>,
     /// With the scans among the reads.
     requests: TableRequests,
 }
@@ -130,6 +131,12 @@ async fn select<T>(
                 TableStats {
                     size: size_of(table.id),
                     repair: super::repairs::status(node, &state, table),
+                    full_repair_age_s: full_repair_age_s(
+                        table,
+                        &state,
+                        &node.storage,
+                        node.env.clock.expiry_seconds(),
+                    ),
                     cache,
                     requests,
                 },
@@ -146,6 +153,7 @@ pub(super) async fn report(node: &ReportContext, selection: &Selection) -> Table
                    size,
                    cache,
                    repair,
+                   full_repair_age_s,
                    requests,
                }| {
         let tablets = state
@@ -174,6 +182,7 @@ pub(super) async fn report(node: &ReportContext, selection: &Selection) -> Table
                 .count(),
             is_strongly_consistent: table.is_strongly_consistent,
             repair_age_seconds: repair.as_ref().map(|repair| repair.age_s),
+            full_repair_age_seconds: full_repair_age_s,
             repair_blocked_by: repair
                 .iter()
                 .flat_map(|repair| &repair.blocked_by)
@@ -224,6 +233,7 @@ impl TableStats {
             size,
             cache,
             repair,
+            full_repair_age_s,
             requests,
         } = self;
         Series {
@@ -252,6 +262,8 @@ impl TableStats {
                 Gauge "messina_table_partitions" = size.map(|size| size.partitions),
                 /// Time since all tablets were repaired, or since the table was created or truncated; absent with one replica.
                 Gauge "messina_table_repair_age_seconds" = repair.as_ref().map(|repair| repair.age_s),
+                /// Time since the oldest full repair on which the incremental repairs of this node's replicas build; absent before the first.
+                Gauge "messina_table_full_repair_age_seconds" = *full_repair_age_s,
             },
         }
     }

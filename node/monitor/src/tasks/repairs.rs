@@ -19,6 +19,7 @@ fn task(state: &ClusterState, repair: &RepairTask) -> Task {
     let RepairProgress {
         tablets,
         tablets_done,
+        tablets_incremental,
         rows_written,
         network_bytes,
     } = repair.job.progress();
@@ -53,7 +54,7 @@ fn task(state: &ClusterState, repair: &RepairTask) -> Task {
                 "no tablet with several replicas was selected".to_owned()
             }
             None => format!(
-                "{tablets_done} of {total} tablets compared, {rows_written} rows written, {network_bytes} bytes exchanged"
+                "{tablets_done} of {total} tablets compared, {tablets_incremental} of them incrementally, {rows_written} rows written, {network_bytes} bytes exchanged"
             ),
         },
         progress: Some(Progress {

@@ -1,9 +1,8 @@
-//! Starts repair on shard 0.
+//! Starts repair on a shard.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::ShardId;
 use node_coordinator::Coordinator;
 use node_env::TaskGroup;
 use node_repair::{RepairContext, RepairOptions, RepairService};
@@ -12,16 +11,13 @@ use node_rpc::{Handlers, Peers};
 use super::shared::NodeShared;
 use crate::error::{BootError, spawn_until_stopped};
 
-/// Adds its verb to the handlers. Shard 0 of one node calls shard 0 of another, so the other shards need none.
+/// Adds its verb to the handlers.
 pub(super) fn start(
     node: &NodeShared,
     coordinator: &Rc<Coordinator>,
     handlers: Handlers,
     tasks: &TaskGroup,
 ) -> Result<Handlers, BootError> {
-    if coordinator.shard() != ShardId(0) {
-        return Ok(handlers);
-    }
     let (config, balancing, timeouts) = (
         node.config.clone(),
         node.balancing.clone(),
@@ -32,6 +28,7 @@ pub(super) fn start(
         RepairOptions {
             is_automatic: options.auto_repair_enabled,
             interval_s: options.auto_repair_interval_in_seconds,
+            full_interval_s: options.full_repair_interval_in_seconds,
             bytes_per_second: balancing.load().stream_bytes_per_second,
             write_timeout: timeouts.load().write_timeout,
         }
@@ -45,7 +42,7 @@ pub(super) fn start(
         coordinator: Rc::clone(coordinator),
         hints: node.hint_backlog.clone(),
         group0: node.group0.clone(),
-        peers: Peers::new(node.endpoint.clone(), ShardId(0)),
+        peers: Peers::new(node.endpoint.clone(), coordinator.shard()),
         repairs: Arc::clone(&node.repairs),
         options: Box::new(options),
     });
