@@ -55,7 +55,10 @@ async fn repair(nodes: &[Node]) -> (String, u64) {
     };
     let (before, output, after) = (
         counts().await,
-        nodes[0].nodetool(&["repair", "k", "r"]).await.unwrap(),
+        nodes[0]
+            .nodetool(&["repair", "-full", "k", "r"])
+            .await
+            .unwrap(),
         counts().await,
     );
     (output, 1_000 * (after.0 - before.0) / (after.1 - before.1))
@@ -183,6 +186,37 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     for node in &nodes {
         assert_eq!(request(node, One, SELECT).await, Ok(ROWS - deleted.len()));
     }
+}
+
+#[rstest]
+#[tokio::test]
+async fn a_repair_after_one_percent_of_new_rows_reads_three_percent(
+    #[values("sstable", "lsm", "fjall")] engine: &str,
+) {
+    let nodes = cluster(&[1; 3], &["--num-tokens=1", "--backend", engine]).await;
+    let table = "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c))";
+    request(&nodes[0], One, table).await.unwrap();
+    write(&nodes[0], All, (0..ROWS).filter(|row| row % 100 != 0), 0).await;
+    for node in &nodes {
+        post(node, "/storage_service/flush").await;
+        node.nodetool(&["compact"]).await.unwrap();
+    }
+    let read = async || metric(&nodes[1], "messina_repair_read_bytes_total").await;
+    let repair = async || nodes[0].nodetool(&["repair", "k", "r"]).await.unwrap();
+    let first = repair().await;
+    assert!(first.contains(" 0 of them incrementally"), "{first}");
+    let all = read().await;
+
+    write(&nodes[0], All, (0..ROWS).step_by(100), 0).await;
+    let second = repair().await;
+    assert!(second.contains(" 0 rows written"), "{second}");
+    let again = read().await - all;
+    assert!(
+        0 < again && again <= all * 3 / 100,
+        "{again} of {all}: {second}"
+    );
+    let metrics = nodes[1].metrics().await.unwrap();
+    assert!(metrics.contains("messina_table_full_repair_age_seconds{"));
 }
 
 #[tokio::test]

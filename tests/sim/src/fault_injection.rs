@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
-    Backlog, Bytes, CacheLookups, Capability, CompactionGoal, Direction, DiskBudget, Engine, Entry,
-    EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
-    Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, SstableVisitor, Stats,
-    VerifyReport,
+    Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Direction, DiskBudget,
+    Engine, Entry, EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health,
+    Import, Ingest, Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, SstableVisitor,
+    Stats, VerifyReport,
 };
 
 /// What it does to a call.
@@ -112,6 +112,10 @@ impl Factory for FaultInjectingFactory {
         self.inner.name()
     }
 
+    fn supports_changes(&self) -> bool {
+        self.inner.supports_changes()
+    }
+
     fn capabilities(&self) -> &'static [Capability] {
         self.inner.capabilities()
     }
@@ -182,6 +186,14 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
             inner: self.fault_plan.call_infallible(|| self.inner.survivors()),
             fault_plan: Arc::clone(&self.fault_plan),
         })
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.inner.sequence()
+    }
+
+    fn changes_since(&self, sequence: u64) -> Option<Arc<dyn Changes>> {
+        self.inner.changes_since(sequence)
     }
 
     fn damage(&self) -> backend::Damage {

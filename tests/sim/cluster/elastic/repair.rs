@@ -4,10 +4,12 @@ mod ballot_floors;
 mod bounded_state;
 mod damage;
 mod damaged_files;
+mod incremental;
 mod large_deletions;
 mod old_commits;
 mod only_copies;
 mod orphans;
+mod sessions;
 mod spellings;
 mod tombstones;
 
@@ -24,6 +26,8 @@ use tokio::time::sleep;
 use super::super::{Member, address};
 use super::{Cluster, HOLD, SECOND, TABLE, all_keys, begin_move, until};
 use crate::machine::run;
+
+const TEXTS: &str = "CREATE TABLE k.t (p int PRIMARY KEY, v text)";
 
 fn whole() -> RepairRequest {
     RepairRequest {
@@ -136,6 +140,21 @@ impl Cluster {
                 changed.options.auto_repair_interval_in_seconds,
             ) = (true, interval_s);
             config.publish(changed);
+        }
+    }
+
+    /// Writes 100 bytes for each key to a table like [`TEXTS`].
+    async fn write_texts(&self, keys: std::ops::Range<i32>) {
+        for keys in Vec::from_iter(keys).chunks(25) {
+            let insert = |key: &i32| {
+                let mut rng = SeededRng::new(key.unsigned_abs().into());
+                let text =
+                    String::from_iter((0..10).map(|_| format!("{:010x}", rng.below(1 << 40))));
+                format!("INSERT INTO k.t (p, v) VALUES ({key}, '{text}');")
+            };
+            let inserts = String::from_iter(keys.iter().map(insert));
+            let batch = format!("BEGIN UNLOGGED BATCH {inserts} APPLY BATCH");
+            self.node(1).run(All, &batch).await;
         }
     }
 

@@ -400,6 +400,8 @@ mod tests {
                 run("repair", &config_of("repair", seed)).unwrap_or_else(|why| panic!("{why}")),
             );
         }
+        let incremental = "requests after an incremental repair";
+        assert!(counts.contains_key(incremental), "{counts:?}");
         assert!(counts.contains_key("purges"), "{counts:?}");
     }
 

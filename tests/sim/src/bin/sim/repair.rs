@@ -138,6 +138,10 @@ impl Workload for Repairs {
     }
 
     async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        let shared = world.host(node).shared();
+        if shared.is_some_and(|node| node.repairs.counters.incremental_read_bytes.get() > 0) {
+            world.count("requests after an incremental repair");
+        }
         let row = match rng.below(8) {
             0 | 1 => return self.insert(world, node, 1).await,
             2 => return self.insert(world, node, 2).await,

@@ -23,6 +23,8 @@ const CLIENTS: usize = 4;
 /// Tablets are cut at tokens, and each one takes time.
 const NUM_TOKENS: u32 = 2;
 const REPAIR_INTERVAL_S: u32 = 4;
+/// Half of the scenarios make every third repair a full one, which alone folds counters.
+const FULL_REPAIR_INTERVAL_S: u32 = 3 * REPAIR_INTERVAL_S;
 
 /// What a scenario is made of.
 pub(crate) struct ScenarioConfig {
@@ -158,6 +160,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                     options.auto_repair_enabled,
                     options.auto_repair_interval_in_seconds,
                 ) = (W::ALWAYS_REPAIRS || config.seed % 3 == 1, REPAIR_INTERVAL_S);
+                if config.seed.is_multiple_of(2) {
+                    options.full_repair_interval_in_seconds = FULL_REPAIR_INTERVAL_S;
+                }
                 if config.has_churn {
                     churn::set_up(&mut machine, config.seed);
                 }

@@ -208,6 +208,7 @@ impl<'a> Cluster<'a> {
             hosts: Vec::new(),
             data_centers: Vec::new(),
             ignored_hosts: Vec::new(),
+            is_incremental: true,
         };
         let host = self.any_host();
         let repairing = host.call(limit, async |node| {
