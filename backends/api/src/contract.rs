@@ -108,7 +108,7 @@
 //!   refused. Nothing is visible before the `finish` of the import's ingest, which keeps C9 to C12.
 //!   The range then reads as it did in the export, under the import's prefix and below the entries of
 //!   that ingest. No key outside of it changes unless the ingest has it, and C39 holds for the files.
-//! - **C43 changes**: `changes_since` shows as changed each key that has a value, and that an ingest has put or merged which
+//! - **C43 changes**: `changes_since` shows as changed each key that has a value, and that an ingest has put, merged or imported which
 //!   finished after `sequence` returned the number. That holds across compactions, and in a checkpoint. It holds across a reopen
 //!   while an entry of such an ingest lives, so a caller that stores the number in the engine can rely on it. Until a compaction,
 //!   no other key is shown as changed.

@@ -215,6 +215,23 @@ fn blocks_of_every_encoding_pass_through_two_imports(
     third.check(&within(&all, 555..1_333));
 }
 
+/// They land in the oldest run, and an incremental repair must still compare them (C43).
+#[test]
+fn imported_rows_count_as_changes() {
+    let [source, target] = [7, 9].map(|space| Node::new(space, Compression::Lz4));
+    source.load(&rows(0..100, 0, 100));
+    target.load(&rows(100..ROWS, 0, 100));
+    let sequence = target.engine.sequence().unwrap();
+    target.copy(&source, &(0..100)).unwrap();
+    let (changes, mut keys) = (target.engine.changes_since(sequence).unwrap(), Vec::new());
+    let visited = changes.visit(&target.key(0), &target.key(ROWS), &mut |key, _| {
+        keys.push(key.to_vec());
+        ControlFlow::Continue(())
+    });
+    visited.unwrap();
+    assert_eq!(keys, Vec::from_iter((0..100).map(|row| target.key(row))));
+}
+
 #[test]
 fn slices_of_one_sstable_cost_its_bytes_once_and_become_one_run() {
     let [source, target] = [7, 9].map(|space| Node::new(space, Compression::Lz4));
