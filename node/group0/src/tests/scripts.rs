@@ -50,7 +50,7 @@ fn script(#[case] name: &str) {
 }
 
 #[derive(goldenscript::Command)]
-enum Command {
+pub(super) enum Command {
     /// The node starts on what was kept.
     Start {
         #[arg(key, optional)]
