@@ -59,6 +59,8 @@ pub enum InjectedBug {
     SkipReadRepair,
     /// A view check reads a base row before the view row that it compares with it.
     ReadBaseBeforeView,
+    /// A view check resumes where one of its nodes has got to, although others are behind.
+    ResumeCheckOfFastestNode,
     /// The acknowledgement of one replica counts twice.
     CountAckTwice,
     /// A coordinator that is not a replica counts as one.
@@ -93,6 +95,8 @@ pub enum InjectedBug {
     RowCacheWithoutOperand,
     /// An index build does not wait for the flushes that began before its index existed.
     IndexWithoutFlushWait,
+    /// An index build moves its mark over a part that the offload threads have not read to its end.
+    IndexSkipsUnreadPart,
     /// The postings of a flush are ingested after its rows, not with them.
     PostingsInSecondIngest,
     /// The postings of equal elements of a collection share one key.
@@ -208,6 +212,8 @@ pub enum InjectedBug {
     BuildFromOwnRows,
     /// A build leaves the base replicas as different as it has found them.
     BuildWithoutRepair,
+    /// A page of a view build counts for all lower tokens, which other shards may still be building.
+    ReportUnbuiltParts,
     /// Streamed rows derive no view updates where they meet the rows of their pending replica.
     StreamWithoutViewUpdates,
     /// A member of a tablet's Raft group does not store its vote.

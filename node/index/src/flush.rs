@@ -51,11 +51,20 @@ struct Change {
     value: Option<PostingValue>,
 }
 
+impl Change {
+    fn key<'k>(&self, keys: &'k [u8]) -> &'k [u8] {
+        let key = keys.get(self.start as usize..self.end as usize);
+        key.unwrap_or_default()
+    }
+}
+
 /// The changes of one index.
 #[derive(Default)]
 struct Changes {
     keys: Vec<u8>,
     changes: Vec<Change>,
+    /// Most of the changes are in sorted runs.
+    has_runs: bool,
     /// A vector index forgets its lists.
     drops_header: bool,
     vectors: VectorChanges,
@@ -77,32 +86,54 @@ impl Changes {
         self.keys.len() - start + size_of::<Change>()
     }
 
+    fn append(&mut self, other: Self) {
+        assert_eq!(other.vectors.len(), 0, "vectors are gathered by one thread");
+        let offset = self.keys.len();
+        self.keys.extend_from_slice(&other.keys);
+        let moved = other.changes.into_iter().map(|change| Change {
+            start: length_u32(offset + change.start as usize),
+            end: length_u32(offset + change.end as usize),
+            ..change
+        });
+        self.changes.extend(moved);
+        self.has_runs = true;
+    }
+
+    /// Sorts them by key, a put before a delete.
+    fn sort(&mut self, yield_cpu: impl Fn()) {
+        let mut comparisons = 0_u64;
+        let keys = &self.keys;
+        let compare = |a: &Change, b: &Change| {
+            comparisons += 1;
+            if comparisons.is_multiple_of(COMPARISONS_PER_YIELD) {
+                yield_cpu();
+            }
+            let by_key = a.front.cmp(&b.front);
+            let by_key = by_key.then_with(|| a.key(keys).cmp(b.key(keys)));
+            by_key.then_with(|| a.value.is_none().cmp(&b.value.is_none()))
+        };
+        // Only the stable sort merges runs, and only the other one needs no memory.
+        if self.has_runs {
+            self.changes.sort_by(compare);
+        } else {
+            self.changes.sort_unstable_by(compare);
+        }
+    }
+
     fn write(
         mut self,
         id: IndexId,
         host: &impl FlushHost,
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
-        let key_of = |change: &Change| {
-            self.keys
-                .get(change.start as usize..change.end as usize)
-                .unwrap_or_default()
-        };
-        let mut comparisons = 0_u64;
-        self.changes.sort_unstable_by(|a, b| {
-            comparisons += 1;
-            if comparisons.is_multiple_of(COMPARISONS_PER_YIELD) {
-                host.yield_cpu();
-            }
-            let by_key = a.front.cmp(&b.front).then_with(|| key_of(a).cmp(key_of(b)));
-            by_key.then_with(|| a.value.is_none().cmp(&b.value.is_none()))
-        });
+        self.sort(|| host.yield_cpu());
+        let keys = &self.keys;
         self.changes
-            .dedup_by(|a, b| a.front == b.front && key_of(a) == key_of(b));
+            .dedup_by(|a, b| a.front == b.front && a.key(keys) == b.key(keys));
         let (mut key, mut value) = (id.key(&[]), Vec::new());
         for change in &self.changes {
             key.truncate(PREFIX_BYTES);
-            key.extend_from_slice(key_of(change));
+            key.extend_from_slice(change.key(keys));
             value.clear();
             change
                 .value
@@ -181,10 +212,42 @@ impl PostingsBuffer {
         self.changes.entry(id).or_default().drops_header = true;
     }
 
+    /// The memory that its postings take.
+    #[inline]
+    pub const fn bytes(&self) -> usize {
+        self.put_bytes + self.deleted_bytes
+    }
+
+    /// The [bytes](Self::bytes) at which it is half full.
+    #[inline]
+    pub fn half_bytes(&self) -> usize {
+        self.catalog.share_bytes.div_ceil(2)
+    }
+
+    /// Sorts its postings, so that the buffer to which they are [appended](Self::append) need only merge them.
+    pub fn sort(&mut self, yield_cpu: impl Fn()) {
+        for changes in self.changes.values_mut() {
+            changes.sort(&yield_cpu);
+        }
+    }
+
+    /// Takes the postings that another thread has gathered for a build.
+    ///
+    /// # Panics
+    /// The other buffer changes marks or vectors.
+    pub fn append(&mut self, other: Self) {
+        assert!(!other.changes_marks(), "marks are changed by one thread");
+        self.put_bytes += other.put_bytes;
+        self.deleted_bytes += other.deleted_bytes;
+        for (id, changes) in other.changes {
+            self.changes.entry(id).or_default().append(changes);
+        }
+    }
+
     /// Whether a build has gathered enough for one ingest.
     #[inline]
     pub fn is_half_full(&self) -> bool {
-        self.put_bytes + self.deleted_bytes >= self.catalog.share_bytes.div_ceil(2)
+        self.bytes() >= self.half_bytes()
             || self
                 .changes
                 .values()

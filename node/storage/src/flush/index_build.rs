@@ -5,7 +5,10 @@
 //!
 //! A slice locks the tokens that it moves the mark over. So it waits for the flushes that have passed their rows by, or that
 //! began before the index existed, and a later flush sees the new mark.
+//!
+//! The slices of a space follow each other, and the offload threads read each in [`parts`].
 
+mod parts;
 mod slice;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,9 +17,10 @@ use std::time::Duration;
 
 use backend::Direction;
 use cql_types::{Space, Token};
-use node_env::{Stopwatch, Throttle};
+use node_env::{Spawn, Stopwatch, Throttle};
 use parking_lot::Mutex;
 
+use self::parts::BuildThreads;
 use self::slice::Slice;
 use super::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
 use super::range_locks::LockSet;
@@ -40,8 +44,8 @@ const RECLAIM_EVERY: Duration = Duration::from_secs(60);
 const INDEXES_PER_SLICE: usize = 1_024;
 
 /// The index work of a node. Slices of different spaces run on different workers.
-#[derive(Default)]
 pub(super) struct IndexBuilder {
+    threads: Arc<BuildThreads>,
     schedule: Mutex<Schedule>,
     /// The dropped indexes that the engine knows of.
     discarded: Mutex<BTreeSet<IndexId>>,
@@ -116,6 +120,14 @@ fn first_token(mark: &Mark) -> Option<Token> {
 }
 
 impl IndexBuilder {
+    pub(super) fn new(spawn: &Arc<dyn Spawn>, shards: u32) -> Self {
+        Self {
+            threads: Arc::new(BuildThreads::new(spawn, shards)),
+            schedule: Mutex::default(),
+            discarded: Mutex::default(),
+        }
+    }
+
     /// Takes the next plan. The error is the time after which there may be one, if that has a limit.
     pub(super) fn claim(&self, context: &FlushContext) -> Result<SlicePlan, Option<Duration>> {
         let (schedule, now) = (&mut *self.schedule.lock(), context.clock.monotonic());
@@ -229,7 +241,8 @@ impl IndexBuilder {
         }
         tasks.sort_unstable();
         let tasks = tasks.into_iter().map(|(_, id, range)| (id, range));
-        Ok(Slice::new(sink, rules, tasks.collect()))
+        let threads = Arc::clone(&self.threads);
+        Ok(Slice::new(sink, rules, tasks.collect(), threads))
     }
 
     /// Discards the postings of dropped indexes and spaces. A mark goes last, so that a restart discards them again.
@@ -319,6 +332,11 @@ impl FlushJob for SliceJob {
         schedule.spans.extend(span);
         if let Some((throttle, began)) = &self.throttled {
             schedule.paused_until = now + throttle.charge(began.elapsed());
+            // Steps that have run side by side are paid one after the other.
+            let offloaded = self.slice.as_ref().map(|slice| slice.offloaded);
+            if let Some(offloaded) = offloaded.filter(|time| !time.is_zero()) {
+                schedule.paused_until = now + throttle.charge(offloaded);
+            }
         }
         if !self.plan.tasks.is_empty() || self.plan.has_losses || schedule.has_passed_over {
             schedule.due_by(now);

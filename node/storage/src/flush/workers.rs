@@ -156,6 +156,7 @@ impl FlushWorkers {
                 thread: OnceLock::new(),
             })
         };
+        let index_builder = Arc::new(IndexBuilder::new(spawn, shards));
         let (shards, priority) = if context.is_concurrent {
             (shards as usize, Arc::default())
         } else {
@@ -164,7 +165,7 @@ impl FlushWorkers {
         let shared = Arc::new(Shared {
             spawn: Arc::clone(spawn),
             tombstone_gc: Arc::new(TombstoneGc::new(shards, context.clock.monotonic())),
-            index_builder: Arc::default(),
+            index_builder,
             context,
             of_shards: Vec::from_iter((0..shards).map(|shard| worker(shard, Arc::default()))),
             of_node: worker(shards, priority),

@@ -9,9 +9,9 @@ use cql_mutation::{
     ReadResult, RowBuilder,
 };
 use cql_types::{Seconds, Space, Token, WriteTime};
-use node_env::Stopwatch;
 use node_env::files::{Access, read_all as read_file};
 use node_env::simulation::{keep_busy, run};
+use node_env::{InjectedBug, InjectedBugs, Stopwatch};
 use node_storage::{LiveRows, SpaceRange, WriteBatch};
 
 use crate::index_model::{alter, await_builds, postings};
@@ -33,9 +33,12 @@ fn row(instance: &Instance, at: u64, partitions: u64) -> Mutation {
 
 /// A node with stored rows and no index.
 async fn filled(partitions: u64) -> (World, Instance) {
-    let mut world = World::new(1);
+    filled_in(World::new(1), 1, partitions).await
+}
+
+async fn filled_in(mut world: World, shards: u32, partitions: u64) -> (World, Instance) {
     world.table = Arc::new(plain_table());
-    let instance = world.boot(1).await.unwrap();
+    let instance = world.boot(shards).await.unwrap();
     let rows = (0..ROWS).map(|at| (SPACE, row(&instance, at, partitions)));
     instance.storage.import(rows.collect()).await.unwrap();
     (world, instance)
@@ -199,6 +202,48 @@ fn a_build_resumes_after_a_crash_and_reads_scan_until_it_ends() {
             (100, 100, false)
         );
     });
+}
+
+/// Builds both indexes on four shards, whose offload threads begin a job after `delay`. Returns
+/// whether they have the postings of a build on one shard, the rows read, and those among them that
+/// offload threads have read.
+fn build_on_four_shards(partitions: u64, delay: Duration, bugs: InjectedBugs) -> (bool, u64, u64) {
+    let both = |instance: &Instance| [0, 1].map(|number| postings(instance, number));
+    let expected = run(async {
+        let (_world, instance) = indexed(partitions).await;
+        both(&instance)
+    });
+    run(async {
+        let mut world = World::with_compactions_in(1, delay..2 * delay);
+        world.bugs = bugs;
+        let (mut world, mut instance) = filled_in(world, 4, partitions).await;
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        let counters = instance.storage.counters();
+        (
+            both(&instance) == expected,
+            counters.index_build_rows.get(),
+            counters.index_build_offloaded_rows.get(),
+        )
+    })
+}
+
+#[test]
+fn offload_threads_share_a_build_and_give_the_same_postings() {
+    for partitions in [7, ROWS] {
+        let (is_same, rows, offloaded) =
+            build_on_four_shards(partitions, Duration::from_micros(1), InjectedBugs::NONE);
+        assert_eq!((is_same, rows), (true, 2 * ROWS), "{partitions}");
+        assert!(partitions < ROWS || offloaded > rows / 3, "{offloaded}");
+    }
+}
+
+#[test]
+fn the_flush_worker_reads_the_parts_that_no_offload_thread_has() {
+    let build = |bugs| build_on_four_shards(ROWS, Duration::from_millis(200), bugs);
+    assert_eq!(build(InjectedBugs::NONE), (true, 2 * ROWS, 0));
+    let (is_same, ..) = build(InjectedBugs::only(InjectedBug::IndexSkipsUnreadPart));
+    assert!(!is_same);
 }
 
 #[test]
@@ -383,6 +428,7 @@ also_on_sstable!(
     a_range_that_most_rows_satisfy_is_scanned,
     a_search_ends_with_the_visits_of_its_page,
     a_build_resumes_after_a_crash_and_reads_scan_until_it_ends,
+    offload_threads_share_a_build_and_give_the_same_postings,
     a_memtable_that_is_older_than_an_index_is_flushed,
     an_index_that_missed_a_flush_is_built_again,
     a_damaged_posting_makes_a_read_scan_and_is_rebuilt,

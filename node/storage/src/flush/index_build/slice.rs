@@ -1,13 +1,17 @@
 //! A slice of index builds and sweeps: the work of one ingest.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use backend::Direction;
 use cql_mutation::{Postings, prefix_end};
 use cql_schema::{Index, Table};
 use cql_types::Token;
+use node_env::injected_bug;
 
+use super::parts::{BuildThreads, Parts, Source, add_postings};
 use crate::error::StorageError;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
@@ -24,6 +28,10 @@ const SLICE: WorkBudget = WorkBudget {
     bytes: 64 << 20,
 };
 
+/// A slice that is read in parts should use so many thousandths of its limits. One that reaches them
+/// wastes the parts that follow.
+const DIVIDED_PERMILLE: u128 = 750;
+
 /// Reading a row by its key is as much work as scanning so many.
 const LOOKUP_ROWS: usize = 4;
 
@@ -39,10 +47,15 @@ pub(super) struct Slice {
     tasks: VecDeque<(IndexId, SpaceRange)>,
     /// Of the first task: over entries in a build, over postings in a sweep.
     scan: Option<KeyScan>,
+    threads: Arc<BuildThreads>,
+    /// The tokens of the first task that follow those of `scan`.
+    parts: Option<Parts>,
     left: WorkBudget,
     postings: Postings,
-    /// The index that it has not finished, and about twice the tokens that a slice gets through.
+    /// The index that it has not finished, and how many tokens its next slice should lock.
     pub(super) span: Option<(IndexId, u64)>,
+    /// The time that offload threads have worked for it.
+    pub(super) offloaded: Duration,
 }
 
 impl Slice {
@@ -50,6 +63,7 @@ impl Slice {
         sink: Sink,
         rules: Arc<SpaceRules>,
         tasks: VecDeque<(IndexId, SpaceRange)>,
+        threads: Arc<BuildThreads>,
     ) -> Self {
         Self {
             indexes: Arc::clone(&sink.postings.indexes),
@@ -57,9 +71,12 @@ impl Slice {
             rules,
             tasks,
             scan: None,
+            threads,
+            parts: None,
             left: SLICE,
             postings: Postings::default(),
             span: None,
+            offloaded: Duration::ZERO,
         }
     }
 
@@ -84,19 +101,16 @@ impl Slice {
         };
         // A build stops at the end of its lock, since flushes may be under way behind it.
         let lock_end = (is_build && locked.last < Token::MAX).then(|| key_bounds(locked).1);
-        let span_to = |last: Token| {
-            let tokens = last.0.abs_diff(locked.first.0).max(1);
-            Some((id, tokens.saturating_mul(2)))
-        };
+        // The time of a vector index goes into its lists, which one thread changes.
+        let is_divided = is_build && self.threads.count > 0 && index.vector().is_none();
         let mut scan = match self.scan.take() {
             Some(scan) => scan,
             None => {
                 let end = lock_end.clone().unwrap_or_else(|| prefix_end(&start));
-                self.sink.reader.scan(
-                    start.max(from.take().unwrap_or_default()),
-                    end,
-                    Direction::Forward,
-                )?
+                let keys = start.max(from.take().unwrap_or_default())..end;
+                // Only a lock that ends early has about the rows of one slice.
+                let divided = Some(locked).filter(|_| is_divided && lock_end.is_some());
+                self.begin_scan(id, keys, divided, context)?
             }
         };
         let mut step = WorkBudget::STEP;
@@ -106,7 +120,13 @@ impl Slice {
                 return Ok(Step::More);
             }
             let Some((key, value)) = scan.next()? else {
-                if lock_end.is_some() {
+                self.scan = self.next_unread_part(context)?;
+                if self.scan.is_some() {
+                    return Ok(Step::More);
+                }
+                if is_divided && lock_end.is_some() && self.left.rows < SLICE.rows {
+                    self.span = Some((id, self.next_span(locked.first, locked.last, true)));
+                } else if lock_end.is_some() {
                     // A gap between tablets must not take a slice for each doubling.
                     self.span = Some((id, u64::MAX));
                 }
@@ -116,7 +136,8 @@ impl Slice {
             };
             if self.left.is_spent() || self.sink.postings.is_half_full() {
                 let reached = parse_space_token(&key).filter(|_| is_build);
-                self.span = span_to(reached.map_or(Token::MAX, |(_, token)| token));
+                let reached = reached.map_or(Token::MAX, |(_, token)| token);
+                self.span = Some((id, self.next_span(locked.first, reached, is_divided)));
                 *from = Some(key.to_vec());
                 self.tasks.clear();
                 break;
@@ -124,24 +145,77 @@ impl Slice {
             step.spend(value.len());
             self.left.spend(value.len());
             if is_build {
-                self.build(id, (table, index), &key, &value);
+                let (postings, entry) = (&mut self.sink.postings, (&key[..], &value[..]));
+                add_postings(postings, &self.rules, (id, &**table, index), entry);
                 context.counters.index_build_rows.add(1);
             } else if !self.is_needed(id, (table, index), &key, &value)? {
                 self.sink.postings.delete(id, &key);
             }
         }
+        self.parts = None;
         self.sink.postings.set_mark(id, Some(mark));
         Ok(Step::More)
     }
 
-    fn build(&mut self, id: IndexId, (table, index): (&Table, &Index), key: &[u8], value: &[u8]) {
-        let is_alive =
-            parse_space_token(key).is_some_and(|(space, token)| !self.rules.is_dead(space, token));
-        if let Some(row) = RowKey::of_entry(table, key).filter(|_| is_alive) {
-            self.sink
-                .postings
-                .add(id, (table, index), &row, None, Some(value));
+    /// The scan of a task's keys, or of their first part if their tokens are to be `divided`.
+    fn begin_scan(
+        &mut self,
+        id: IndexId,
+        mut keys: Range<Vec<u8>>,
+        divided: Option<SpaceRange>,
+        context: &FlushContext,
+    ) -> Result<KeyScan, StorageError> {
+        if let Some(locked) = divided {
+            let source = Source {
+                id,
+                indexes: Arc::clone(&self.indexes),
+                rules: Arc::clone(&self.rules),
+                reader: self.sink.reader.clone(),
+            };
+            let (parts, end) = Parts::start(source, locked, SLICE, &self.threads, context);
+            (self.parts, keys.end) = (Some(parts), end);
         }
+        let reader = &self.sink.reader;
+        reader.scan(keys.start, keys.end, Direction::Forward)
+    }
+
+    /// Takes the postings of the next parts, up to one that is not read to its end, and returns the scan of its rest.
+    fn next_unread_part(
+        &mut self,
+        context: &FlushContext,
+    ) -> Result<Option<KeyScan>, StorageError> {
+        let Some(parts) = &mut self.parts else {
+            return Ok(None);
+        };
+        while let Some(mut part) = parts.take_next()? {
+            let is_read = part.is_done || injected_bug!(context.bugs, IndexSkipsUnreadPart);
+            let rest = (!is_read).then(|| part.take_scan(&self.sink.reader));
+            self.left.rows = self.left.rows.saturating_sub(part.rows);
+            self.left.bytes = self.left.bytes.saturating_sub(part.bytes);
+            self.offloaded += part.time;
+            context.counters.index_build_rows.add(part.rows as u64);
+            let offloaded_rows = &context.counters.index_build_offloaded_rows;
+            offloaded_rows.add(part.rows as u64);
+            self.sink.postings.append(part.postings);
+            if rest.is_some() {
+                return rest.transpose();
+            }
+        }
+        Ok(None)
+    }
+
+    /// How many tokens the next slice should lock, after this one has got from `first` to `last`.
+    fn next_span(&self, first: Token, last: Token, is_divided: bool) -> u64 {
+        let tokens = last.0.abs_diff(first.0).max(1);
+        if !is_divided {
+            return tokens.saturating_mul(2);
+        }
+        let permille = |used: usize, limit: usize| 1_000 * used as u128 / limit as u128;
+        let postings = &self.sink.postings;
+        let used = permille(SLICE.rows - self.left.rows, SLICE.rows)
+            .max(permille(SLICE.bytes - self.left.bytes, SLICE.bytes))
+            .max(permille(postings.bytes(), postings.half_bytes()));
+        u64::try_from(u128::from(tokens) * DIVIDED_PERMILLE / used.max(1)).unwrap_or(u64::MAX)
     }
 
     /// Whether the row of a posting has it, or may have it.
