@@ -116,6 +116,8 @@ cluster_features! {
     TruncationFence = "truncation_fence",
     /// Tables may have vector indexes, and replicas search them.
     VectorSearch = "vector_search",
+    /// Nodes check their own tablets for a view check that another node coordinates.
+    ViewCheckRounds = "view_check_rounds",
 }
 
 impl fmt::Display for ClusterFeature {

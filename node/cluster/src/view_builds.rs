@@ -9,7 +9,7 @@ use std::sync::Arc;
 use cql_schema::Table;
 use cql_types::{HostId, TableId, Token, WriteTime};
 use node_env::injected_bug;
-use system_tables::system::messina_view_builds::{self, Key, Row};
+use system_tables::system::messina_view_builds::{self, Clustering, Key, Row};
 use system_tables::{Change, Group0};
 
 use crate::state::ClusterState;
@@ -22,6 +22,20 @@ pub struct ViewBuild {
     /// The base tokens of which each node is a complete replica.
     stored: BTreeMap<HostId, TokenRanges>,
     reported: BTreeMap<HostId, TokenRanges>,
+}
+
+/// One node's part in the build of a view.
+#[derive(Debug)]
+pub struct NodeViewBuild {
+    /// The base tokens of which it is a complete replica.
+    pub stored: TokenRanges,
+    /// The base tokens that it has last reported as built.
+    pub reported: TokenRanges,
+}
+
+fn reported_ranges(row: Row) -> TokenRanges {
+    let ranges = row.ranges.into_iter();
+    TokenRanges::from_iter(ranges.map(|(first, last)| (Token(first), Token(last))))
 }
 
 impl ClusterState {
@@ -48,13 +62,8 @@ impl ClusterState {
         // A report that cannot be read is made again.
         let rows = messina_view_builds::read(&*self.system_cache, &Key { view_id: view.0 })
             .unwrap_or_default();
-        let reported = rows.into_iter().flat_map(|(_, rows)| rows).map(|row| {
-            let ranges = row
-                .ranges
-                .into_iter()
-                .map(|(first, last)| (Token(first), Token(last)));
-            (HostId(row.host_id), ranges.collect())
-        });
+        let rows = rows.into_iter().flat_map(|(_, rows)| rows);
+        let reported = rows.map(|row| (HostId(row.host_id), reported_ranges(row)));
         let mut build = ViewBuild {
             view,
             stored: BTreeMap::new(),
@@ -79,6 +88,31 @@ impl ClusterState {
             }
         }
         Some(build)
+    }
+
+    /// What [`Self::view_build`] says of one node, without the ranges and reports of all others.
+    #[must_use]
+    pub fn view_build_on(&self, view: TableId, host: HostId) -> Option<NodeViewBuild> {
+        let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
+        if self.is_view_built(view) {
+            return None;
+        }
+        let (key, own) = (Key { view_id: view.0 }, Clustering { host_id: host.0 });
+        let row = messina_view_builds::read_row(&*self.system_cache, &key, &own);
+        let reported = row.ok().flatten().map(reported_ranges);
+        let is_forgotten = injected_bug!(self.local.bugs, BuildForgetsRange) && reported.is_some();
+        let may_store = !self.topology.is_excluded(host) && !is_forgotten;
+        let mut stored = TokenRanges::default();
+        for (first, tablet) in self.tablets.get(base)?.ranges() {
+            let mut replicas = tablet.replica_sets().read.iter();
+            if may_store && replicas.any(|replica| replica.host == host) {
+                stored.add(first, tablet.last_token);
+            }
+        }
+        Some(NodeViewBuild {
+            stored,
+            reported: reported.unwrap_or_default(),
+        })
     }
 }
 

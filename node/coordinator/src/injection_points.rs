@@ -36,7 +36,7 @@ pub(crate) const SEND_VIEW_UPDATE: InjectionPoint = InjectionPoint::new(
 );
 pub(crate) const BUILD_VIEW_PAGE: InjectionPoint = InjectionPoint::new(
     "view_build_step",
-    "the build of a view is about to read some pages of its base table; a failure is retried",
+    "the build of a view is about to read a page of its base table; a failure is retried",
 );
 
 pub(crate) const ALL: [InjectionPoint; 8] = [

@@ -77,8 +77,8 @@ pub use schema_agreement::SchemaAgreement;
 pub use shortfall::{Levels, Shortfall};
 pub use trace_store::{TraceStore, TracedRequest};
 pub use view_check::{
-    CheckPosition, RequiredCheck, RequiredChecks, ViewCheck, ViewCheckError, ViewCheckReport,
-    prune_view,
+    CheckCursor, CheckPosition, CheckRange, CheckedTable, RequiredCheck, RequiredChecks, ViewCheck,
+    ViewCheckError, ViewCheckReport, prune_view, request_view_check,
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables};

@@ -13,15 +13,19 @@
 //! row does not derive has lost for good, and may be retracted.
 
 mod check;
+mod cursor;
 mod error;
 mod prune;
+mod remote;
 mod replicas;
 mod report;
 mod store;
 mod suspects;
 
 pub use check::ViewCheck;
+pub use cursor::{CheckCursor, CheckPosition, CheckRange, CheckedTable};
 pub use error::ViewCheckError;
 pub use prune::prune_view;
-pub use report::{CheckPosition, ViewCheckReport};
+pub use remote::request_view_check;
+pub use report::ViewCheckReport;
 pub use store::{RequiredCheck, RequiredChecks};

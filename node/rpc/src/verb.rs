@@ -161,6 +161,8 @@ verbs! {
     GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of the recovery of group 0, for a node that has responded to `group0_state`.
     GROUP0_RECOVERY = 31 "group0_recovery" { class: Control, mutates: true, fencing: None, idempotent: false, feature: None }
+    /// Has a node run a round of a view check. Its repairs are fenced writes of their own, so it may be cancelled.
+    VIEW_CHECK = 35 "view_check" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("view_check_rounds") }
 }
 
 /// The verb with that number.

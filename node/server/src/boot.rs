@@ -24,6 +24,7 @@ pub(crate) mod requests;
 mod shards;
 mod shared;
 mod stored_names;
+mod views;
 
 use std::rc::Rc;
 use std::sync::Arc;

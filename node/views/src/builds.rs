@@ -1,33 +1,41 @@
 //! Builds new materialized views and global indexes from this node's base rows, and reports how far it is to group 0.
 //!
-//! The last report is where a build resumes after a restart. Views take turns, so one whose replicas are down holds up no other.
+//! [`run`] follows the state of the cluster, and reports for the whole node. The [`worker`] of each
+//! shard builds the pages. The last report is where a build resumes after a restart.
 
+mod parts;
+mod queue;
 mod tasks;
+pub mod worker;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{TableId, Token};
-use node_cluster::{ClusterState, TokenRanges, ViewBuild};
-use node_coordinator::{BuildCursor, Coordinator};
+use cql_types::TableId;
+use node_cluster::{ClusterState, NodeViewBuild, TokenRanges};
+use node_coordinator::Coordinator;
 use node_env::task_manager::Progress;
-use node_env::{BackgroundBudget, Deadline, Published, Reader, Throttle};
+use node_env::{BackgroundBudget, Deadline, Published, Reader, Stopwatch};
 use node_group0::Group0Handle;
 use system_tables::system::messina_view_builds;
 use tokio::time::sleep;
 
 use crate::LOGGER;
+use parts::Parts;
 use tasks::BuildTask;
 
 pub use tasks::ViewBuilds;
 
-const PAGES_PER_TURN: usize = 16;
-/// Ranges without rows take no time, so a turn has several.
-const RANGES_PER_TURN: usize = 16;
-const REPORT_INTERVAL: Duration = Duration::from_secs(5);
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL_MIN: Duration = Duration::from_secs(5);
+/// The nodes of a large cluster together report on a view about once in this time.
+const REPORT_INTERVAL_PER_NODE: Duration = Duration::from_millis(250);
+/// How often progress is shown, and what has failed is retried.
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+/// Planning looks at all tablets of the base tables, so a pause of this many times its time follows.
+const PAUSE_FACTOR: u32 = 50;
+const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// The handles that view builds use.
 pub struct ViewBuildContext {
@@ -37,95 +45,51 @@ pub struct ViewBuildContext {
     pub group0: Group0Handle,
     /// The node's budget for background work.
     pub background: BackgroundBudget,
-    /// The builds as operators see them.
+    /// The builds as operators see them, and as the shards share them.
     pub view_builds: Arc<ViewBuilds>,
 }
 
 /// This node's part in the build of one view.
 struct LocalBuild {
-    built: TokenRanges,
-    /// It may be inside a partition, of which `built` knows nothing.
-    cursor: Option<BuildCursor>,
+    view: TableId,
+    /// What is to be reported now.
+    report: Option<TokenRanges>,
     next_report: Deadline,
+    /// Why the last report has failed.
+    report_error: Option<String>,
+    next_retry: Deadline,
     is_failing: bool,
     /// It runs while group 0 lacks a report of some of this node's ranges.
     task: Option<Arc<BuildTask>>,
 }
 
-/// How a turn has ended.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Turn {
-    /// Nothing is to be done in this state.
-    Idle,
-    Failed,
-    Worked,
-}
-
-/// Builds the views that are not built yet. It runs on one shard, and never ends.
+/// Plans and reports the builds of the views that are not built yet. It runs on one shard, and never ends.
 pub async fn run(node: ViewBuildContext, coordinator: Rc<Coordinator>) {
-    let (mut states, mut builds) = (
-        node.published.subscribe(),
-        BTreeMap::<TableId, LocalBuild>::new(),
-    );
-    // All views share one throttle, which holds a part of the budget only while there is work.
-    let mut throttle = None;
+    let mut states = node.published.subscribe();
+    let mut builds = BTreeMap::<TableId, LocalBuild>::new();
     loop {
-        let state = states.load();
-        let unbuilt = Vec::from_iter(
-            state
-                .views()
-                .map(|view| view.id)
-                .filter(|view| !state.is_view_built(*view)),
-        );
-        for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
-            local.end_task(&node, state.schema.table_by_id(view).is_some());
-        }
-        let (mut best, mut in_progress) = (Turn::Idle, 0);
-        for view in unbuilt {
-            let Some(build) = node.published.load().view_build(view) else {
-                continue;
-            };
-            let host = states.seen().local.host_id;
-            let local = builds.entry(view).or_insert_with(|| LocalBuild {
-                built: build.reported_by(host),
-                cursor: None,
-                next_report: Deadline::after(REPORT_INTERVAL),
-                is_failing: false,
-                task: None,
-            });
-            let has_work = build.next_token(host).is_some();
-            if !has_work {
-                local.end_task(&node, true);
-            } else if local.task.is_none() {
-                let table = node.published.load().schema.table_by_id(view).cloned();
-                local.task = table.map(|table| node.view_builds.start(&table));
-            }
-            in_progress += usize::from(has_work);
-            coordinator
-                .view_backlog()
-                .builds
-                .update(|shown| shown.max(in_progress));
-            let turn = local
-                .take_turn(view, &build, &node, &coordinator, &mut throttle)
-                .await;
-            if let Err(error) = &turn
-                && !local.is_failing
-            {
-                tracing::info!(target: LOGGER, %view, %error, "failed to build a view; retrying");
-            }
-            if let Some(task) = &local.task {
-                task.set_progress(tasks::progress(&local.built, &build.stored_on(host)));
-                task.set_waiting(turn.as_ref().err().map(ToString::to_string));
-            }
-            local.is_failing = turn.is_err();
-            best = best.max(turn.unwrap_or(Turn::Failed));
-        }
+        let watch = Stopwatch::start();
+        plan(&node, states.load(), &mut builds);
+        let pause = watch.elapsed().saturating_mul(PAUSE_FACTOR);
+        let in_progress = builds.values().filter(|one| one.task.is_some()).count();
         coordinator.view_backlog().builds.set(in_progress);
-        throttle.take_if(|_| best != Turn::Worked);
-        match best {
-            Turn::Idle => await_work(&mut states, !builds.is_empty()).await,
-            Turn::Failed => sleep(RETRY_INTERVAL).await,
-            Turn::Worked => tokio::task::yield_now().await,
+        let paused_until = Deadline::after(pause.min(PAUSE_MAX));
+        for local in builds.values_mut() {
+            if let Some(built) = local.report.take() {
+                let reported = node.group0.report_view_build(local.view, built).await;
+                local.report_error = reported.err().map(|error| error.to_string());
+            }
+        }
+        let is_polling = in_progress > 0 || builds.values().any(|one| one.report_error.is_some());
+        // A report that has changed something brings a new state.
+        tokio::select! {
+            biased;
+            () = await_work(&mut states, !builds.is_empty()) => {}
+            () = node.view_builds.queue.await_finished() => {}
+            () = sleep(POLL_PERIOD), if is_polling => {}
+        }
+        if !builds.is_empty() && !paused_until.has_passed() {
+            sleep(paused_until.remaining()).await;
         }
     }
 }
@@ -148,7 +112,90 @@ async fn await_work(states: &mut Reader<ClusterState>, has_builds: bool) {
     }
 }
 
+/// Begins, updates and ends the builds as `state` requires.
+fn plan(node: &ViewBuildContext, state: &ClusterState, builds: &mut BTreeMap<TableId, LocalBuild>) {
+    let views = state.views().map(|view| view.id);
+    let unbuilt = BTreeSet::from_iter(views.filter(|view| !state.is_view_built(*view)));
+    for (view, mut local) in builds.extract_if(.., |view, _| !unbuilt.contains(view)) {
+        node.view_builds.queue.remove(view);
+        local.end_task(node, state.schema.table_by_id(view).is_some());
+    }
+    for view in unbuilt {
+        if let Some(build) = state.view_build_on(view, state.local.host_id) {
+            let begin = || LocalBuild::begin(node, state, view, &build);
+            let local = builds.entry(view).or_insert_with(begin);
+            local.update(node, state, &build);
+        }
+    }
+}
+
+fn report_interval(state: &ClusterState) -> Duration {
+    let nodes = u32::try_from(state.topology.present().count()).unwrap_or(u32::MAX);
+    REPORT_INTERVAL_MIN.max(REPORT_INTERVAL_PER_NODE.saturating_mul(nodes))
+}
+
 impl LocalBuild {
+    fn begin(
+        node: &ViewBuildContext,
+        state: &ClusterState,
+        view: TableId,
+        build: &NodeViewBuild,
+    ) -> Self {
+        let built = build.reported.clone();
+        let parts = Parts::new(built, state.local.shards as usize, state.local.bugs);
+        node.view_builds.queue.insert(view, parts);
+        Self {
+            view,
+            report: None,
+            next_report: Deadline::after(report_interval(state)),
+            report_error: None,
+            next_retry: Deadline::after(POLL_PERIOD),
+            is_failing: false,
+            task: None,
+        }
+    }
+
+    /// Gives the shards their work, shows how far they are, and notes whether a report is due.
+    fn update(&mut self, node: &ViewBuildContext, state: &ClusterState, build: &NodeViewBuild) {
+        let (view, NodeViewBuild { stored, reported }) = (self.view, build);
+        let is_reported = reported.intersection(stored) == *stored;
+        if is_reported {
+            self.end_task(node, true);
+        } else if self.task.is_none() {
+            let table = state.schema.table_by_id(view);
+            self.task = table.map(|table| node.view_builds.start(table));
+        }
+        let retries = self.next_retry.has_passed();
+        if retries {
+            self.next_retry = Deadline::after(POLL_PERIOD);
+        }
+        let (built, is_done, error) = node.view_builds.queue.update(view, |parts| {
+            parts.set_stored(stored);
+            if retries {
+                parts.retry();
+            }
+            let error = parts.error().map(str::to_owned);
+            (parts.built().clone(), parts.is_done(), error)
+        });
+        // The last node that the build waited for may have left, and then any report completes it.
+        let is_complete = || state.view_build(view).is_some_and(|all| all.is_complete());
+        let has_news = built != *reported || is_reported && is_complete();
+        self.report_error.take_if(|_| !has_news);
+        let error = error.or_else(|| self.report_error.clone());
+        if let Some(error) = error.as_ref().filter(|_| !self.is_failing) {
+            tracing::info!(target: LOGGER, %view, %error, "failed to build a view; retrying");
+        }
+        self.is_failing = error.is_some();
+        if let Some(task) = &self.task {
+            task.set_progress(tasks::progress(&built, stored));
+            task.set_waiting(error);
+        }
+        if has_news && (is_done || self.next_report.has_passed()) {
+            self.next_report = Deadline::after(report_interval(state));
+            self.report = Some(built);
+        }
+    }
+
     /// The task succeeds if this node's part is built, and fails if the view is gone.
     fn end_task(&mut self, node: &ViewBuildContext, is_built: bool) {
         let Some(task) = self.task.take() else {
@@ -161,62 +208,5 @@ impl LocalBuild {
             Err("the view was dropped".to_owned())
         };
         node.view_builds.tasks.end(&task, outcome);
-    }
-
-    async fn take_turn(
-        &mut self,
-        view: TableId,
-        build: &ViewBuild,
-        node: &ViewBuildContext,
-        coordinator: &Coordinator,
-        throttle: &mut Option<Throttle>,
-    ) -> Result<Turn, Box<dyn std::error::Error>> {
-        let host = node.published.load().local.host_id;
-        // A range that has left and comes back has another replica's rows.
-        let stored = build.stored_on(host);
-        self.built = self.built.intersection(&stored);
-        let next_gap = |built: &TokenRanges| {
-            stored
-                .iter()
-                .find_map(|(first, last)| built.first_gap(first, last))
-        };
-        for _ in 0..RANGES_PER_TURN {
-            let Some((first, last)) = next_gap(&self.built) else {
-                break;
-            };
-            let known = self
-                .cursor
-                .take()
-                .filter(|cursor| cursor.remaining() == Some((first, last)));
-            let cursor = self
-                .cursor
-                .insert(known.unwrap_or_else(|| BuildCursor::new(first, last)));
-            let throttle = throttle.get_or_insert_with(|| node.background.throttle(100));
-            let outcome = coordinator
-                .view_builder()
-                .build(view, cursor, PAGES_PER_TURN, throttle)
-                .await;
-            match cursor.remaining() {
-                None => self.built.add(first, last),
-                Some((next, _)) if next > first => self.built.add(first, Token(next.0 - 1)),
-                Some(_) => {}
-            }
-            outcome?;
-            if cursor.remaining().is_some() || self.next_report.has_passed() {
-                break;
-            }
-        }
-        let is_done = next_gap(&self.built).is_none();
-        let has_news = self.built != build.reported_by(host) || build.is_complete();
-        if has_news && (is_done || self.next_report.has_passed()) {
-            self.next_report = Deadline::after(REPORT_INTERVAL);
-            // Without a majority the report takes long, and other jobs can use the share meanwhile.
-            *throttle = None;
-            node.group0
-                .report_view_build(view, self.built.clone())
-                .await?;
-        }
-        // A report that has changed something brings a new state.
-        Ok(if is_done { Turn::Idle } else { Turn::Worked })
     }
 }

@@ -6,12 +6,14 @@
 //! | [`checks`] | compares views with their base tables, on request or after a possible loss of updates |
 //! | [`admin`] | responds to what operators ask about views |
 //!
-//! This crate decides what runs when. The reads and writes of each step are in `node_coordinator`,
-//! which also sends the view updates of ordinary writes.
+//! This crate decides what runs when, and on which shard or node. The reads and writes of each
+//! step are in `node_coordinator`, which also sends the view updates of ordinary writes.
 
 pub mod admin;
 pub mod builds;
 pub mod checks;
+#[doc(hidden)]
+pub mod fuzz;
 
 pub use builds::ViewBuilds;
 pub use checks::context::ViewCheckContext;

@@ -1,5 +1,7 @@
 //! A view check finds and repairs what single replicas lack or have too much, and reports nothing else.
 
+mod rounds;
+
 use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +47,17 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
         assert!(!deadline.has_passed(), "timed out waiting until {what}");
         sleep(SECOND / 10).await;
     }
+}
+
+/// Any node may be the one that checks a row.
+fn inject_all(members: &[Member], point: &str, action: Action) {
+    for member in members {
+        member.inject(point, action);
+    }
+}
+
+fn hits(member: &Member, point: &str) -> u64 {
+    member.node.shared.env.injections.state(point).unwrap().hits
 }
 
 pub(super) async fn await_builds(members: &[Member]) {
@@ -350,7 +363,7 @@ fn nothing_is_reported_under_concurrent_writes() {
                     },
                 );
             }
-            members[0].inject(COMPARE, Action::Delay(SECOND / 10));
+            inject_all(&members, COMPARE, Action::Delay(SECOND / 10));
             let is_done = Cell::new(false);
             let writers = members.iter().map(async |member| {
                 let mut rng = SeededRng::new(seed).fork(&format!("writer {}", member.number));
@@ -385,14 +398,8 @@ fn nothing_is_reported_under_concurrent_writes() {
                 }
             };
             tokio::join!(join_all(writers), checks, flushes);
-            let compared = members[0]
-                .node
-                .shared
-                .env
-                .injections
-                .state(COMPARE)
-                .unwrap();
-            assert!(compared.hits > 0, "no row was ever suspect");
+            let has_compared = |member| hits(member, COMPARE) > 0;
+            assert!(members.iter().any(has_compared), "no row was ever suspect");
             assert_agree(&members[0]).await;
         });
     }
@@ -411,7 +418,7 @@ fn repair_under_writes(bugs: InjectedBugs) -> [u64; 3] {
             (0, 1),
         )
         .await;
-        first.inject(COMPARE, Action::Delay(SECOND));
+        inject_all(&members, COMPARE, Action::Delay(SECOND));
         let mut repair = std::pin::pin!(check(first, "by_v", true));
         for element in 10.. {
             if let Ok(result) = tokio::time::timeout(SECOND / 2, &mut repair).await {
@@ -444,7 +451,7 @@ fn a_check_is_a_task_that_can_be_aborted_and_needs_all_replicas() {
         };
         assert!(failure("t").await.contains("does not exist"));
 
-        members[0].inject(COMPARE, Action::Delay(3_600 * SECOND));
+        inject_all(&members, COMPARE, Action::Delay(3_600 * SECOND));
         let abort = async {
             sleep(5 * SECOND).await;
             let [task] = &shared.view_checks.list()[..] else {
@@ -455,7 +462,7 @@ fn a_check_is_a_task_that_can_be_aborted_and_needs_all_replicas() {
         };
         let (one, other, ()) = tokio::join!(failure("t_v"), failure("t_v"), abort);
         assert!(one.contains("aborted") && one == other, "{one}");
-        members[0].end_injections();
+        members.iter().for_each(Member::end_injections);
         assert_eq!(
             differences(check(&members[0], "t_v", false).await),
             [1, 1, 0]

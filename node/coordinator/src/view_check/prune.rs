@@ -7,8 +7,8 @@ use cql_schema::Table;
 use cql_types::Token;
 
 use super::check::ViewCheck;
+use super::cursor::{CheckCursor, CheckRange, CheckedTable};
 use super::error::ViewCheckError;
-use super::report::CheckPosition;
 use crate::coordinator::Coordinator;
 
 /// The first and the last token of each range.
@@ -34,7 +34,7 @@ fn token_ranges(view: &Table, partitions: &Partitions) -> Vec<(Token, Token)> {
 /// Runs the view's half of a check with repair over some partitions.
 ///
 /// # Errors
-/// As [`ViewCheck::step`]; some rows may be deleted.
+/// As [`ViewCheck::check_page`]; some rows may be deleted.
 ///
 /// # Cancel safety
 /// As after an error.
@@ -43,10 +43,15 @@ pub async fn prune_view(
     view: &Table,
     partitions: &Partitions,
 ) -> Result<(), ViewCheckError> {
-    let mut check = ViewCheck::new(coordinator, view.id, true, CheckPosition::End)
-        .of_view_ranges(token_ranges(view, partitions));
-    while check.checkpoint() != CheckPosition::End {
-        check.step().await?;
+    let (mut check, table) = (
+        ViewCheck::new(coordinator, view.id, true, 1),
+        CheckedTable::View,
+    );
+    for (first, last) in token_ranges(view, partitions) {
+        let mut cursor = CheckCursor::new(CheckRange { table, first, last });
+        while !cursor.is_done() {
+            check.check_page(&mut cursor).await?;
+        }
     }
-    Ok(())
+    check.confirm_suspects().await
 }

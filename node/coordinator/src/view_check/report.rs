@@ -1,7 +1,6 @@
-//! How far a view check is, and what it has found.
+//! What a view check has found.
 
 use cql_mutation::Difference;
-use cql_types::Token;
 
 /// What a view check has found. A row counts once, however many replicas differ in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -29,38 +28,25 @@ impl ViewCheckReport {
         self.missing + self.surplus + self.different
     }
 
+    /// What this part of a check and another one have found together.
+    #[must_use]
+    pub const fn and(self, other: Self) -> Self {
+        Self {
+            base_rows: self.base_rows + other.base_rows,
+            view_rows: self.view_rows + other.view_rows,
+            missing: self.missing + other.missing,
+            surplus: self.surplus + other.surplus,
+            different: self.different + other.different,
+            skipped: self.skipped + other.skipped,
+            repaired: self.repaired + other.repaired,
+        }
+    }
+
     pub(super) const fn count(&mut self, difference: Difference) {
         match difference {
             Difference::Missing => self.missing += 1,
             Difference::Surplus => self.surplus += 1,
             Difference::Different => self.different += 1,
-        }
-    }
-}
-
-/// The first token that a view check has yet to scan.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CheckPosition {
-    /// In the base table.
-    Base(Token),
-    /// In the view; the base table is done.
-    View(Token),
-    /// Both are done.
-    End,
-}
-
-impl CheckPosition {
-    /// Where a check begins.
-    pub const START: Self = Self::Base(Token(i64::MIN));
-
-    /// How much lies before it, from 0 to 100.
-    #[must_use]
-    pub fn percent(self) -> u64 {
-        let half = |token: Token| (token.0.abs_diff(i64::MIN) / (u64::MAX / 50)).min(49);
-        match self {
-            Self::Base(token) => half(token),
-            Self::View(token) => 50 + half(token),
-            Self::End => 100,
         }
     }
 }

@@ -7,8 +7,8 @@ use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{HostId, TableId, Token};
 use system_tables::system::messina_view_checks as table;
 
+use super::cursor::CheckPosition;
 use super::error::ViewCheckError;
-use super::report::CheckPosition;
 use crate::coordinator::Coordinator;
 use crate::system_tables::SystemTableStore;
 

@@ -20,7 +20,7 @@ use cql_mutation::{
 use cql_types::{HostId, TableId, Token, WriteTime};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
-use node_env::{Deadline, Injected, Injections, Stopwatch, Throttle, injected_bug};
+use node_env::{Deadline, Injected, Injections, Throttle, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
@@ -46,6 +46,9 @@ pub enum BuildError {
     /// The view is gone.
     #[error("the view was dropped")]
     Dropped,
+    /// This node is no longer a complete replica of the next base rows.
+    #[error("a tablet of the base table has left this node")]
+    NotStored,
     /// The base rows cannot be read; their tablet may have left.
     #[error("cannot read the base table: {0}")]
     Read(#[from] ReadError),
@@ -88,6 +91,20 @@ impl BuildCursor {
     #[must_use]
     pub fn remaining(&self) -> Option<(Token, Token)> {
         (!self.is_done).then_some((self.next_token(), self.last))
+    }
+
+    /// Keeps the lower half of the tokens that are left, and returns a cursor for the upper half.
+    /// A single token cannot be split.
+    pub fn split_off(&mut self) -> Option<Self> {
+        let (next, last) = self.remaining().filter(|(next, last)| next < last)?;
+        self.last = Token::from_unsigned(next.unsigned().midpoint(last.unsigned()));
+        Some(Self::new(Token(self.last.0 + 1), last))
+    }
+
+    /// Moves it behind a page that has had all rows up to the token `end`, without building one.
+    #[cfg(feature = "simulation")]
+    pub fn skip_to_end_of(&mut self, end: Token) {
+        *self = self.behind(&ReplicaRows::default(), end);
     }
 
     fn next_token(&self) -> Token {
@@ -137,48 +154,50 @@ impl BuildCursor {
 struct Page {
     mutations: Vec<Mutation>,
     truncation: WriteTime,
+    base_rows: usize,
     next: BuildCursor,
 }
 
-/// Builds views on one shard, from the rows of all.
+/// Builds pages of views on one shard. The shard that owns their base rows only reads those.
 pub struct ViewBuilder {
     pub(crate) delivery: Rc<ViewDelivery>,
     pub(crate) injections: Injections,
 }
 
 impl ViewBuilder {
-    /// Builds up to so many pages of a view. This node must be a complete replica of the cursor's tokens.
+    /// Builds the next page of a view, which ends with its base tablet at the latest.
     ///
     /// # Errors
-    /// [`BuildError`]; the cursor says what is built.
+    /// [`BuildError`]; the cursor has not moved.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn build(
+    pub async fn build_page(
         &self,
         view: TableId,
         cursor: &mut BuildCursor,
-        pages: usize,
-        throttle: &Throttle,
     ) -> Result<(), BuildError> {
         self.injections.pass(BUILD_VIEW_PAGE).await?;
         // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
-        for _ in 0..pages {
-            let watch = Stopwatch::start();
-            let page = self.read_page(view, cursor.clone()).await?;
-            self.deliver(page.mutations, page.truncation).await?;
-            *cursor = page.next;
-            if self.delivery.local.replica().store().is_flush_urgent() {
-                throttle.report_cpu_shortage();
-                tokio::time::sleep(throttle.charge(watch.elapsed()).max(FLUSH_PAUSE)).await;
-            } else {
-                throttle.pause(watch.elapsed()).await;
-            }
-            if cursor.is_done {
-                break;
-            }
-        }
+        let page = self.read_page(view, cursor.clone()).await?;
+        self.deliver(page.mutations, page.truncation).await?;
+        *cursor = page.next;
+        let counters = &self.delivery.local.replica().view_backlog().counters;
+        counters.built_rows.add(page.base_rows as u64);
         Ok(())
+    }
+
+    /// Pauses after a page that took `work`, for the budget and for this shard's flushes.
+    ///
+    /// # Cancel safety
+    /// Safe; the rest of the pause is left out.
+    pub async fn pause(&self, throttle: &Throttle, work: Duration) {
+        if self.delivery.local.replica().store().is_flush_urgent() {
+            throttle.report_cpu_shortage();
+            tokio::time::sleep(throttle.charge(work).max(FLUSH_PAUSE)).await;
+        } else {
+            throttle.pause(work).await;
+        }
     }
 
     async fn deliver(
@@ -211,7 +230,12 @@ impl ViewBuilder {
             .iter()
             .find(|one| one.view().id == view)
             .ok_or(BuildError::Dropped)?;
-        let (mut peers, end) = self.peers(&state, &base, updater, &cursor);
+        let (token, host) = (cursor.next_token(), state.local.host_id);
+        if !base.read_hosts(token).any(|one| one == host) {
+            return Err(BuildError::NotStored);
+        }
+        let end = cursor.last.min(base.tablet(token).last_token);
+        let mut peers = self.peers(&state, &base, updater, token);
         let (backlog, mut derived) = (local.replica().view_backlog(), ViewUpdates::default());
         let read = async |cursor: &BuildCursor, columns| {
             let command = self.command(updater, cursor, end, columns);
@@ -245,7 +269,7 @@ impl ViewBuilder {
             .read_peers(&peers, updater, &command, state.topology.version)
             .await?;
         let pages = others.iter().map(|(host, page)| (*host, page));
-        let pages = pages.chain([(state.local.host_id, &rows)]);
+        let pages = pages.chain([(host, &rows)]);
         repair_base(&self.delivery, &state, updater.base(), &command, pages)
             .await
             .map_err(BuildError::Repair)?;
@@ -253,7 +277,7 @@ impl ViewBuilder {
         let next = ends.fold(cursor.behind(&rows, end), |a, b| {
             cmp::min_by_key(a, b, BuildCursor::progress)
         });
-        let (now, mut turn) = (self.delivery.clock.expiry_seconds(), 0);
+        let (now, mut turn, mut base_rows) = (self.delivery.clock.expiry_seconds(), 0, 0);
         for partition in rows.partitions {
             let own = Mutation::new(updater.base(), partition.key, partition.update);
             updater.assert_rows(&own, now, &mut derived);
@@ -270,6 +294,7 @@ impl ViewBuilder {
                 }
             }
             drop(compared);
+            base_rows += own.update.rows.len();
             turn += own.update.rows.len();
             if turn >= TURN_ROWS {
                 turn = 0;
@@ -284,26 +309,27 @@ impl ViewBuilder {
                 .map(|update| update.mutation)
                 .collect(),
             truncation: state.last_truncation([view]),
+            base_rows,
             next,
         })
     }
 
-    /// The live replicas to compare the next page with, and the token at which it must end for that.
+    /// The live replicas to compare a page with that begins at `token`.
     fn peers(
         &self,
         state: &ShardView,
         base: &Route,
         updater: &ViewUpdater,
-        cursor: &BuildCursor,
-    ) -> (Vec<HostId>, Token) {
-        let (token, view) = (cursor.next_token(), updater.view().id);
+        token: Token,
+    ) -> Vec<HostId> {
+        let view = updater.view().id;
         let is_index = updater
             .base()
             .indexes()
             .iter()
             .any(|index| index.table == Some(view));
         if is_index || injected_bug!(state.local.bugs, BuildFromOwnRows) {
-            return (Vec::new(), cursor.last);
+            return Vec::new();
         }
         let hosts = base
             .replica_sets(token)
@@ -318,7 +344,7 @@ impl ViewBuilder {
             let losses = &self.delivery.local.replica().view_backlog().losses;
             losses.note(Some(view), LossCause::BuiltByMinority);
         }
-        (up, cursor.last.min(base.tablet(token).last_token))
+        up
     }
 
     /// Leaves out a replica whose page has a row that is too large; its own build reports that.

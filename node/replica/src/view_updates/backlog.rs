@@ -46,6 +46,10 @@ node_env::counters! {
         skipped: node_env::Counter = "messina_view_rows_skipped_total",
         /// Writes that were rejected because the view update backlog was full.
         refused: node_env::Counter = "messina_view_writes_refused_total",
+        /// Base rows from which this shard has built materialized views and global indexes.
+        built_rows: node_env::Counter = "messina_view_build_rows_total",
+        /// Pages that this shard has scanned for view checks, including those that other nodes coordinate.
+        checked_pages: node_env::Counter = "messina_view_check_pages_total",
     }
 }
 

@@ -249,6 +249,7 @@ impl ShardInit {
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.register_handlers(answers);
         let answers = backups.start(&coordinator, answers, &tasks)?;
+        let answers = super::views::start(&shared, &coordinator, answers, &tasks)?;
         let answers = shared.monitor.clone().register_handlers(answers);
         let answers = shared.profile_context().register_handlers(answers);
         let (answers, streams) = start_streaming(&shared, &replica, answers, &tasks)?;

@@ -8,6 +8,7 @@ use node_cluster::TokenRanges;
 use node_env::task_manager::{self, Abortable, Progress, TaskLimits};
 use node_env::{Env, TaskManager};
 
+use super::queue::BuildQueue;
 use crate::checks::tasks::operator_name;
 
 /// Builds begin with their views, so they need no queue.
@@ -27,6 +28,7 @@ pub(super) type BuildTask = task_manager::Task<BuildJob>;
 /// The view builds of a node.
 pub struct ViewBuilds {
     pub(super) tasks: TaskManager<BuildJob>,
+    pub(super) queue: BuildQueue,
 }
 
 impl ViewBuilds {
@@ -35,6 +37,7 @@ impl ViewBuilds {
     pub fn new(env: &Env) -> Self {
         Self {
             tasks: TaskManager::new(env, "view builds", LIMITS),
+            queue: BuildQueue::default(),
         }
     }
 

@@ -11,6 +11,7 @@ use node_env::{Env, Metric, TaskManager, metrics};
 use parking_lot::Mutex;
 
 use super::needs::Needs;
+use super::round::Rounds;
 
 const LIMITS: TaskLimits = TaskLimits {
     queued_max: 64,
@@ -117,6 +118,7 @@ pub struct ViewChecks {
     /// What they have done.
     pub counters: ViewCheckCounters,
     pub(super) needs: Needs,
+    pub(super) rounds: Rounds,
     pub(super) tasks: TaskManager<CheckJob>,
 }
 
@@ -126,6 +128,7 @@ impl ViewChecks {
         Self {
             counters: ViewCheckCounters::default(),
             needs: Needs::default(),
+            rounds: Rounds::new(),
             tasks: TaskManager::new(env, "view checks", LIMITS),
         }
     }
@@ -205,48 +208,16 @@ impl ViewChecks {
         counter.add(self.tasks.end(task, outcome).into());
     }
 
-    /// Adds what a step has found to its task and to the metrics.
-    pub(super) fn count(&self, task: &CheckTask, before: ViewCheckReport, after: ViewCheckReport) {
-        let (counters, total) = (&self.counters, &mut *task.job.report.lock());
-        for (counter, total, more) in [
-            (
-                &counters.scanned,
-                &mut total.base_rows,
-                after.base_rows - before.base_rows,
-            ),
-            (
-                &counters.scanned,
-                &mut total.view_rows,
-                after.view_rows - before.view_rows,
-            ),
-            (
-                &counters.missing,
-                &mut total.missing,
-                after.missing - before.missing,
-            ),
-            (
-                &counters.surplus,
-                &mut total.surplus,
-                after.surplus - before.surplus,
-            ),
-            (
-                &counters.different,
-                &mut total.different,
-                after.different - before.different,
-            ),
-            (
-                &counters.skipped,
-                &mut total.skipped,
-                after.skipped - before.skipped,
-            ),
-            (
-                &counters.repaired,
-                &mut total.repaired,
-                after.repaired - before.repaired,
-            ),
-        ] {
-            counter.add(more);
-            *total += more;
-        }
+    /// Adds what a round has found, on any node, to its task and to the metrics.
+    pub(super) fn count(&self, task: &CheckTask, found: ViewCheckReport) {
+        let counters = &self.counters;
+        counters.scanned.add(found.base_rows + found.view_rows);
+        counters.missing.add(found.missing);
+        counters.surplus.add(found.surplus);
+        counters.different.add(found.different);
+        counters.skipped.add(found.skipped);
+        counters.repaired.add(found.repaired);
+        let mut total = task.job.report.lock();
+        *total = total.and(found);
     }
 }

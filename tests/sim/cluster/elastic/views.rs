@@ -4,6 +4,7 @@ mod backlog;
 mod builds;
 mod dropped;
 mod injected_bugs;
+mod shards;
 mod writes;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,8 @@ use node_group0::NodeOperation;
 use rstest::rstest;
 use tokio::time::{Instant, sleep};
 
-use super::super::{Cluster, SECOND, until};
+use super::super::{Cluster, SECOND};
+use super::shards::{build_and_report, built_rows, unreported};
 use super::{BY_A, BY_C, INDEX, Member, VALUES, insert};
 use crate::machine::run;
 
@@ -125,42 +126,12 @@ fn a_build_resumes_from_its_last_report() {
         };
         let member = cluster.members.iter().max_by_key(ranges).unwrap();
         assert!(ranges(&member) > 1);
-        member.inject("view_build_step", Action::Delay(6 * SECOND));
-        member.run(One, BY_A).await;
-        let (number, host, view) = (
-            member.number,
-            member.host(),
-            member.table_id("by_a").unwrap(),
-        );
-        let reported = || {
-            member
-                .state()
-                .view_build(view)
-                .unwrap()
-                .reported_by(host)
-                .iter()
-                .count()
-        };
-        until("a part is reported", || reported() > 0).await;
-        let left = (ranges(&member) - reported()) as u64;
+        let view = build_and_report(member, 1).await;
+        let (number, left) = (member.number, unreported(member, view, 60));
         let machine = cluster.kill(number).await;
         cluster.start(number, machine).await;
-        cluster
-            .node(number)
-            .inject("view_build_step", Action::Delay(SECOND));
         cluster.await_builds().await;
-        assert!(
-            cluster
-                .node(number)
-                .node
-                .shared
-                .env
-                .injections
-                .state("view_build_step")
-                .unwrap()
-                .hits
-                <= left
-        );
+        assert_eq!(built_rows(cluster.node(number)).iter().sum::<u64>(), left);
         cluster.assert_views_equal_base().await;
     });
 }
