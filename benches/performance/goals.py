@@ -51,7 +51,7 @@ class Goal:
 
 
 def misses(figures: Figures) -> list[str]:
-    groups = _requests, _space, _one_node, _engines, _scaling
+    groups = _requests, _space, _one_node, _engines, _scaling, _jobs
     return [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
 
 
@@ -118,3 +118,10 @@ def _scaling(figures: Figures) -> Iterator[Goal]:
     )
     yield Goal("scale-out: p99 over that at rest", ratio(figures.scaling_p99_ms), P99_RATIO_MAX)
     yield Goal("scale-out: failed requests", sum(each["failed"] for each in figures.changes), 0)
+
+
+def _jobs(figures: Figures) -> Iterator[Goal]:
+    for job in "streaming", "full repair", "view build":
+        yield Goal(f"jobs, {job}: serial share", figures.cell("jobs", "serial share", job), 5)
+    read = figures.cell("jobs", "bytes read", "incremental repair")
+    yield Goal("jobs, incremental repair: percent of the bytes read", read, 3)

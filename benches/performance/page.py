@@ -36,6 +36,14 @@ ENGINE_TABLES = {
     "JSON": "JSON orders",
     "JSON with Zstandard": "JSON orders with Zstandard",
 }
+JOBS = {
+    "streaming": "Streaming to a fourth node",
+    "full repair": "A full repair",
+    "incremental repair": "An incremental repair after 1 % of new rows",
+    "view build": "The build of a materialized view",
+    "view check": "A check of that view",
+    "index build": "The build of an attached index",
+}
 
 
 def render(figures: Figures, identity: Identity) -> str:
@@ -86,6 +94,9 @@ def render(figures: Figures, identity: Identity) -> str:
         clients_mb=f"{scale_out['clients_size']:,}",
         load_percent=scale_out["load"],
         scaling=_scaling(figures),
+        jobs_mb=f"{figures.cell('jobs', 'MB', 'full repair'):,.0f}",
+        jobs=_jobs(figures),
+        incremental_percent=f"{figures.cell('jobs', 'bytes read', 'incremental repair'):.1f}",
         weaknesses="".join(f"- {each}\n" for each in _weaknesses(figures)),
     )
 
@@ -253,6 +264,21 @@ def _scaling(figures: Figures) -> str:
                 f"{sum(each['failed'] for each in figures.changes):,}"
             ),
         }
+    )
+
+
+def _jobs(figures: Figures) -> str:
+    columns = {
+        "CPU s/GB": "CPU, s for each GB",
+        "serial share": "Serial share, %",
+        "busiest shard": "Busiest shard, %",
+    }
+    return markdown.table(
+        ["Job", *columns.values()],
+        (
+            [title, *(number(figures.cell("jobs", column, job)) for column in columns)]
+            for job, title in JOBS.items()
+        ),
     )
 
 

@@ -151,6 +151,15 @@ impl Node {
         Self::spawn(program, &[arguments, &["--api-port", &port]].concat())
     }
 
+    /// As [`Node::spawn_peer`], with a REST API.
+    ///
+    /// # Errors
+    /// As [`Node::spawn`].
+    pub fn spawn_peer_with_api(&self, number: u8, arguments: &[&str]) -> BenchResult<Self> {
+        let port = free_port()?.to_string();
+        self.spawn_peer(number, &[arguments, &["--api-port", &port]].concat())
+    }
+
     fn api_port(&self) -> BenchResult<&String> {
         let mut from_option = self.arguments.iter().skip_while(|one| *one != "--api-port");
         Ok(from_option.nth(1).ok_or("the node has no REST API")?)

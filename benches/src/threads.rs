@@ -1,4 +1,4 @@
-//! What the threads of a process use, grouped by their names without numbers.
+//! What the threads of a process use, by their names or grouped by those without numbers.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -40,4 +40,40 @@ pub fn thread_groups(process: Usage) -> BenchResult<BTreeMap<String, ThreadGroup
         group.reads += reads.ok_or("no count of reads")?.parse::<u64>()?;
     }
     Ok(groups)
+}
+
+/// Returns the name of each thread, and the CPU seconds that it has used since it began.
+///
+/// # Errors
+/// The process has gone.
+pub fn thread_times(process: Usage) -> BenchResult<Vec<(String, f64)>> {
+    let mut threads = Vec::new();
+    for entry in fs::read_dir(format!("/proc/{}/task", process.0))? {
+        let folder = entry?.path();
+        let read = |name| fs::read_to_string(folder.join(name));
+        // A thread may end meanwhile.
+        if let (Ok(name), Ok(schedstat)) = (read("comm"), read("schedstat")) {
+            let nanoseconds = schedstat.split(' ').next().ok_or("no CPU time")?;
+            threads.push((name.trim().to_owned(), nanoseconds.parse::<f64>()? / 1e9));
+        }
+    }
+    Ok(threads)
+}
+
+/// Whether a node with the default engine and so many shards would have no more such threads with
+/// more shards. It goes by the name, since a pool that starts its threads on demand may have few.
+#[must_use]
+pub fn is_serial(name: &str, shards: u16) -> bool {
+    let parallel = [
+        "shard ",
+        "log ",
+        "flush-",
+        "compaction-",
+        "offload ",
+        "read ",
+    ];
+    // The last flush worker is the node's.
+    name == "log lines"
+        || name == format!("flush-{shards}")
+        || !parallel.iter().any(|prefix| name.starts_with(prefix))
 }
