@@ -40,6 +40,9 @@ pub(crate) fn keyspace(keyspace: &Keyspace, guard: &str) -> String {
     if !keyspace.tablets.is_empty() {
         properties.push(format!("tablets = {}", map(&keyspace.tablets)));
     }
+    if let Some(name) = &keyspace.leader_data_center {
+        properties.push(format!("leader_data_center = {}", cql_text(name)));
+    }
     if keyspace.is_strongly_consistent {
         properties.push("consistency = 'global'".to_owned());
     }

@@ -73,6 +73,15 @@ pub fn describe_keyspace_only(keyspace: &Keyspace) -> String {
         }
         out.push('}');
     }
+    // While the replicas of a new data center are built, the replication above lacks it, and the
+    // statement would be refused.
+    let mut named = keyspace.replication.named_data_centers();
+    if let Some(name) = keyspace.leader_data_center.as_deref()
+        && named.any(|one| one == name)
+    {
+        out += &format!(" AND leader_data_center = {}", text(name));
+    }
+    // Restores find this option at the end.
     if keyspace.is_strongly_consistent {
         out += " AND consistency = 'global'";
     }

@@ -25,6 +25,8 @@ pub struct Keyspace {
     pub tablets: Option<Tablets>,
     /// Whether it was created with `consistency = 'global'`.
     pub is_strongly_consistent: bool,
+    /// The data center that the Raft leaders of its tablets should be in.
+    pub leader_data_center: Option<Arc<str>>,
     /// Tables by name, including materialized views and the tables of global indexes.
     pub tables: RedBlackTreeMapSync<Arc<str>, Arc<Table>>,
     /// User types by name.
@@ -62,6 +64,7 @@ impl Keyspace {
             durable_writes: true,
             tablets: None,
             is_strongly_consistent: false,
+            leader_data_center: None,
             tables: Default::default(),
             types: BTreeMap::new(),
         }

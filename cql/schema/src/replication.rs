@@ -36,6 +36,16 @@ impl Replication {
         }
     }
 
+    /// The data centers that it names with a factor above 0.
+    pub(crate) fn named_data_centers(&self) -> impl Iterator<Item = &str> {
+        let factors = match self {
+            Self::NetworkTopology { per_dc } => Some(per_dc),
+            Self::Local | Self::Everywhere | Self::Simple { .. } => None,
+        };
+        let factors = factors.into_iter().flatten();
+        factors.filter(|(_, rf)| **rf > 0).map(|(name, _)| &**name)
+    }
+
     /// The map stored in `system_schema.keyspaces.replication`, with the full class name.
     #[must_use]
     pub fn to_map(&self) -> BTreeMap<String, String> {

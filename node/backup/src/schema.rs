@@ -98,8 +98,22 @@ pub(crate) fn set_replication(keyspace: &mut SavedKeyspace, map: &str) -> Result
     let create = create.filter(|create| {
         map.trim_start().starts_with('{') && cql_syntax::parse_statement(create).is_ok()
     });
+    let create = create.map(|create| without_foreign_leaders(create, map));
     keyspace.create = create.ok_or("--replication takes a map such as \"{'class': 'NetworkTopologyStrategy', 'replication_factor': 1}\"")?;
     Ok(())
+}
+
+/// Leaves the option `leader_data_center` out of a statement if a replication map does not name that data center.
+fn without_foreign_leaders(create: String, map: &str) -> String {
+    let parts = create.split_once(" AND leader_data_center = ");
+    let parts =
+        parts.and_then(|(before, rest)| Some((before, rest.rsplit_once(" AND consistency")?)));
+    match parts {
+        Some((before, (name, after))) if !map.contains(name) => {
+            format!("{before} AND consistency{after}")
+        }
+        Some(_) | None => create,
+    }
 }
 
 /// The map of a statement of DESCRIBE.
@@ -321,4 +335,27 @@ pub(crate) async fn restore_access(
         cluster.progress.advance(1, 0);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_replication_keeps_the_data_center_of_leaders_only_if_it_names_that() {
+        let map = |name| format!("{{'class': 'NetworkTopologyStrategy', '{name}': 3}}");
+        for (name, is_kept) in [("east", true), ("west", false)] {
+            let mut keyspace = SavedKeyspace {
+                create: format!(
+                    "CREATE KEYSPACE k WITH replication = {}  AND durable_writes = true AND leader_data_center = 'east' AND consistency = 'global';",
+                    map("east")
+                ),
+                types: Vec::new(),
+                grants: Vec::new(),
+            };
+            set_replication(&mut keyspace, &map(name)).unwrap();
+            assert_eq!(keyspace.create.contains("leader_data_center"), is_kept);
+            assert!(is_strongly_consistent(&keyspace), "{}", keyspace.create);
+        }
+    }
 }

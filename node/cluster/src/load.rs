@@ -118,7 +118,10 @@ pub(crate) fn load_keyspace_properties(
     let scylla = system_schema::scylla_keyspaces::Key {
         keyspace_name: name.to_owned(),
     };
-    let scylla = system_schema::scylla_keyspaces::read(system_cache, &scylla)?;
+    let scylla = system_schema::scylla_keyspaces::extended::read(system_cache, &scylla)?;
+    keyspace.leader_data_center = scylla
+        .as_ref()
+        .and_then(|row| row.leader_data_center.as_deref().map(Arc::from));
     keyspace.is_strongly_consistent = scylla
         .as_ref()
         .is_some_and(|row| row.consistency.as_deref() == Some(GLOBAL));

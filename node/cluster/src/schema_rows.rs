@@ -51,6 +51,16 @@ pub fn rows_of_keyspace(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
 
 fn keyspace_rows(diff: &Diff<Keyspace>, at: WriteTime) -> Change<Group0> {
     match diff {
+        // Only then is the column deleted, which a node of an earlier release does not know.
+        Diff::Updated { before, after }
+            if before.leader_data_center.is_some() && after.leader_data_center.is_none() =>
+        {
+            let key = system_schema::scylla_keyspaces::Key {
+                keyspace_name: after.name.to_string(),
+            };
+            let cleared = system_schema::scylla_keyspaces::clear_leader_data_center(&key, at);
+            keyspace_row(after, at).and(cleared)
+        }
         Diff::Created(after) | Diff::Updated { after, .. } => keyspace_row(after, at),
         Diff::Dropped(before) => drop_keyspace(&before.name, at),
     }
@@ -73,6 +83,11 @@ fn keyspace_row(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
     if keyspace.is_strongly_consistent {
         change.add(system_schema::scylla_keyspaces::set_consistency(
             &scylla, GLOBAL, at,
+        ));
+    }
+    if let Some(name) = keyspace.leader_data_center.as_deref() {
+        change.add(system_schema::scylla_keyspaces::set_leader_data_center(
+            &scylla, name, at,
         ));
     }
     if keyspace.uses_vnodes() {

@@ -140,7 +140,7 @@ pub struct Keyspace {
     pub margin: Margin,
     /// The keyspace's name.
     pub name: Name,
-    /// `replication`, `durable_writes`, `tablets`, `consistency`.
+    /// `replication`, `durable_writes`, `tablets`, `consistency`, `leader_data_center`.
     pub block: Block<Setting>,
 }
 

@@ -53,6 +53,8 @@ pub struct Keyspace {
     pub tablets: BTreeMap<String, String>,
     /// Is its `consistency` `global`?
     pub is_strongly_consistent: bool,
+    /// The data center that it prefers for its Raft leaders.
+    pub leader_data_center: Option<String>,
     /// Its name in the text.
     pub span: Span,
 }

@@ -46,6 +46,7 @@ pub(super) fn keyspace(reader: &mut Reader<'_>, create: &CreateKeyspace) -> Keys
         durable_writes: true,
         tablets: BTreeMap::new(),
         is_strongly_consistent: false,
+        leader_data_center: None,
     };
     for property in &create.options {
         match (property.name.as_str(), Value::of(property)) {
@@ -56,6 +57,9 @@ pub(super) fn keyspace(reader: &mut Reader<'_>, create: &CreateKeyspace) -> Keys
             ("durable_writes", Value::Scalar(word)) => keyspace.durable_writes = word != "false",
             ("consistency", Value::Scalar(word)) => {
                 keyspace.is_strongly_consistent = word == "global"
+            }
+            ("leader_data_center", Value::Scalar(name)) => {
+                keyspace.leader_data_center = Some(name).filter(|name| !name.is_empty())
             }
             _ => skip(reader, property),
         }

@@ -41,6 +41,9 @@ fn keyspace(keyspace: &Keyspace) -> String {
     if keyspace.is_strongly_consistent {
         settings.push("consistency = global".to_owned());
     }
+    if let Some(name) = &keyspace.leader_data_center {
+        settings.push(format!("leader_data_center = {}", dsl_text(name)));
+    }
     format!(
         "keyspace {} {{ {} }}\n",
         dsl(&keyspace.name),

@@ -47,6 +47,10 @@ pub(super) const KEYSPACE: Words = &[
         "consistency",
         "`eventual`, the default, or `global` for strongly consistent tables.",
     ),
+    (
+        "leader_data_center",
+        "The data center that should have the Raft leaders of a strongly consistent keyspace.",
+    ),
 ];
 
 pub(super) const REPLICATION: Words = &[

@@ -57,6 +57,12 @@ pub(super) fn compare(live: &Schema, wanted: &Schema, server: &Server, plan: &mu
                 step.loses(format!("a crash loses the latest writes to {name}"))
             });
         }
+        if before.leader_data_center != now.leader_data_center {
+            // After the replication, which must have that data center.
+            let preferred = now.leader_data_center.as_deref().unwrap_or_default();
+            let property = format!("leader_data_center = {}", names::cql_text(preferred));
+            plan.push(alter(Phase::Replace, property));
+        }
         let (was, mut is) = (replication(before, server), replication(now, server));
         if was == is {
             continue;

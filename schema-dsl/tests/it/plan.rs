@@ -121,6 +121,21 @@ fn weaker_guarantees_are_destructive(#[case] old: &str, #[case] new: &str, #[cas
     assert_eq!(matches!(plan.steps[0].risk, Risk::LosesData(_)), loses);
 }
 
+#[rstest]
+#[case(", leader_data_center = \"west\"", "'west'")]
+#[case("", "''")]
+fn the_data_center_of_leaders_is_altered(#[case] setting: &str, #[case] value: &str) {
+    let files =
+        |setting| format!("keyspace k {{ replication = 1, consistency = global{setting} }}");
+    let old = files(", leader_data_center = \"east\"");
+    let live = described(&cql::statements(&model(&old)));
+    assert_eq!(plan_for(&live, &old, false), Plan::default());
+    let plan = plan_for(&live, &files(setting), false);
+    let statement = format!("ALTER KEYSPACE k WITH leader_data_center = {value}");
+    assert_eq!(plan.steps.len(), 1, "{plan}");
+    assert!(plan.to_string().contains(&statement), "{plan}");
+}
+
 #[test]
 fn only_cassandra_rebuilds_a_view_for_a_column_that_it_does_not_use() {
     let files = "keyspace k { replication = 1 }\ntable k.t {\npartition p int\ncolumn v int?\ncolumn gone int?\n}\nview k.by_v of t {\npartition v\nclustering p\n}";

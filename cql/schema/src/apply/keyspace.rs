@@ -15,9 +15,12 @@ use crate::replication::Replication;
 /// The number of copies to recommend where there are enough nodes.
 const RECOMMENDED_FACTOR: u32 = 3;
 
-const KNOWN: [&str; 5] = [
+const LEADER_DATA_CENTER: &str = "leader_data_center";
+
+const KNOWN: [&str; 6] = [
     "consistency",
     "durable_writes",
+    LEADER_DATA_CENTER,
     "replication",
     "storage",
     "tablets",
@@ -30,6 +33,8 @@ struct Settings {
     durable_writes: Option<bool>,
     tablets: Option<Tablets>,
     is_strongly_consistent: Option<bool>,
+    /// Empty to prefer none.
+    leader_data_center: Option<String>,
     /// About what is accepted and has no effect.
     warnings: Vec<String>,
 }
@@ -66,6 +71,9 @@ pub(super) fn create(
         )
         .at("consistency")
         .help("remove tablets = {'enabled': false}"));
+    }
+    if let Some(name) = &set.leader_data_center {
+        keyspace.leader_data_center = leader_data_center(name, &keyspace)?;
     }
     let version = transaction.proposer.version();
     let mut delta = transaction.put_keyspace(keyspace, version);
@@ -125,6 +133,24 @@ pub(super) fn alter(
     if let Some(replication) = set.replication {
         warning = replication::too_few_nodes(&alter.name, &replication, transaction.proposer);
         keyspace.replication = replication;
+        // Refusing would stand in the way of an operator who has lost that data center.
+        let is_left = |name: &mut Arc<str>| {
+            !keyspace
+                .replication
+                .named_data_centers()
+                .any(|one| one == &**name)
+        };
+        if let Some(name) = keyspace.leader_data_center.take_if(is_left)
+            && set.leader_data_center.is_none()
+        {
+            set.warnings.push(format!(
+                "keyspace {} keeps no replicas in data center '{name}', and no longer prefers it for its leaders",
+                alter.name
+            ));
+        }
+    }
+    if let Some(name) = &set.leader_data_center {
+        keyspace.leader_data_center = leader_data_center(name, &keyspace)?;
     }
     if let Some(durable_writes) = set.durable_writes {
         keyspace.durable_writes = durable_writes;
@@ -226,6 +252,7 @@ fn read(
                 }
             },
             "consistency" => set.is_strongly_consistent = Some(is_strongly_consistent(property)?),
+            LEADER_DATA_CENTER => set.leader_data_center = Some(property.text()?.to_owned()),
             unknown => {
                 return Err(property
                     .syntax(format!("Unknown property '{unknown}'"))
@@ -245,6 +272,38 @@ fn is_strongly_consistent(property: Reader<'_>) -> Result<bool, SchemaError> {
         _ => property.config(format!("Unknown consistency '{text}'")),
     };
     Err(error.help("write 'eventual' or 'global'"))
+}
+
+/// Checks the data center that a statement names for the leaders of a keyspace.
+fn leader_data_center(name: &str, keyspace: &Keyspace) -> Result<Option<Arc<str>>, SchemaError> {
+    if name.is_empty() {
+        return Ok(None);
+    }
+    let named = Vec::from_iter(keyspace.replication.named_data_centers());
+    let (message, help) = if !keyspace.is_strongly_consistent {
+        (
+            "Only a strongly consistent keyspace has leaders".to_owned(),
+            "remove the option, or create the keyspace with consistency = 'global'".to_owned(),
+        )
+    } else if named.is_empty() {
+        (
+            "A data center for leaders needs a replication that names data centers".to_owned(),
+            "use NetworkTopologyStrategy, with replicas in that data center".to_owned(),
+        )
+    } else if !named.contains(&name) {
+        (
+            format!("The keyspace has no replicas in data center '{name}'"),
+            format!(
+                "write one of '{}', or '' to prefer none",
+                named.join("', '")
+            ),
+        )
+    } else {
+        return Ok(Some(Arc::from(name)));
+    };
+    Err(SchemaError::config(message)
+        .at(LEADER_DATA_CENTER)
+        .help(help))
 }
 
 fn tablets(property: Reader<'_>) -> Result<Tablets, SchemaError> {

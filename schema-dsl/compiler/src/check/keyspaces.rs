@@ -11,7 +11,13 @@ use crate::model::Keyspace;
 use crate::names::short_class;
 use crate::options::{self, BOOLEAN, Rule, check_entry, for_clusters_only};
 
-const SETTINGS: [&str; 4] = ["replication", "durable_writes", "tablets", "consistency"];
+const SETTINGS: [&str; 5] = [
+    "replication",
+    "durable_writes",
+    "tablets",
+    "consistency",
+    "leader_data_center",
+];
 const STRATEGIES: [&str; 4] = [
     "NetworkTopologyStrategy",
     "SimpleStrategy",
@@ -28,6 +34,7 @@ pub(super) fn check(written: &ast::Keyspace, diagnostics: &mut Vec<Diagnostic>) 
         durable_writes: true,
         tablets: BTreeMap::new(),
         is_strongly_consistent: false,
+        leader_data_center: None,
         span: written.name.span,
     };
     let settings = &written.block.members;
@@ -61,6 +68,12 @@ pub(super) fn check(written: &ast::Keyspace, diagnostics: &mut Vec<Diagnostic>) 
                 keyspace.name
             ),
             "remove `enabled = false`",
+        );
+    }
+    if keyspace.leader_data_center.is_some() && !keyspace.is_strongly_consistent {
+        refuse(
+            format!("the keyspace `{}` has no leaders", keyspace.name),
+            "remove `leader_data_center`, or write `consistency = global`",
         );
     }
     keyspace
@@ -125,6 +138,10 @@ fn set(
             keyspace.is_strongly_consistent = word == "global"
         }
         ("consistency", ..) => return Err("`eventual` or `global`"),
+        ("leader_data_center", _, Some(name)) if !name.is_empty() => {
+            keyspace.leader_data_center = Some(name.to_owned())
+        }
+        ("leader_data_center", ..) => return Err("the name of a data center"),
         (unknown, ..) => {
             let message = format!("unknown keyspace setting `{unknown}`");
             diagnostics.push(

@@ -173,6 +173,14 @@ pub(super) fn check_fit(from: &Table, to: &Table) -> Result<(), Error> {
     })
 }
 
+/// The options of a keyspace without `leader_data_center`, and that option.
+fn without_leaders(options: &str) -> Option<(String, String)> {
+    let (before, rest) = options.split_once(" AND leader_data_center = ")?;
+    let (name, after) = rest.rsplit_once(" AND consistency")?;
+    let others = format!("{before} AND consistency{after}");
+    Some((others, format!("leader_data_center = {name}")))
+}
+
 /// Returns how many parts of the keyspace the target refused.
 pub(super) async fn copy(
     from: &Cluster,
@@ -216,7 +224,15 @@ pub(super) async fn copy(
         let options = statement
             .split_once('}')
             .map_or("", |(_, options)| options.trim());
-        if let Err(why) = execute(to, &format!("{create} {options}")).await? {
+        let mut created = execute(to, &format!("{create} {options}")).await?;
+        // The target may lack that data center, which must not cost the keyspace its consistency.
+        if let (Err(why), Some((others, option))) = (&created, without_leaders(options))
+            && execute(to, &format!("{create} {others}")).await?.is_ok()
+        {
+            report(format!("the option {option}"), why.clone());
+            created = Ok(());
+        }
+        if let Err(why) = created {
             execute(to, &create)
                 .await?
                 .map_err(|why| to.blame(&format!("cannot create {name}: {why}")))?;
@@ -424,6 +440,15 @@ mod tests {
             is_same_type(&crate::fuzz::ty(a), &crate::fuzz::ty(b)),
             is_same
         );
+    }
+
+    #[test]
+    fn the_data_center_of_leaders_is_taken_out_of_the_options_of_a_keyspace() {
+        let others = "AND durable_writes = true AND consistency = 'global';";
+        let all = others.replace("true", "true AND leader_data_center = 'east'");
+        let option = "leader_data_center = 'east'".to_owned();
+        assert_eq!(without_leaders(&all), Some((others.to_owned(), option)));
+        assert_eq!(without_leaders(others), None);
     }
 
     #[test]

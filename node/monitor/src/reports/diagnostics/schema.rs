@@ -5,7 +5,7 @@ use cql_schema::{Internals, KeyspaceKind, Schema, describe_keyspace};
 use crate::redaction::REDACTED;
 
 /// Options whose values are words of the database, and are checked when they are set.
-const WORDS: [&str; 14] = [
+const WORDS: [&str; 15] = [
     "USING",
     "additional_write_policy",
     "analyzer_class",
@@ -13,6 +13,7 @@ const WORDS: [&str; 14] = [
     "compaction_window_unit",
     "consistency",
     "keys",
+    "leader_data_center",
     "memtable",
     "mode",
     "read_repair",
