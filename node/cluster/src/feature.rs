@@ -73,6 +73,8 @@ cluster_features! {
     /// A table may have more than 16,384 tablets, and its options may ask for them. A small table
     /// need not be cut at the ring.
     LargeTabletMaps = "large_tablet_maps",
+    /// Keyspaces may prefer a data center for their Raft leaders.
+    LeaderDataCenter = "leader_data_center",
     /// Replicas are Paxos acceptors.
     LightweightTransactions = "lightweight_transactions",
     /// Tablets move between nodes.
@@ -101,6 +103,8 @@ cluster_features! {
     StreamComparison = "stream_comparison",
     /// Keyspaces may be strongly consistent.
     StronglyConsistentTables = "strongly_consistent_tables",
+    /// Strongly consistent tablets merge, and move between the shards of a running node.
+    StrongTabletBalancing = "strong_tablet_balancing",
     /// A new table may have the ID of a dropped one.
     TableIncarnations = "table_incarnations",
     /// Nodes report the load of their tablets, and group 0 has `system.messina_load_profiles`.

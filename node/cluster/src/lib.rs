@@ -52,7 +52,7 @@ pub use load_profile::{
 pub use load_topology::{CANCELLED, FORCED};
 pub use node_load::NodeLoad;
 pub use nodes::{NodeIter, NodeMap};
-pub use raft_group::{Founding, RaftGroup};
+pub use raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
 pub use reload::{Reloaded, reload};
 pub use repair::RepairRecord;
 pub use requests::{LocalProgress, TopologyRequest};

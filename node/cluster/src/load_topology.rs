@@ -9,7 +9,7 @@ use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
 use crate::load_error::{LoadError, invalid, non_negative};
-use crate::raft_group::{Founding, RaftGroup};
+use crate::raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
 use crate::state::{ClusterState, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::tablet::{RepairTimes, Tablet, TabletMap, TabletReplica};
@@ -36,7 +36,7 @@ pub(crate) fn load_tablets(
     system_cache: &SystemTableCache,
     table: &Table,
 ) -> Result<TabletMap, LoadError> {
-    let (statics, rows) = system::tablets::read(system_cache, &tablets_key(table))?
+    let (statics, rows) = system::tablets::extended::read(system_cache, &tablets_key(table))?
         .ok_or_else(|| invalid(tablets_name(table), "no tablets found"))?;
     let rows = rows.into_iter().map(|row| load_tablet(table, row));
     let map = TabletMap::of_rows(rows.collect::<Result<_, LoadError>>()?);
@@ -52,12 +52,12 @@ pub(crate) fn reload_tablets(
     changed: &BTreeSet<i64>,
 ) -> Result<TabletMap, LoadError> {
     let key = tablets_key(table);
-    let statics = system::tablets::read_static(system_cache, &key)?
+    let statics = system::tablets::extended::read_static(system_cache, &key)?
         .ok_or_else(|| invalid(tablets_name(table), "no tablets found"))?;
     let (mut removed, mut rows) = (Vec::new(), Vec::new());
     for &last_token in changed {
         let clustering = system::tablets::Clustering { last_token };
-        match system::tablets::read_row(system_cache, &key, &clustering)? {
+        match system::tablets::extended::read_row(system_cache, &key, &clustering)? {
             Some(row) => rows.push(load_tablet(table, row)?),
             None => removed.push(Token(last_token)),
         }
@@ -67,13 +67,13 @@ pub(crate) fn reload_tablets(
     Ok(with_statics(map, &statics))
 }
 
-fn with_statics(map: TabletMap, statics: &system::tablets::Static) -> TabletMap {
+fn with_statics(map: TabletMap, statics: &system::tablets::extended::Static) -> TabletMap {
     map.with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime))
 }
 
 fn load_tablet(
     table: &Table,
-    row: system::tablets::Row,
+    row: system::tablets::extended::Row,
 ) -> Result<(Tablet, RepairTimes), LoadError> {
     let name = || tablets_name(table);
     let replica = |replica: TabletReplicaRow| {
@@ -95,23 +95,7 @@ fn load_tablet(
             .map(replica)
             .collect::<Result<Vec<_>, LoadError>>()
     };
-    let raft_group = row
-        .raft_group_id
-        .zip(row.raft_members)
-        .map(|(id, members)| {
-            let founding = row.raft_founders.zip(row.raft_first_token);
-            Arc::new(RaftGroup {
-                id,
-                members: members
-                    .into_iter()
-                    .map(|(host, id)| (HostId(host), id.cast_unsigned()))
-                    .collect(),
-                founding: founding.map(|(members, first)| Founding {
-                    members: members.unsigned_abs(),
-                    first: Token(first),
-                }),
-            })
-        });
+    let raft_group = load_raft_group(&row).map(Arc::new);
     if raft_group.is_some() != table.is_strongly_consistent {
         return Err(invalid(
             name(),
@@ -141,6 +125,31 @@ fn load_tablet(
         raft_group,
     };
     Ok((tablet, repair_times))
+}
+
+fn load_raft_group(row: &system::tablets::extended::Row) -> Option<RaftGroup> {
+    let (id, members) = (row.raft_group_id?, row.raft_members.as_ref()?);
+    let members = members.iter();
+    let merged = row.raft_first_founder.zip(row.raft_founding_time);
+    let founding = row.raft_founders.zip(row.raft_first_token);
+    let task = row.migration_task_info.as_ref();
+    let merge =
+        task.filter(|task| row.stage.is_none() && task.request_type.as_deref() == Some(MERGE_TASK));
+    Some(RaftGroup {
+        id,
+        members: members
+            .map(|(host, id)| (HostId(*host), id.cast_unsigned()))
+            .collect(),
+        founding: founding.map(|(members, first)| Founding {
+            members: members.unsigned_abs(),
+            first: Token(first),
+            merged: merged.map(|(first_member, last_time)| Merged {
+                first_member: first_member.cast_unsigned(),
+                last_time: WriteTime(last_time),
+            }),
+        }),
+        merge: merge.and_then(|task| task.tablet_task_id),
+    })
 }
 
 pub(crate) fn load_spaces(

@@ -1,11 +1,15 @@
 //! The Raft group of a strongly consistent tablet, as group 0 records it.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use cql_types::{HostId, Token, Uuid, length_u32};
+use cql_types::{HostId, Token, Uuid, WriteTime, length_u32};
 
-/// The ids of members that join later begin here, above those of all founders.
+/// The ids of members that join later begin here, above those of the founders of an empty tablet.
 const JOINERS_FROM: u64 = 1 << 16;
+
+/// The `request_type` in `migration_task_info` of a tablet that is frozen for a merge.
+pub const MERGE_TASK: &str = "merge";
 
 /// The group of a tablet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,29 +21,71 @@ pub struct RaftGroup {
     pub members: BTreeMap<HostId, u64>,
     /// `None` if a split began it.
     pub founding: Option<Founding>,
+    /// The merge that its tablet is frozen for. Until that ends, no member takes a write.
+    pub merge: Option<Uuid>,
 }
 
-/// How a group began without any data.
+/// How a group began on replicas that all had the same rows: none, or those of a merge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Founding {
-    /// Its voters had the ids from 1 to this.
+    /// How many voters it had.
     pub members: u32,
     /// The first token of its tablet.
     pub first: Token,
+    /// `None` if its tablet was empty.
+    pub merged: Option<Merged>,
+}
+
+/// What a group that a merge has founded begins with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Merged {
+    /// The lowest id of its founders.
+    pub first_member: u64,
+    /// No row of the merged tablets is later.
+    pub last_time: WriteTime,
+}
+
+impl Founding {
+    /// The member ids of the founders.
+    #[must_use]
+    pub fn voters(self) -> Range<u64> {
+        let first = self.merged.map_or(1, |merged| merged.first_member);
+        first..first.saturating_add(self.members.into())
+    }
+
+    /// The last write time that the group begins with.
+    #[must_use]
+    pub fn last_time(self) -> WriteTime {
+        self.merged.map_or(WriteTime(0), |merged| merged.last_time)
+    }
 }
 
 impl RaftGroup {
     /// That of a new, empty tablet.
     #[must_use]
     pub fn founded(id: Uuid, first: Token, hosts: impl Iterator<Item = HostId>) -> Self {
-        let members = BTreeMap::from_iter(hosts.zip(1..));
+        Self::founded_with(id, first, hosts, None)
+    }
+
+    /// That of a tablet that is empty, or comes from a merge.
+    #[must_use]
+    pub fn founded_with(
+        id: Uuid,
+        first: Token,
+        hosts: impl Iterator<Item = HostId>,
+        merged: Option<Merged>,
+    ) -> Self {
+        let first_member = merged.map_or(1, |merged| merged.first_member);
+        let members = BTreeMap::from_iter(hosts.zip(first_member..));
         Self {
             id,
             founding: Some(Founding {
                 members: length_u32(members.len()),
                 first,
+                merged,
             }),
             members,
+            merge: None,
         }
     }
 

@@ -10,7 +10,7 @@ use std::ops::{Index, Range};
 use std::sync::Arc;
 
 use cql_schema::{MapEntries, PersistentMap};
-use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, WriteTime};
+use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 
 use crate::raft_group::RaftGroup;
 use crate::transition::Transition;
@@ -65,6 +65,13 @@ impl Tablet {
         let new = self.transition.iter().flat_map(|one| &one.new_replicas);
         let added = new.filter(|new| self.replicas.iter().all(|old| old.host != new.host));
         self.replicas.iter().chain(added)
+    }
+
+    /// The merge that it is frozen for, if it is strongly consistent.
+    #[must_use]
+    #[inline]
+    pub fn merge(&self) -> Option<Uuid> {
+        self.raft_group.as_ref()?.merge
     }
 
     /// The shard of `host` that stores it in its current stage, if one does, while that node runs with so many shards.
@@ -562,17 +569,29 @@ impl TabletMap {
         self.is_strongly_consistent
     }
 
-    /// The replica that leads the group of a token while it is up. All nodes compute the same, and neighbours differ.
+    /// The replica that leads the group of a token while it is up, unless its keyspace prefers a data center. All nodes compute
+    /// the same, and neighbours differ.
     #[must_use]
     pub fn preferred_leader(&self, table: TableId, token: Token) -> Option<TabletReplica> {
+        self.preferred_leader_among(table, token, |_| true)
+    }
+
+    /// The same among the replicas on some nodes.
+    #[must_use]
+    pub fn preferred_leader_among(
+        &self,
+        table: TableId,
+        token: Token,
+        is_eligible: impl Fn(HostId) -> bool,
+    ) -> Option<TabletReplica> {
         let index = self.index(token);
         let voters = self.tablet(token)?.replica_sets().write;
+        let eligible = || voters.iter().filter(|one| is_eligible(one.host));
         let rank = (index + usize::from(table.0.as_u64_pair().1.to_le_bytes()[0]))
-            .checked_rem(voters.len())?;
-        let has_rank = |one: &&TabletReplica| {
-            voters.iter().filter(|other| other.host < one.host).count() == rank
-        };
-        voters.iter().find(has_rank).copied()
+            .checked_rem(eligible().count())?;
+        let has_rank =
+            |one: &&TabletReplica| eligible().filter(|other| other.host < one.host).count() == rank;
+        eligible().find(has_rank).copied()
     }
 
     /// Whether some tablet is in transition.

@@ -34,6 +34,8 @@ struct Indexes {
     moving: RedBlackTreeSetSync<(TableId, Token)>,
     /// The same, once for each node that has an old or new replica.
     moving_on: RedBlackTreeSetSync<(HostId, TableId, Token)>,
+    /// The tablets that are frozen for a merge.
+    frozen: RedBlackTreeSetSync<(TableId, Token)>,
 }
 
 impl Indexes {
@@ -42,6 +44,7 @@ impl Indexes {
         // Most changes are those of a stage, which no index has.
         if let Some((old, new)) = old.zip(new)
             && old.transition.is_some() == new.transition.is_some()
+            && old.merge() == new.merge()
             && old.distinct_replicas().eq(new.distinct_replicas())
         {
             return;
@@ -56,6 +59,9 @@ impl Indexes {
 
     fn add(&mut self, table: TableId, tablet: &Tablet) {
         self.count += 1;
+        if tablet.merge().is_some() {
+            self.frozen.insert_mut((table, tablet.last_token));
+        }
         for replica in tablet.distinct_replicas() {
             match self.replicas.get_mut(replica) {
                 Some(count) => *count += 1,
@@ -73,6 +79,9 @@ impl Indexes {
 
     fn remove(&mut self, table: TableId, tablet: &Tablet) {
         self.count -= 1;
+        if tablet.merge().is_some() {
+            self.frozen.remove_mut(&(table, tablet.last_token));
+        }
         for replica in tablet.distinct_replicas() {
             match self.replicas.get_mut(replica).filter(|count| **count > 1) {
                 Some(count) => *count -= 1,
@@ -203,6 +212,17 @@ impl Tablets {
     #[must_use]
     pub fn has_transitions(&self) -> bool {
         !self.indexes.moving.is_empty()
+    }
+
+    /// The tablets that are frozen for a merge, ascending, each with its table and first token.
+    pub fn frozen(&self) -> impl Iterator<Item = (TableId, Token, &Tablet)> {
+        self.indexes
+            .frozen
+            .iter()
+            .filter_map(move |&(table, last)| {
+                let map = self.get(table)?;
+                Some((table, map.first_token(last), map.tablet(last)?))
+            })
     }
 
     /// The tables whose tablets have Raft groups.

@@ -240,6 +240,22 @@ pub enum InjectedBug {
     BatchTimeOutsideTabletLog,
     /// A node that may have lost Raft entries resumes under its old member ids.
     KeepMemberIdsAfterLoss,
+    /// A leader takes writes while its tablet is frozen for a merge.
+    WriteWhileFrozen,
+    /// Strongly consistent tablets are merged as soon as a majority of their replicas agrees.
+    MergeWithMajority,
+    /// The group of a merged tablet begins without the last write time of its parts.
+    MergeWithoutWriteTime,
+    /// A replica that has not seen the end of a merge offers the log of a part to a recovery.
+    ReportFrozenLog,
+    /// A node that may have lost Raft state founds the group of a merge that it had agreed to.
+    MergeAfterLoss,
+    /// The new shard of a tablet starts its group without waiting for the shard that has its Raft state.
+    RunGroupOnTwoShards,
+    /// The new shard of a tablet does not store the Raft state that it is handed.
+    MoveGroupInMemory,
+    /// It does not read the rows that the former shard has applied since the tablet left it.
+    MoveGroupWithoutRows,
     /// The child of a split that no replica has applied is recovered on any survivor.
     RecoverChildOnAnySurvivor,
     /// A node stores data that depends on a change of group 0 which it has not applied.

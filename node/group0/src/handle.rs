@@ -389,6 +389,21 @@ impl Group0Handle {
         .await
     }
 
+    /// Completes or aborts merges of strongly consistent tablets, as many as fit into a command.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn end_merges(&self, ends: Vec<node_topology::MergeEnd>) -> Result<(), Group0Error> {
+        let description = format!("end {} merges of strongly consistent tablets", ends.len());
+        let timeout = self.timeouts.load().change;
+        self.request(ChangeKind::EndMerges(ends), &description, timeout)
+            .await
+            .map(drop)
+    }
+
     /// Records the request of an operator; [`ChangeOutcome::pending`] names it, if there is something to wait for.
     ///
     /// # Errors

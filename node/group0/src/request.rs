@@ -72,6 +72,8 @@ pub(crate) enum ChangeKind {
     RecoverTablets(Vec<TabletRecovery>),
     /// Takes replicas that may have lost Raft state from their tablets.
     GiveUpReplicas(Vec<node_topology::ReplicaLoss>),
+    /// Completes or aborts merges of strongly consistent tablets.
+    EndMerges(Vec<node_topology::MergeEnd>),
     /// Records the request of an operator.
     Operation(NodeOperation),
     /// Stores the next upgrade state of this node, after the changes that were requested before.

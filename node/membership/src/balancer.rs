@@ -1,6 +1,7 @@
 //! Runs the balancer on the leader of group 0, off the control thread, and commits what it plans.
 
 pub mod load;
+mod merge_attempts;
 mod options;
 mod pace;
 pub mod profiles;
@@ -19,6 +20,7 @@ use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
 
 use crate::LOGGER;
+use merge_attempts::MergeAttempts;
 use pace::{Begun, Pace, Size, Urgent};
 use rollbacks::Rollbacks;
 
@@ -102,6 +104,7 @@ pub async fn run(node: BalancerContext) {
     let mut settled = None;
     let mut rollbacks = Rollbacks::default();
     let mut pace: Option<Pace> = None;
+    let mut merges = MergeAttempts::default();
     loop {
         let state = Arc::clone(states.load());
         let inputs = (
@@ -131,7 +134,8 @@ pub async fn run(node: BalancerContext) {
                     .as_ref()
                     .is_some_and(|pace| !pace.is_due(&urgent, size));
             if !is_deferred {
-                let (is_settled, begun) = balance_once(&node, &rollbacks, failed).await;
+                let (is_settled, begun) =
+                    balance_once(&node, &rollbacks, &mut merges, failed).await;
                 settled = is_settled.then_some(inputs);
                 let size = Size::of(&node.published.load());
                 pace = Some(Pace::after_plan(urgent, begun, size));
@@ -163,6 +167,7 @@ pub async fn run(node: BalancerContext) {
 async fn balance_once(
     node: &BalancerContext,
     rollbacks: &Rollbacks,
+    merges: &mut MergeAttempts,
     failed: Vec<TopologyStep>,
 ) -> (bool, Begun) {
     let throttle = node.env.background.throttle(TIME_PERCENT);
@@ -177,6 +182,7 @@ async fn balance_once(
     // A commit may wait long for a quorum, and needs no share meanwhile.
     drop(throttle);
     plan.actions.retain(|action| !rollbacks.delays(action));
+    merges.limit(&mut plan.actions, &node.published.load());
     let begun = Begun::by(&plan.actions);
     let committed = async {
         for step in failed.into_iter().chain(steps) {

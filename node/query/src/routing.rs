@@ -94,14 +94,12 @@ impl Routing {
         token: Token,
     ) -> Option<Self> {
         Self::unless_at(coordinator.shard(), state, table, || token).or_else(|| {
-            state.route(table).filter(|route| {
+            let route = state.route(table).filter(|route| {
                 // By its high bits: the low ones repeat with a short period.
                 route.is_strongly_consistent()
                     && coordinator.unique() < u64::MAX / STEERING_INTERVAL
             })?;
-            state
-                .tablets
-                .get(table)?
+            route
                 .preferred_leader(table, token)
                 .filter(|leader| leader.host != state.local.host_id)?;
             Self::of(state, table, token)
@@ -122,16 +120,19 @@ impl Routing {
         let tablet = map.tablet(token)?;
         let mut replicas = Vec::new();
         push_count(tablet.replicas.len(), &mut replicas).expect(REPLICAS_FIT);
-        // Drivers send a statement that is marked as a lightweight transaction to the first.
-        let leader = tablet
-            .raft_group
-            .as_ref()
-            .and_then(|_| map.preferred_leader(table, token));
-        let (first, others): (Vec<&TabletReplica>, _) = tablet
-            .replicas
-            .iter()
-            .partition(|one| Some(**one) == leader);
-        for replica in first.into_iter().chain(others) {
+        let mut ordered: Vec<&TabletReplica> = tablet.replicas.iter().collect();
+        // Drivers send a statement that is marked as a lightweight transaction to the first that is up.
+        if tablet.raft_group.is_some() {
+            let route = state.route(table)?;
+            let leader = route.preferred_leader(table, token);
+            ordered.sort_by_key(|one| {
+                (
+                    Some(**one) != leader,
+                    !route.is_in_leader_data_center(one.host),
+                )
+            });
+        }
+        for replica in ordered {
             let shard = replica.shard_of(state.topology.nodes.get(&replica.host)?.shards);
             push_element(
                 Some(&tuple(&[replica.host.0.as_bytes(), &shard.0.to_be_bytes()])),

@@ -251,6 +251,13 @@ impl Driver {
         }
     }
 
+    /// Starts an election that needs no timeout to pass, for a member that led until it was stopped a moment ago.
+    pub fn resume_leadership(&mut self, group: GroupId) {
+        if let Ok(group) = self.group(group) {
+            group.resume_leadership();
+        }
+    }
+
     /// Stops the ticks of a group, so that it sends no heartbeats and starts no election. It still handles messages.
     pub fn sleep(&mut self, group: GroupId) {
         if self.awake.remove(&group)

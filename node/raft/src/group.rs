@@ -20,7 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use node_env::spawn::panic_text;
 use node_env::{Rng, SeededRng};
-use raft::eraftpb::Message;
+use raft::eraftpb::{Message, MessageType};
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole};
 
 use crate::entry::{GroupState, InvalidState, LogEntry, Snapshot};
@@ -324,6 +324,15 @@ impl Group {
     pub(crate) fn campaign(&mut self) {
         if !self.must_not_campaign() {
             self.call_and_observe(|raw| drop(raw.campaign()));
+        }
+    }
+
+    /// Campaigns as in a transfer of leadership, so that the others vote although they have just heard from a leader.
+    pub(crate) fn resume_leadership(&mut self) {
+        if !self.must_not_campaign() {
+            let mut message = Message::default();
+            message.set_msg_type(MessageType::MsgTimeoutNow);
+            self.call_and_observe(|raw| drop(raw.step(message)));
         }
     }
 

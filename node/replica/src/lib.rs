@@ -57,7 +57,7 @@ pub use handlers::ReplicaService;
 pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
-pub use node_storage::{DiskState, LogError, LogPosition, WriteBatch};
+pub use node_storage::{DiskState, LogError, LogPosition, UnflushedRows, WriteBatch};
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};

@@ -314,6 +314,7 @@ mod tests {
             id: Uuid::nil(),
             members: [(host(1), 1), (host(2), 2)].into(),
             founding: None,
+            merge: None,
         };
         Tablet {
             last_token,

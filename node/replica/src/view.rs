@@ -13,7 +13,9 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, PartitionUpdate, ViewUpdater};
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterFeature, ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap};
+use node_cluster::{
+    ClusterFeature, ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap, TabletReplica,
+};
 use node_storage::SpaceRange;
 
 use crate::error::WriteError;
@@ -61,6 +63,8 @@ pub struct Route {
     /// Its materialized views and global indexes.
     views: Vec<ViewUpdater>,
     shard_of_views: Option<ShardId>,
+    /// The nodes of the data center that its keyspace prefers for Raft leaders, ascending.
+    leader_hosts: Vec<HostId>,
 }
 
 impl Route {
@@ -168,6 +172,35 @@ impl Route {
     #[inline]
     pub fn is_strongly_consistent(&self) -> bool {
         self.tablets.is_strongly_consistent()
+    }
+
+    /// Whether a node is in the data center that its keyspace prefers for Raft leaders, if it prefers one.
+    #[must_use]
+    pub fn is_in_leader_data_center(&self, host: HostId) -> bool {
+        self.leader_hosts.binary_search(&host).is_ok()
+    }
+
+    /// The replica that leads the group of a token while it is up. Groups, coordinators and drivers all go by it.
+    #[must_use]
+    pub fn preferred_leader(&self, table: TableId, token: Token) -> Option<TabletReplica> {
+        self.leader_in_data_center(table, token, |_| true)
+            .or_else(|| self.tablets.preferred_leader(table, token))
+    }
+
+    /// The same among those replicas in the preferred data center that can lead.
+    #[must_use]
+    pub fn leader_in_data_center(
+        &self,
+        table: TableId,
+        token: Token,
+        can_lead: impl Fn(HostId) -> bool,
+    ) -> Option<TabletReplica> {
+        if self.leader_hosts.is_empty() {
+            return None;
+        }
+        let is_eligible = |host| self.is_in_leader_data_center(host) && can_lead(host);
+        self.tablets
+            .preferred_leader_among(table, token, is_eligible)
     }
 
     /// The last [truncation](ClusterState::truncation) of the table.
@@ -355,6 +388,7 @@ impl ShardView {
         };
         let views = self.view_updaters(table);
         Some(Route {
+            leader_hosts: self.leader_hosts(table).unwrap_or_default(),
             shard_of_views: self.sole_shard_of(&views),
             views,
             owners: owners.collect(),
@@ -387,6 +421,17 @@ impl ShardView {
             known.insert(table, (Arc::clone(spaces), Rc::clone(&ranges)));
         }
         ranges
+    }
+
+    fn leader_hosts(&self, table: TableId) -> Option<Vec<HostId>> {
+        let table = self.schema.table_by_id(table)?;
+        let keyspace = self.schema.keyspace(&table.keyspace)?;
+        let name = keyspace.leader_data_center.as_deref()?;
+        let nodes = self.topology.nodes.iter();
+        let there = nodes.filter(|(_, node)| node.data_center == name);
+        let mut hosts = Vec::from_iter(there.map(|(host, _)| *host));
+        hosts.sort_unstable();
+        Some(hosts)
     }
 
     fn view_updaters(&self, table: TableId) -> Vec<ViewUpdater> {

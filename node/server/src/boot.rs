@@ -35,7 +35,7 @@ use node_env::{ClientLoad, Env, Published, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_membership::balancer::load;
 use node_membership::directory_guard::DirectoryGuard;
-use node_membership::strong_replicas::{RaftLossFile, suspended};
+use node_membership::strong_replicas::{RaftLossFile, merges, suspended};
 use node_membership::{balancer, clocks, data_at_risk};
 use node_monitor::NodeVirtualTables;
 use node_query::Clients;
@@ -263,6 +263,8 @@ fn spawn_maintenance(
     )?;
     let suspended = suspended::run(shared.strong_replica_context(), raft_loss);
     spawn_until_stopped(tasks, "suspended replicas", suspended)?;
+    let merges = merges::run(shared.strong_replica_context());
+    spawn_until_stopped(tasks, "tablet merges", merges)?;
     spawn_until_stopped(tasks, "load reports", load::run(shared.load_context()))?;
     let profiles = balancer::profiles::run(shared.profile_context());
     spawn_until_stopped(tasks, "load profiles", profiles)?;

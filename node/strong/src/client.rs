@@ -194,8 +194,8 @@ impl StrongClient {
         token: Token,
         attempts: &Attempts<'_>,
     ) -> Option<HostId> {
-        let map = state.tablets.get(table.id)?;
-        let tablet = map.tablet(token)?;
+        let route = state.route(table.id)?;
+        let tablet = route.tablet(token);
         let is_usable =
             |host: &HostId| tablet.storage_on(*host).is_some() && self.is_up(state, *host);
         let known = || {
@@ -204,9 +204,18 @@ impl StrongClient {
                 .borrow()
                 .get(&tablet.raft_group.as_ref()?.id)
                 .copied();
-            leader
-                .filter(is_usable)
-                .or_else(|| Some(map.preferred_leader(table.id, token)?.host))
+            // As the group chooses: its preferred leader, or else another one in that data center.
+            let preferred = || {
+                let first = route.preferred_leader(table.id, token);
+                let other = || route.leader_in_data_center(table.id, token, |one| is_usable(&one));
+                Some(
+                    first
+                        .filter(|one| is_usable(&one.host))
+                        .or_else(other)?
+                        .host,
+                )
+            };
+            leader.filter(is_usable).or_else(preferred)
         };
         let first = if attempts.count == 0 {
             known()
@@ -225,17 +234,17 @@ impl StrongClient {
 
     fn remember(&self, table: &Table, token: Token, host: HostId) {
         let state = self.service.local.state();
-        let map = state.tablets.get(table.id);
-        let Some((map, group)) =
-            map.and_then(|map| Some((map, map.tablet(token)?.raft_group.as_ref()?)))
-        else {
+        let Some(route) = state.route(table.id) else {
+            return;
+        };
+        let Some(group) = &route.tablet(token).raft_group else {
             return;
         };
         let mut leaders = self.leaders.borrow_mut();
         if leaders.len() >= LEADERS_MAX {
             leaders.clear();
         }
-        if map
+        if route
             .preferred_leader(table.id, token)
             .is_some_and(|one| one.host == host)
         {

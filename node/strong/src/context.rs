@@ -10,16 +10,17 @@ use cql_types::{HostId, Uuid, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use node_cluster::{Tablet, TabletReplica};
-use node_env::{InjectedBugs, Injections, NodeClock, Published};
+use node_env::{Deadline, InjectedBugs, Injections, NodeClock, Published};
 use node_raft::{Driver, GroupId, MemberId, Snapshot};
 use node_replica::{LogPosition, Replica, Route, ShardView, WriteError};
 use node_rpc::Peers;
 use node_streaming::StreamReceiver;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 
 use crate::envelope::{Content, Envelope, Outbox, Versions};
 use crate::frames::Frames;
 use crate::handle::{Request, Responder, StrongHandle};
+use crate::holders::Holders;
 use crate::log_store::Identity;
 use crate::membership::replica_of;
 use crate::operation::{Outcome, Response};
@@ -66,6 +67,8 @@ pub(crate) enum AfterSync {
     Reconfigured(Uuid),
     /// A replica stays suspended after a crash. Nothing waits for that, but the sync must not be put off.
     Suspended,
+    /// The move of a group to another shard goes on.
+    Notify(oneshot::Sender<()>),
 }
 
 pub(crate) struct Context {
@@ -73,6 +76,7 @@ pub(crate) struct Context {
     pub(crate) peers: Rc<Peers>,
     pub(crate) streams: Rc<StreamReceiver>,
     pub(crate) handle: StrongHandle,
+    pub(crate) holders: Arc<Holders>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) bugs: InjectedBugs,
     pub(crate) injections: Injections,
@@ -80,6 +84,8 @@ pub(crate) struct Context {
     /// The state that the groups were last brought in line with.
     pub(crate) state: Rc<ShardView>,
     pub(crate) down: Arc<BTreeSet<HostId>>,
+    /// The nodes that were down lately, and when they will have been up for long enough.
+    pub(crate) steady_at: BTreeMap<HostId, Deadline>,
     /// The nodes whose disks are full.
     pub(crate) full: Arc<BTreeSet<HostId>>,
     pub(crate) clock_skews: Published<Option<BTreeMap<IpAddr, i64>>>,

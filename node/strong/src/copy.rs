@@ -17,9 +17,9 @@ use crate::command::Machine;
 use crate::context::{Completed, Context};
 use crate::copy_source::{CopySource, FLUSH_TIMEOUT};
 use crate::group::Group;
-use crate::handle::Request;
+use crate::handle::{ASK_AGAIN_INTERVAL, Request};
 use crate::membership::replica_of;
-use crate::operation::{FlushRequest, Operation, Outcome};
+use crate::operation::{FlushRequest, Operation, Outcome, Refusal};
 use crate::request::Header;
 
 /// Begins to copy the rows of a snapshot that the leader offers.
@@ -93,8 +93,15 @@ fn cover_time(
                 Arc::new(Operation::Raise(time)),
                 Deadline::after(FLUSH_TIMEOUT),
             );
-            let raised = handle.call(shard, (&table, truncation), token, &raise, deadline);
-            raised.await.is_ok()
+            loop {
+                let raised = handle.call(shard, (&table, truncation), token, &raise, deadline);
+                match raised.await {
+                    // The tablet is frozen for a merge, which this copy is about to abort.
+                    Err(Refusal::Retry(Some(_))) if !deadline.has_passed() => {}
+                    raised => return raised.is_ok(),
+                }
+                tokio::time::sleep(ASK_AGAIN_INTERVAL).await;
+            }
         })
     })
 }
@@ -139,6 +146,15 @@ pub(crate) fn flush(group: &Group, wanted: FlushRequest, request: Request, cx: &
     }
     let (replica, route) = (Rc::clone(&cx.replica), cx.route(group.identity));
     cx.work.push(Box::pin(async move {
+        // The shards that the tablet has come from have sealed their memtables, and flush them.
+        replica.await_tablet(request.table.id, request.token).await;
+        let attached = replica.store().attached_rows();
+        while !attached.is_flushed() {
+            if request.responder.is_abandoned() {
+                return Completed::Request;
+            }
+            tokio::time::sleep(ASK_AGAIN_INTERVAL).await;
+        }
         match replica.store().flush_ranges(route.ranges()).await {
             Ok(()) => request.responder.respond(Ok(Outcome::Done)),
             Err(error) => {

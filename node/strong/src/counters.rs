@@ -32,6 +32,12 @@ node_env::counters! {
         snapshots_installed: node_env::Counter = "messina_strong_snapshots_installed_total",
         /// Tablets that have gone on from this node's replica alone, after `nodetool recovertablets --force`.
         recoveries: node_env::Counter = "messina_strong_recoveries_total",
+        /// Replicas whose Raft state has moved to another shard of this node while it runs.
+        shard_moves: node_env::Counter = "messina_strong_shard_moves_total",
+        /// Merges of strongly consistent tablets that this node has ended as the leader of the cluster's Raft log.
+        merges: node_env::Counter = "messina_strong_merges_total",
+        /// Those that it has aborted, because a replica was not ready in time or a tablet had changed.
+        merges_aborted: node_env::Counter = "messina_strong_merges_aborted_total",
         /// Raft messages that were dropped: their group or sender is unknown or outdated, or the shard is behind.
         messages_dropped: node_env::Counter = "messina_strong_messages_dropped_total",
     }

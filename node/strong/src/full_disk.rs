@@ -28,6 +28,7 @@ pub(crate) fn check_write(operation: &Operation, cx: &Context) -> Result<(), Wri
         Operation::Advance(_) => false,
         Operation::Barrier
         | Operation::Flush(_)
+        | Operation::Frozen(_)
         | Operation::LogEnd
         | Operation::Raise(_)
         | Operation::Standing => return Ok(()),

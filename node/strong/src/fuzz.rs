@@ -1,7 +1,7 @@
 //! The fuzz target of all that a strongly consistent tablet reads from other nodes and from its log.
 
 use bytes::Bytes;
-use cql_types::WriteTime;
+use cql_types::{Uuid, WriteTime};
 
 use crate::command::{Command, Machine};
 use crate::envelope::Envelope;
@@ -31,6 +31,7 @@ pub fn tablet_raft(bytes: &[u8]) {
     let flush = Operation::Flush(FlushRequest::default());
     let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
+    operations.push(Operation::Frozen(Uuid::nil()));
     if let Ok((header, token, operation)) = request::decode(bytes) {
         let again = request::decode(&request::encode(header, token, &operation));
         assert_eq!(again, Ok((header, token, operation.clone())));
@@ -51,14 +52,14 @@ pub fn tablet_raft(bytes: &[u8]) {
 mod tests {
     use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
     use cql_schema::{ColumnNumber, Table};
-    use cql_types::{CqlType, PartitionKey, Token, Uuid};
+    use cql_types::{CqlType, PartitionKey, Token};
     use node_env::{Rng as _, SeededRng};
     use node_raft::GroupId;
 
     use super::*;
     use crate::command::{Split, Writes};
     use crate::envelope::{Content, Versions};
-    use crate::operation::{LogEnd, Outcome};
+    use crate::operation::{FrozenLog, LogEnd, Outcome};
     use crate::request::Header;
 
     fn examples() -> Vec<Vec<u8>> {
@@ -118,6 +119,7 @@ mod tests {
                 log: Some((Uuid::from_u128(3), Token(-4))),
             }),
             Operation::LogEnd,
+            Operation::Frozen(Uuid::from_u128(3)),
         ];
         let header = Header::new(&table, WriteTime(1));
         let requests = operations.iter().map(|operation| {
@@ -136,6 +138,11 @@ mod tests {
                 ..crate::Standing::default()
             }),
             Outcome::Time(WriteTime(5)),
+            Outcome::Frozen(FrozenLog {
+                term: 2,
+                index: 9,
+                last_time: WriteTime(5),
+            }),
             Outcome::LogEnd(LogEnd {
                 term: 2,
                 index: 9,

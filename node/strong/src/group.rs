@@ -16,6 +16,7 @@ use crate::full_disk;
 use crate::handle::Request;
 use crate::invariants::Watermarks;
 use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
+use crate::leader_returns::LeaderReturns;
 use crate::log_store::{GroupRows, Identity};
 use crate::operation::{Outcome, Refusal};
 
@@ -50,6 +51,7 @@ pub(crate) struct Group {
     pub(crate) proposals: VecDeque<Proposal>,
     pub(crate) barriers: Barriers,
     pub(crate) ticks: Ticks,
+    pub(crate) returns: LeaderReturns,
     /// The term in which it has proposed a split that is not applied yet.
     pub(crate) splitting_in: Option<u64>,
     stored: HardState,
@@ -86,6 +88,7 @@ impl Group {
             proposals: VecDeque::new(),
             barriers: Barriers::default(),
             ticks: Ticks::default(),
+            returns: LeaderReturns::default(),
             splitting_in: None,
             stored: state.hard_state,
             last_stored: state.entries.last().map_or(0, |entry| entry.index),
@@ -194,9 +197,14 @@ impl Group {
         cx.driver.sleep(self.id);
     }
 
-    pub(crate) fn has_requests(&self) -> bool {
+    /// Whether it has taken writes that it has not applied.
+    pub(crate) fn has_writes(&self) -> bool {
         let is_leading = self.leader.as_ref().is_some_and(|leader| !leader.is_idle());
-        is_leading || !self.proposals.is_empty() || !self.barriers.is_empty()
+        is_leading || !self.proposals.is_empty()
+    }
+
+    pub(crate) fn has_requests(&self) -> bool {
+        self.has_writes() || !self.barriers.is_empty()
     }
 
     /// Queues a write, or names the leader.

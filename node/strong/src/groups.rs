@@ -1,10 +1,11 @@
-//! Which groups run on a shard: those of the tablets that it stores.
+//! Which groups run on a shard: those of this node's tablets whose Raft state it holds.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use cql_types::{TableId, Token};
+use cql_types::{ShardId, TableId, Token};
 use node_cluster::{RaftGroup, Tablet, TabletMap, Tablets};
-use node_env::injected_bug;
+use node_env::{Deadline, injected_bug};
 use node_raft::{GroupId, GroupState, MemberId, Members};
 
 use crate::apply::{Child, apply};
@@ -17,6 +18,15 @@ use crate::log_store::{GroupRows, Identity, LoadError, Stored};
 use crate::membership::remove_retired;
 use crate::recovery::{self, Heir};
 use crate::suspension::Suspended;
+
+/// How long a group that belongs on another shard may take to end its requests.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A group whose tablet has moved to another shard of this node. It takes no more requests of clients.
+pub(crate) struct Leaving {
+    pub(crate) to: ShardId,
+    pub(crate) drained_by: Deadline,
+}
 
 #[derive(Default)]
 pub(crate) struct Groups {
@@ -31,6 +41,8 @@ pub(crate) struct Groups {
     incomplete: BTreeSet<TableId>,
     /// Those whose tablet is in transition.
     pub(crate) moving: BTreeSet<GroupId>,
+    /// Those that run here until they can follow their tablet.
+    pub(crate) leaving: BTreeMap<GroupId, Leaving>,
     /// Those that have committed entries to apply.
     pub(crate) behind: BTreeSet<GroupId>,
     /// Those that do not run, and must not start afresh: they would forget their votes.
@@ -62,14 +74,16 @@ pub(crate) fn id_of(group: &RaftGroup) -> GroupId {
     GroupId(group.id.as_u128())
 }
 
-/// The group and the member that this shard must run for a tablet.
+/// The group and the member that this node must run for a tablet.
 pub(crate) fn wanted<'t>(tablet: &'t Tablet, cx: &Context) -> Option<(&'t RaftGroup, MemberId)> {
-    let (local, group) = (&cx.state.local, tablet.raft_group.as_deref()?);
-    let is_here = tablet.shard_on(local.host_id, local.shards) == Some(cx.replica.shard());
-    Some((
-        group,
-        MemberId::new(group.member(local.host_id).filter(|_| is_here)?)?,
-    ))
+    let (local, group) = (cx.state.local.host_id, tablet.raft_group.as_deref()?);
+    tablet.storage_on(local)?;
+    Some((group, MemberId::new(group.member(local)?)?))
+}
+
+/// The shard of this node that a tablet belongs on.
+fn home(tablet: &Tablet, cx: &Context) -> Option<ShardId> {
+    tablet.shard_on(cx.state.local.host_id, cx.state.local.shards)
 }
 
 fn is_wanted(id: GroupId, identity: Identity, cx: &Context) -> bool {
@@ -92,6 +106,7 @@ impl Groups {
     pub(crate) fn restore(
         &mut self,
         stored: BTreeMap<GroupId, Result<Stored, LoadError>>,
+        may_campaign: bool,
         cx: &mut Context,
     ) {
         let is_after_loss = (*cx.handle.suspects.load())
@@ -102,14 +117,14 @@ impl Groups {
                 Ok(stored)
                     if (stored.is_suspended() || is_suspect(stored.identity, cx))
                         && (is_wanted(id, stored.identity, cx)
-                            || !recovery::stored_heirs(&stored, cx).is_empty()) =>
+                            || !recovery::stored_heirs(&stored, &cx.state).is_empty()) =>
                 {
                     self.insert_suspended(id, Suspended(stored), cx);
                 }
                 // One whose tablet has left starts once more, for the tablets that were recovered from it.
                 Ok(stored)
                     if is_wanted(id, stored.identity, cx)
-                        || (recovery::stored_heirs(&stored, cx).iter())
+                        || (recovery::stored_heirs(&stored, &cx.state).iter())
                             .any(|heir| heir.is_alone) =>
                 {
                     let Stored {
@@ -120,7 +135,7 @@ impl Groups {
                     match Group::start(id, identity, state, cx) {
                         Ok(mut group) => {
                             group.covered = last_time;
-                            self.insert(group, true, cx);
+                            self.insert(group, may_campaign, cx);
                         }
                         Err(error) => self.fail(id, &error),
                     }
@@ -134,7 +149,14 @@ impl Groups {
         }
     }
 
-    fn fail(&mut self, id: GroupId, error: &dyn std::fmt::Display) {
+    /// Whether this shard has rows of a group, whether that runs or not.
+    pub(crate) fn contains(&self, id: GroupId) -> bool {
+        self.running.contains_key(&id)
+            || self.suspended.contains_key(&id)
+            || self.failed.contains(&id)
+    }
+
+    pub(crate) fn fail(&mut self, id: GroupId, error: &dyn std::fmt::Display) {
         if self.failed.insert(id) {
             tracing::error!(group = %id, %error, "a replica of a strongly consistent tablet cannot start");
         }
@@ -143,11 +165,8 @@ impl Groups {
     /// With `may_campaign`, the preferred leader saves the others their election timeout.
     fn insert(&mut self, group: Group, may_campaign: bool, cx: &mut Context) {
         let Identity { table, last, .. } = group.identity;
-        let preferred = cx
-            .state
-            .tablets
-            .get(table)
-            .and_then(|map| map.preferred_leader(table, last));
+        let route = cx.state.route(table);
+        let preferred = route.and_then(|route| route.preferred_leader(table, last));
         if may_campaign
             && group.machine.is_some()
             && !full_disk::is_full(cx)
@@ -167,6 +186,7 @@ impl Groups {
         self.by_token
             .remove(&(group.identity.table, group.identity.last));
         self.moving.remove(&id);
+        self.leaving.remove(&id);
         self.behind.remove(&id);
         group.stop(cx);
         Some(group)
@@ -208,7 +228,11 @@ impl Groups {
         cx: &mut Context,
     ) {
         let left = self.remove_suspended(id);
-        let left = left.unwrap_or_else(|| Suspended::empty(identity));
+        let mut left = left.unwrap_or_else(|| Suspended::empty(identity));
+        // It may have rows of the tablets that were merged, and never have stored this group.
+        if let Some(founding) = tablet.raft_group.as_ref().and_then(|group| group.founding) {
+            left.0.last_time = left.0.last_time.max(founding.last_time());
+        }
         if tablet.replicas.len() > 1 || tablet.transition.is_some() {
             self.insert_suspended(id, left, cx);
         } else if left.machine().is_some() || !self.may_split_off(identity) {
@@ -251,9 +275,11 @@ impl Groups {
             let Some(left) = self.suspended.get(&id) else {
                 continue;
             };
-            let mut heirs = recovery::stored_heirs(&left.0, cx);
+            let mut heirs = recovery::stored_heirs(&left.0, &cx.state);
             heirs.retain(|heir| {
-                !self.failed.contains(&heir.id) && self.suspended_log(heir.identity) == Some(id)
+                !self.failed.contains(&heir.id)
+                    && self.suspended_log(heir.identity) == Some(id)
+                    && !cx.holders.is_elsewhere(heir.id, cx.replica.shard())
             });
             let goes_on = |heir: &Heir| heir.is_alone && !heir.is_moving;
             let (alone, waiting): (Vec<_>, _) = heirs.into_iter().partition(goes_on);
@@ -310,7 +336,9 @@ impl Groups {
                 .filter_map(|tablet| wanted(tablet, cx));
             let all = BTreeSet::from_iter(all.map(|(group, _)| id_of(group)));
             let shard = cx.replica.shard();
-            for gone in self.failed.extract_if(.., |id| !all.contains(id)) {
+            let holders = &cx.holders;
+            let is_gone = |id: &GroupId| !all.contains(id) || holders.is_elsewhere(*id, shard);
+            for gone in self.failed.extract_if(.., is_gone) {
                 cx.frames
                     .push(GroupRows::new(shard, gone).erase(cx.clock.write_time()));
             }
@@ -335,12 +363,27 @@ impl Groups {
         ranges.collect()
     }
 
+    /// As [`Groups::follow`], for all tables.
+    pub(crate) fn follow_all(&mut self, cx: &mut Context) {
+        let tablets = cx.state.tablets.clone();
+        for table in tablets.strongly_consistent() {
+            self.follow_table(table, cx);
+        }
+    }
+
     pub(crate) fn follow_table(&mut self, table: TableId, cx: &mut Context) {
         self.incomplete.remove(&table);
         self.follow_tokens(table, (Token::MIN, Token::MAX), cx);
     }
 
-    fn follow_tokens(&mut self, table: TableId, (from, to): (Token, Token), cx: &mut Context) {
+    pub(crate) fn follow_tokens(
+        &mut self,
+        table: TableId,
+        (from, to): (Token, Token),
+        cx: &mut Context,
+    ) {
+        let shard = cx.replica.shard();
+        cx.holders.follow(table, &cx.state);
         let own = self.by_token.range((table, from)..=(table, to));
         let own = own.filter_map(|(_, id)| self.running.get(id));
         let gone = Vec::from_iter(
@@ -351,8 +394,8 @@ impl Groups {
             if let Some(group) = self.running.get(&id)
                 && let Some(machine) = group.machine
             {
-                let mut heirs = recovery::heirs(group.identity, machine, cx);
-                heirs.retain(|heir| heir.is_alone);
+                let mut heirs = recovery::heirs(group.identity, machine, &cx.state);
+                heirs.retain(|heir| heir.is_alone && !cx.holders.is_elsewhere(heir.id, shard));
                 let entries = cx.driver.entries_after(id, group.applied);
                 for child in recovery::bequeath((id, group.identity, machine), &entries, heirs, cx)
                 {
@@ -374,6 +417,7 @@ impl Groups {
             self.maps.remove(&table);
             return;
         };
+        let held = cx.holders.held_by(table, (from, to), shard);
         // From the top, because a tablet that was split off lies below its parent.
         let ranges = Vec::from_iter(map.overlapping_ranges(from, to));
         for (first, tablet) in ranges.into_iter().rev() {
@@ -381,7 +425,10 @@ impl Groups {
                 continue;
             };
             let (id, last) = (id_of(group), tablet.last_token);
-            if !self.running.contains_key(&id) && !self.failed.contains(&id) {
+            let is_held = held.contains(&(id, member.get()))
+                || self.suspended.contains_key(&id)
+                || injected_bug!(cx.bugs, RunGroupOnTwoShards) && home(tablet, cx) == Some(shard);
+            if is_held && !self.running.contains_key(&id) && !self.failed.contains(&id) {
                 let identity = Identity {
                     table,
                     last,
@@ -403,7 +450,7 @@ impl Groups {
                 }
             }
             self.update(id, first, tablet, cx);
-            if !self.running.contains_key(&id) {
+            if is_held && !self.running.contains_key(&id) {
                 self.incomplete.insert(table);
             }
         }
@@ -417,16 +464,25 @@ impl Groups {
             .is_some_and(|one| one.host == local.host_id);
         let state = match group
             .founding
-            .filter(|founding| identity.member.get() <= founding.members.into())
+            .filter(|founding| founding.voters().contains(&identity.member.get()))
         {
             Some(founding) => {
-                let voters = (1..=founding.members.into()).filter_map(MemberId::new);
+                let voters = founding.voters().filter_map(MemberId::new);
                 let mut state = GroupState::initial(Members::of_voters(voters));
-                state.snapshot.data = Machine::new(founding.first).encode();
+                let machine = Machine {
+                    first: founding.first,
+                    last_time: founding.last_time(),
+                };
+                state.snapshot.data = machine.encode();
                 state
             }
             None if !is_pending && self.may_split_off(identity) => return,
-            None => GroupState::joining(),
+            None => {
+                // A crash may have ended the move of a former member when only some rows were here.
+                let rows = GroupRows::new(cx.replica.shard(), id);
+                cx.frames.push(rows.erase(cx.clock.write_time()));
+                GroupState::joining()
+            }
         };
         let mut group = Group::create(id, identity, state, cx);
         // A member whose snapshot has skipped the split has rows that its parent has covered.
@@ -472,6 +528,14 @@ impl Groups {
             }
             group.first = first;
         }
+        match home(tablet, cx).filter(|home| *home != cx.replica.shard()) {
+            Some(to) => {
+                let drained_by = Deadline::after(DRAIN_TIMEOUT);
+                let leaving = Leaving { to, drained_by };
+                self.leaving.entry(id).or_insert(leaving).to = to;
+            }
+            None => _ = self.leaving.remove(&id),
+        }
         let has_moved = match tablet.transition {
             Some(_) => self.moving.insert(id),
             None => self.moving.remove(&id),
@@ -513,7 +577,11 @@ impl Groups {
 
     fn split_off(&mut self, child: Child, cx: &mut Context) {
         let is_known = self.running.contains_key(&child.id) || self.failed.contains(&child.id);
-        if is_known || !is_wanted(child.id, child.identity, cx) {
+        // A start applies a split again whose children may have moved to other shards since.
+        if is_known
+            || !is_wanted(child.id, child.identity, cx)
+            || cx.holders.is_elsewhere(child.id, cx.replica.shard())
+        {
             return;
         }
         if let Some(left) = self.suspended.get_mut(&child.id) {

@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Metric, Published, metrics};
-use node_replica::{NoResponse, WriteCause, WriteError};
+use node_raft::GroupId;
+use node_replica::{NoResponse, UnflushedRows, WriteCause, WriteError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::counters::{Gauges, STOPPED_NAMED_MAX, StrongCounters};
+use crate::log_store::{Identity, Stored};
 use crate::operation::{LogEnd, Operation, Outcome, Refusal, Response};
 
 /// Events that may wait for one shard.
@@ -20,6 +23,9 @@ const EVENTS_MAX: usize = 8_192;
 
 /// The KiB of Raft messages that may wait for one shard: twice the largest entry.
 const MESSAGE_KIB_MAX: usize = 32 << 10;
+
+/// A replica that names its own node in a refusal is asked again after this time.
+pub(crate) const ASK_AGAIN_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An operation on its way to a group.
 pub(crate) struct Request {
@@ -57,6 +63,28 @@ pub(crate) enum Event {
     Messages(HostId, Bytes, OwnedSemaphorePermit),
     /// The node stops; the sender learns when its leaderships are elsewhere.
     Stop(oneshot::Sender<()>),
+    /// From a shard of this node whose group moves to another one.
+    Move(Box<MoveStep>),
+}
+
+/// What a shard does for the move of a group. The senders learn when that is synced.
+pub(crate) enum MoveStep {
+    Store(GroupId, Stored, oneshot::Sender<()>),
+    Delete(GroupId, oneshot::Sender<()>),
+    Start(Arrival),
+}
+
+/// A member whose Raft state only the receiving shard has stored.
+pub(crate) struct Arrival {
+    pub(crate) id: GroupId,
+    pub(crate) identity: Identity,
+    /// The first token of its log.
+    pub(crate) first: Token,
+    pub(crate) was_leader: bool,
+    /// Or why it cannot be read.
+    pub(crate) stored: Result<Stored, String>,
+    /// What it has applied on other shards.
+    pub(crate) rows: Vec<UnflushedRows>,
 }
 
 struct Shard {
@@ -249,14 +277,31 @@ impl StrongHandle {
         deadline: Deadline,
     ) -> Result<LogEnd, String> {
         let operation = Arc::new(Operation::LogEnd);
-        let response = self
-            .ask(state, (table, token), host, &operation, deadline)
-            .await;
-        match response {
-            Ok(Outcome::LogEnd(end)) => Ok(end),
-            Err(Refusal::Failed(error)) => Err(error.to_string()),
-            Ok(_) | Err(Refusal::Retry(_)) => Err("it does not respond".to_owned()),
+        loop {
+            let response = self.ask(state, (table, token), host, &operation, deadline);
+            match response.await {
+                Ok(Outcome::LogEnd(end)) => return Ok(end),
+                Err(Refusal::Failed(error)) => return Err(error.to_string()),
+                // It is frozen for a merge, or between two shards.
+                Err(Refusal::Retry(Some(_))) if deadline.remaining() > ASK_AGAIN_INTERVAL => {
+                    tokio::time::sleep(ASK_AGAIN_INTERVAL).await;
+                }
+                Ok(_) | Err(Refusal::Retry(_)) => return Err("it does not respond".to_owned()),
+            }
         }
+    }
+
+    /// Queues a request that writes no rows for another shard. Its sender retries one that is dropped.
+    pub(crate) fn pass_on(&self, shard: ShardId, request: Request) {
+        if let Some(shard) = self.shards.get(shard.index()) {
+            drop(shard.events.try_send(Event::Request(request)));
+        }
+    }
+
+    /// Queues an event as soon as a shard has room for it; `None` if that shard has ended.
+    pub(crate) async fn send(&self, shard: ShardId, event: Event) -> Option<()> {
+        let events = &self.shards.get(shard.index())?.events;
+        events.send(event).await.ok()
     }
 
     /// Runs an operation that writes no rows on a node's replica, from any thread.

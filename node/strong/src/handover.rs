@@ -8,20 +8,23 @@
 //!
 //! While a shard cannot read its state, another goes ahead if it has the state of all its groups and none for others. That may
 //! leave an older copy on the first, so of two copies the later one is kept.
+//!
+//! Tablets may move to other shards meanwhile. All shards go by the same state here, and `shard_move` does the rest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_types::ShardId;
+use cql_types::{ShardId, Token};
 use node_cluster::ClusterState;
 use node_env::Published;
-use node_raft::GroupId;
+use node_raft::{GroupId, MemberId};
 use node_replica::ApplyError;
 use tokio::sync::Mutex;
 
 use crate::command::Machine;
 use crate::context::Context;
-use crate::log_store::{Found, GroupRows, LoadError, Stored};
+use crate::holders::Holders;
+use crate::log_store::{Found, GroupRows, Identity, LoadError, Stored};
 use crate::recovery;
 
 /// The groups of one shard.
@@ -47,37 +50,84 @@ pub struct Handover {
     offers: Mutex<BTreeMap<ShardId, Offers>>,
     /// By shard.
     phases: Published<Vec<Phase>>,
+    /// The state that the first shard has come with, until all have offered their groups.
+    state: Mutex<Option<Arc<ClusterState>>>,
+    pub(crate) holders: Arc<Holders>,
 }
 
-/// The shard and the member id of each group that this node has a replica in.
-fn homes(state: &ClusterState) -> BTreeMap<GroupId, (ShardId, u64)> {
-    let (local, tables) = (&state.local, state.tablets.strongly_consistent());
-    let maps = tables.filter_map(|table| state.tablets.get(table));
-    let homes = maps.flat_map(|map| map.tablets()).filter_map(|tablet| {
-        let group = tablet.raft_group.as_ref()?;
-        let shard = tablet.shard_on(local.host_id, local.shards)?;
-        let member = group.member(local.host_id)?;
-        Some((GroupId(group.id.as_u128()), (shard, member)))
-    });
-    homes.collect()
+/// The shard that is to run a replica.
+#[derive(Clone, Copy)]
+struct Home {
+    shard: ShardId,
+    identity: Identity,
+    /// The first token of its tablet, or of its log if that is lower.
+    first: Token,
+}
+
+/// The home of each group that this node has a replica in.
+fn homes(state: &ClusterState) -> BTreeMap<GroupId, Home> {
+    let (local, mut homes) = (&state.local, BTreeMap::new());
+    for table in state.tablets.strongly_consistent() {
+        let maps = state.tablets.get(table).into_iter();
+        let tablets = maps.flat_map(|map| map.ranges());
+        homes.extend(tablets.filter_map(|(first, tablet)| {
+            let group = tablet.raft_group.as_ref()?;
+            let identity = Identity {
+                table,
+                last: tablet.last_token,
+                member: MemberId::new(group.member(local.host_id)?)?,
+            };
+            let home = Home {
+                shard: tablet.shard_on(local.host_id, local.shards)?,
+                identity,
+                first,
+            };
+            Some((GroupId(group.id.as_u128()), home))
+        }));
+    }
+    homes
 }
 
 /// The shard that needs a stored group: for itself, or for the tablets that it has yet to split off.
 fn home(
     (id, stored): (GroupId, &Result<Stored, LoadError>),
-    homes: &BTreeMap<GroupId, (ShardId, u64)>,
-    cx: &Context,
-) -> Option<ShardId> {
-    let of = |id: GroupId| {
-        let (home, member) = *homes.get(&id)?;
-        let is_other = |stored: &Stored| stored.identity.member.get() != member;
-        (!stored.as_ref().is_ok_and(is_other)).then_some(home)
+    homes: &BTreeMap<GroupId, Home>,
+    state: &ClusterState,
+) -> Option<Home> {
+    let Ok(stored) = stored else {
+        return homes.get(&id).copied();
     };
-    of(id).or_else(|| {
-        of(recovery::stored_heirs(stored.as_ref().ok()?, cx)
-            .first()?
-            .id)
+    let of = |id: GroupId| {
+        let home = homes.get(&id).copied();
+        home.filter(|home| home.identity.member == stored.identity.member)
+    };
+    let home = of(id).or_else(|| of(recovery::stored_heirs(stored, state).first()?.id))?;
+    let machine = Machine::decode(&stored.state.snapshot.data);
+    Some(Home {
+        shard: home.shard,
+        identity: stored.identity,
+        first: machine.map_or(home.first, |machine| machine.first.min(home.first)),
     })
+}
+
+/// For each tablet whose last writes are in a log that was found: the last token and the shard of the nearest such log. A
+/// suspended replica without a log of its own must stay with that one.
+fn inherited_shards(
+    found: &Found,
+    homes: &BTreeMap<GroupId, Home>,
+    state: &ClusterState,
+) -> BTreeMap<GroupId, (Token, ShardId)> {
+    let mut shards = BTreeMap::new();
+    for ((_, id), stored) in found {
+        if let (Ok(parent), Some(home)) = (stored, home((*id, stored), homes, state)) {
+            let log = (parent.identity.last, home.shard);
+            for heir in recovery::stored_heirs(parent, state) {
+                let nearest = shards.entry(heir.id).or_insert(log);
+                *nearest = log.min(*nearest);
+            }
+        }
+    }
+    shards
 }
 
 /// Whether a copy of a group's state can be read, and another is no later. A new member has a higher id.
@@ -131,6 +181,8 @@ impl Handover {
         Self {
             offers: Mutex::default(),
             phases: Published::new(vec![Phase::Reading; shards as usize]),
+            state: Mutex::default(),
+            holders: Arc::default(),
         }
     }
 
@@ -140,6 +192,9 @@ impl Handover {
             match phases.get_mut(shard.index()) {
                 Some(own) => *own = phase,
                 None => unreachable!("shard {shard} starts beside {} shards", old.len()),
+            }
+            if phases.iter().all(|phase| *phase == Phase::Done) {
+                self.holders.set_ready();
             }
             Arc::new(phases)
         });
@@ -165,10 +220,24 @@ impl Handover {
     /// Every shard calls it once, with what it has found, and gets the groups that are its own.
     pub(crate) async fn exchange(&self, found: Found, cx: &mut Context) -> Result<Own, ApplyError> {
         let (shard, mut own, mut gone) = (cx.replica.shard(), Own::new(), Vec::new());
-        let (homes, mut has_others) = (homes(&cx.state), false);
+        let state = Arc::clone((self.state.lock().await).get_or_insert_with(|| cx.state.shared()));
+        let (homes, mut has_others) = (homes(&state), false);
+        let inherited = inherited_shards(&found, &homes, &state);
         let mut offers = self.offers.lock().await;
         for ((stored_on, id), stored) in found {
-            let home = home((id, &stored), &homes, cx);
+            let mut home = home((id, &stored), &homes, &state);
+            let lacks_log =
+                |stored: &Stored| stored.is_suspended() && stored.state.snapshot.index == 0;
+            if let Some((home, (_, shard))) = home.as_mut().zip(inherited.get(&id))
+                && stored.as_ref().is_ok_and(lacks_log)
+            {
+                home.shard = *shard;
+            }
+            if let Some(home) = home {
+                self.holders
+                    .add_stored(id, home.identity, home.first, home.shard);
+            }
+            let home = home.map(|home| home.shard);
             if stored_on == shard && home.is_none_or(|home| home == shard) {
                 own.insert(id, stored);
                 continue;
@@ -192,9 +261,13 @@ impl Handover {
         drop(offers);
         self.enter(shard, Phase::Offered);
         let is_complete = || {
-            let mut here = homes.iter().filter(|(_, (home, _))| *home == shard);
-            here.all(|(id, (_, member))| match own.get(id) {
-                Some(Ok(stored)) => stored.identity.member.get() == *member,
+            let mut here = homes.iter().filter(|(_, home)| home.shard == shard);
+            here.all(|(id, home)| match own.get(id) {
+                // The failing shard may have a tablet that this group would split off again.
+                Some(Ok(stored)) => {
+                    stored.identity.member == home.identity.member
+                        && recovery::stored_heirs(stored, &state).is_empty()
+                }
                 Some(Err(_)) | None => false,
             })
         };
@@ -203,6 +276,8 @@ impl Handover {
             return Ok(own);
         }
         self.await_all(Phase::Offered).await;
+        *self.state.lock().await = None;
+        drop((state, homes));
         let offered = self.offers.lock().await.remove(&shard);
         for (id, offer) in offered.unwrap_or_default() {
             if !own.get(&id).is_some_and(|own| is_as_late(own, &offer)) {

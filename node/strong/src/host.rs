@@ -31,12 +31,12 @@ use crate::envelope::{Content, peer};
 use crate::groups::Groups;
 use crate::handle::{Event, Inbox, Request, StrongHandle};
 use crate::handover::Handover;
+use crate::leader_returns::{LeaderReturns, STEADY_AFTER};
 use crate::maintenance::{self, LEADERLESS_TICKS, TICK};
 use crate::membership::new_voters;
-use crate::operation::{Operation, Outcome, Refusal};
 use crate::receive::Receiver;
 use crate::request::Header;
-use crate::{client, copy, fence, log_store, survivor};
+use crate::{client, copy, dispatch, fence, log_store, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
 const SETTINGS: Settings = Settings {
@@ -117,6 +117,8 @@ pub struct GroupHost {
     next_tick: Deadline,
     /// Whether the gauges may be outdated.
     has_changed: bool,
+    /// Whether it has gone ahead of a shard that cannot read its state, and so creates no groups yet.
+    is_ahead: bool,
     on_transferred: Option<oneshot::Sender<()>>,
 }
 
@@ -131,17 +133,20 @@ impl GroupHost {
             .env
             .injections
             .register(&[BEFORE_MEMBERS, BEFORE_READING]);
+        parts.env.injections.register(&shard_move::POINTS);
         let cx = Context {
             state: parts.replica.state(),
             replica: parts.replica,
             peers: parts.peers,
             streams: parts.streams,
             handle: parts.handle,
+            holders: Arc::clone(&parts.handover.holders),
             clock: Arc::clone(&parts.env.clock),
             bugs: parts.env.bugs,
             injections: parts.env.injections.clone(),
             driver: Driver::new(SETTINGS, rng),
             down: Arc::clone(parts.down.load()),
+            steady_at: BTreeMap::new(),
             full: Arc::clone(parts.full.load()),
             clock_skews: parts.clock_skews.clone(),
             is_stopping: false,
@@ -171,6 +176,7 @@ impl GroupHost {
             reported: BTreeSet::new(),
             next_tick: Deadline::after(Duration::ZERO),
             has_changed: false,
+            is_ahead: false,
             on_transferred: None,
         }
     }
@@ -216,7 +222,7 @@ impl GroupHost {
                 Some(event) = self.inbox.events.recv() => match event {
                     Event::Request(request) => request.responder.retry(None),
                     Event::Forward(_, request, _) => request.responder.retry(None),
-                    Event::Messages(..) | Event::Stop(_) => {}
+                    Event::Messages(..) | Event::Stop(_) | Event::Move(_) => {}
                 },
             }
         }
@@ -230,7 +236,8 @@ impl GroupHost {
         self.cx.state = self.cx.replica.state();
         let stored = self.handover.exchange(found, &mut self.cx).await?;
         self.cx.state = self.cx.replica.state();
-        self.groups.restore(stored, &mut self.cx);
+        self.is_ahead = !self.cx.holders.is_ready();
+        self.groups.restore(stored, true, &mut self.cx);
         self.groups.follow(&mut self.cx);
         let mut has_stopped = false;
         loop {
@@ -255,7 +262,9 @@ impl GroupHost {
         );
         let needs_ticks = self.cx.driver.awake().len() > 0
             || !self.groups.moving.is_empty()
+            || !self.groups.leaving.is_empty()
             || !self.groups.behind.is_empty()
+            || self.is_ahead
             || self.on_transferred.is_some()
             || self.has_changed
             || !self.receiver.is_empty();
@@ -302,6 +311,12 @@ impl GroupHost {
                         .receive(from, &body, &mut self.groups, &mut self.cx)
                 }
                 Some(Event::Stop(done)) => self.begin_stop(done),
+                Some(Event::Move(step)) => {
+                    // Its sender may have seen a newer state than this turn began with.
+                    self.follow_state();
+                    shard_move::take_step(*step, &mut self.groups, &mut self.cx);
+                    self.has_changed = true;
+                }
                 None => break,
             }
         }
@@ -326,6 +341,9 @@ impl GroupHost {
             let output = self.cx.driver.poll();
             self.on_output(output);
             self.groups.apply(&mut self.cx);
+            if !self.groups.leaving.is_empty() {
+                self.has_changed |= shard_move::begin_due(&mut self.groups, &mut self.cx);
+            }
             self.cx.outbox.send(&self.cx.peers, &self.cx.state);
             self.write().await?;
             // Responses wait until the applied rows are in the memtable, or a read that has passed
@@ -427,63 +445,7 @@ impl GroupHost {
     fn on_request(&mut self, request: Request) {
         // Its sender may have seen a newer state than this turn began with.
         self.follow_state();
-        let cx = &mut self.cx;
-        let route = cx
-            .state
-            .route(request.table.id)
-            .filter(|route| !route.has_replaced(&request.table));
-        if matches!(*request.operation, Operation::Standing | Operation::LogEnd) {
-            let standing = route.ok_or(Refusal::Retry(None)).and_then(|_| {
-                survivor::standing(&self.groups, request.table.id, request.token, cx)
-            });
-            return match standing {
-                // After a sync, since a replica that has gone on alone must not need its suspension again.
-                Ok(standing) if matches!(*request.operation, Operation::Standing) => {
-                    let outcome = Outcome::Standing(standing);
-                    cx.after_sync
-                        .push(AfterSync::Respond(request.responder, outcome));
-                }
-                other => request
-                    .responder
-                    .respond(other.map(|standing| Outcome::LogEnd(standing.end))),
-            };
-        }
-        let id = route.and_then(|route| {
-            Some(GroupId(
-                route
-                    .tablet(request.token)
-                    .raft_group
-                    .as_ref()?
-                    .id
-                    .as_u128(),
-            ))
-        });
-        let Some(group) = id.and_then(|id| self.groups.running.get_mut(&id)) else {
-            return request.responder.retry(None);
-        };
-        match *request.operation {
-            Operation::Write(_)
-            | Operation::Conditional(_)
-            | Operation::Increment(_)
-            | Operation::Logged(..)
-            | Operation::Replay(_)
-            | Operation::Advance(_) => {
-                group.write(request, cx);
-            }
-            Operation::Raise(time) => {
-                // The caller stores its rows after the response. That waits for the sync, or a
-                // crash could leave rows that are later than the last write time.
-                group.raise(time, cx);
-                let outcome = Outcome::Covered(time, group.identity.last);
-                cx.after_sync
-                    .push(AfterSync::Respond(request.responder, outcome));
-            }
-            Operation::Barrier => group.barrier(request, cx),
-            Operation::Flush(wanted) => copy::flush(group, wanted, request, cx),
-            Operation::Standing | Operation::LogEnd => {
-                unreachable!("it is answered without a group")
-            }
-        }
+        dispatch::dispatch(request, &mut self.groups, &mut self.cx);
     }
 
     fn forward(&self, host: HostId, request: Request, deadline: Deadline) {
@@ -533,6 +495,10 @@ impl GroupHost {
             AfterSync::Streamed(id) => self.report(|progress| progress.streamed.insert(id)),
             AfterSync::Reconfigured(id) => self.report(|progress| progress.reconfigured.insert(id)),
             AfterSync::Suspended => {}
+            AfterSync::Notify(done) => {
+                // Nobody waits once the node stops.
+                let _is_awaited = done.send(());
+            }
         }
     }
 
@@ -547,11 +513,40 @@ impl GroupHost {
     fn follow_state(&mut self) {
         let state = self.cx.replica.state();
         if !Rc::ptr_eq(&state, &self.cx.state) {
-            self.cx.state = state;
+            let former = std::mem::replace(&mut self.cx.state, state);
             let before = self.groups.running.len() + self.groups.failed.len();
             self.groups.follow(&mut self.cx);
             self.receiver.deliver_early(&mut self.groups, &mut self.cx);
             self.has_changed |= before != self.groups.running.len() + self.groups.failed.len();
+            if former.schema.version() != self.cx.state.schema.version() {
+                self.follow_leader_data_centers(&former);
+            }
+        }
+    }
+
+    /// Wakes the leaders of the keyspaces that prefer another data center than in a former state.
+    fn follow_leader_data_centers(&mut self, former: &ClusterState) {
+        let (cx, mut tables) = (&mut self.cx, BTreeSet::new());
+        if self.groups.running.is_empty() {
+            return;
+        }
+        for keyspace in cx.state.schema.keyspaces() {
+            let is_changed = keyspace.is_strongly_consistent
+                && (former.schema.keyspace(&keyspace.name))
+                    .is_some_and(|old| old.leader_data_center != keyspace.leader_data_center);
+            if is_changed {
+                tables.extend(keyspace.tables.values().map(|table| table.id));
+            }
+        }
+        if tables.is_empty() {
+            return;
+        }
+        let groups = self.groups.running.values_mut();
+        for group in groups.filter(|group| tables.contains(&group.identity.table)) {
+            group.returns = LeaderReturns::default();
+            if maintenance::has_successor(group, cx) {
+                group.wake(cx);
+            }
         }
     }
 
@@ -563,6 +558,10 @@ impl GroupHost {
         }
         let changed = BTreeSet::from_iter(down.symmetric_difference(&cx.down).copied());
         cx.down = Arc::clone(down);
+        cx.steady_at.retain(|_, at| !at.has_passed());
+        let returned = changed.iter().filter(|host| !down.contains(*host));
+        cx.steady_at
+            .extend(returned.map(|host| (*host, Deadline::after(STEADY_AFTER))));
         for group in self
             .groups
             .running
@@ -628,6 +627,10 @@ impl GroupHost {
 
     fn tick(&mut self) {
         self.next_tick = Deadline::after(TICK);
+        if self.is_ahead && self.cx.holders.is_ready() {
+            self.is_ahead = false;
+            self.groups.follow_all(&mut self.cx);
+        }
         let awake = Vec::from_iter(self.cx.driver.awake());
         for id in &awake {
             if let Some(group) = self.groups.running.get_mut(id) {

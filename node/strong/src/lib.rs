@@ -13,6 +13,7 @@
 //! * A replica's last write time is not below any of its rows, and a write gets a time above it. What does not come from an
 //!   entry passes through `cover` first.
 //! * A replica that may have lost entries or votes never takes part under its member id again; see `suspension`.
+//! * One shard of a node has the Raft state of a member, and no other starts it; see `holders`.
 //!
 //! `docs/internals/strong-consistency.md` has the protocol and its reasons.
 
@@ -25,9 +26,11 @@ mod copy;
 mod copy_source;
 mod counters;
 mod cover;
+mod dispatch;
 mod envelope;
 mod fence;
 mod frames;
+mod freeze;
 mod full_disk;
 #[doc(hidden)]
 pub mod fuzz;
@@ -35,9 +38,11 @@ mod group;
 mod groups;
 mod handle;
 mod handover;
+mod holders;
 mod host;
 mod invariants;
 mod leader;
+mod leader_returns;
 mod log_store;
 mod maintenance;
 mod membership;
@@ -47,6 +52,7 @@ mod receive;
 mod recovery;
 mod request;
 mod service;
+mod shard_move;
 mod survivor;
 mod suspension;
 
@@ -54,7 +60,8 @@ pub use client::StrongClient;
 pub use context::ENTRY_BYTES_MAX;
 pub use counters::StrongCounters;
 pub use cover::Origin;
+pub use freeze::Freezing;
 pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;
 pub use host::{GroupHost, HostParts};
-pub use operation::{FlushRequest, LogEnd, Operation, Outcome, Standing};
+pub use operation::{FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Standing};

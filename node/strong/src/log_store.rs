@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::{Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
+use cql_types::{PartitionKey, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::SystemTableCache;
 use node_raft::{GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot};
 use node_replica::{FetchError, Replica};
@@ -48,7 +48,7 @@ pub(crate) struct Identity {
 }
 
 /// All that is stored of a group.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) identity: Identity,
     pub(crate) state: GroupState,
@@ -284,8 +284,7 @@ fn load(tables: &SystemTableCache) -> Result<Found, TableError> {
 
 /// The groups that a shard has stored. The last one also finds those of the shards that the node no longer has.
 pub(crate) async fn read(replica: &Replica) -> Result<Found, LoadError> {
-    const ROWS_PER_PAGE: u64 = 256;
-    let (ShardId(shard), mut tables) = (replica.shard(), SystemTableCache::default());
+    let ShardId(shard) = replica.shard();
     let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
     let own = Partitions::Range {
         start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
@@ -297,6 +296,25 @@ pub(crate) async fn read(replica: &Replica) -> Result<Found, LoadError> {
             Bound::Included(last_token(shard))
         },
     };
+    read_partitions(replica, &own).await
+}
+
+/// One group that a shard has stored, or why it cannot be read.
+pub(crate) async fn read_one(replica: &Replica, id: GroupId) -> Result<Stored, String> {
+    let GroupRows { shard, group_id } = GroupRows::new(replica.shard(), id);
+    let components: [&[u8]; 2] = [&shard.to_be_bytes(), group_id.as_bytes()];
+    let key = PartitionKey::from_components(&components).map_err(|error| error.to_string())?;
+    let found = read_partitions(replica, &Partitions::Keys(vec![key])).await;
+    let mut found = found.map_err(|error| error.to_string())?;
+    match found.remove(&(replica.shard(), id)) {
+        Some(stored) => stored.map_err(|error| error.to_string()),
+        None => Err("its Raft state is missing".to_owned()),
+    }
+}
+
+async fn read_partitions(replica: &Replica, own: &Partitions) -> Result<Found, LoadError> {
+    const ROWS_PER_PAGE: u64 = 256;
+    let mut tables = SystemTableCache::default();
     for table in [
         groups::TABLE.schema(),
         log::TABLE.schema(),

@@ -109,7 +109,9 @@ fn lead(group: &mut Group, term: u64, status: &GroupStatus, cx: &mut Context) {
         Some(Step::TransferTo(members)) => transfer(group, &members, status, tablet, cx),
         None if tablet.transition.is_some() || status.members.is_joint() => {}
         None => match better_leaders(group, status, tablet, cx) {
-            Some(better) if group.ticks.led >= LED_TICKS_MIN => {
+            Some(better)
+                if group.ticks.led >= LED_TICKS_MIN && !must_wait(group, &better, tablet, cx) =>
+            {
                 transfer(group, &better, status, tablet, cx);
             }
             Some(_) => {}
@@ -158,25 +160,61 @@ fn better_leaders(
     } else if full_disk::is_full(cx) {
         others.filter(|one| !has_other_time(one)).collect()
     } else {
-        let preferred = preferred(group, tablet, cx).into_iter();
-        preferred.filter(|one| !has_other_time(one)).collect()
+        let can_lead = |one: MemberId| cx.can_lead(tablet, one) && !has_other_time(&one);
+        preferred(group, tablet, can_lead, cx).into_iter().collect()
     };
     (!better.is_empty()).then_some(better)
 }
 
-/// The preferred leader, if that is another member and can lead.
-fn preferred(group: &Group, tablet: &Tablet, cx: &Context) -> Option<MemberId> {
-    let table = group.identity.table;
-    let replica = cx
-        .state
-        .tablets
-        .get(table)?
-        .preferred_leader(table, tablet.last_token)?;
-    member_of(tablet, &replica)
-        .filter(|member| *member != group.identity.member && cx.can_lead(tablet, *member))
+/// The preferred leader, if that is another member and can lead. While it cannot, a leader outside
+/// the preferred data center makes way for another member there.
+fn preferred(
+    group: &Group,
+    tablet: &Tablet,
+    can_lead: impl Fn(MemberId) -> bool,
+    cx: &Context,
+) -> Option<MemberId> {
+    let (route, table, last) = (
+        cx.route(group.identity),
+        group.identity.table,
+        tablet.last_token,
+    );
+    let (local, recorded) = (cx.state.local.host_id, tablet.raft_group.as_ref()?);
+    let is_able = |host| {
+        recorded
+            .member(host)
+            .and_then(MemberId::new)
+            .is_some_and(&can_lead)
+    };
+    let mut replica = route.preferred_leader(table, last)?;
+    if replica.host != local && !is_able(replica.host) {
+        let other = route.leader_in_data_center(table, last, is_able);
+        replica = other.filter(|_| !route.is_in_leader_data_center(local))?;
+    }
+    member_of(tablet, &replica).filter(|member| *member != group.identity.member)
 }
 
-/// Makes the most advanced of some members the leader, if one can lead and has nearly the whole log.
+/// Whether a transfer to a member would bring the leadership into the preferred data center.
+fn is_return(group: &Group, tablet: &Tablet, to: MemberId, cx: &Context) -> bool {
+    let route = cx.route(group.identity);
+    !route.is_in_leader_data_center(cx.state.local.host_id)
+        && replica_of(tablet, to).is_some_and(|one| route.is_in_leader_data_center(one.host))
+}
+
+/// Whether a leader that is fit to lead keeps its place, because the preferred data center has
+/// only just come back, or has lately failed to keep the leadership.
+fn must_wait(group: &Group, to: &BTreeSet<MemberId>, tablet: &Tablet, cx: &Context) -> bool {
+    let is_early = |member: MemberId| {
+        let steady_at = replica_of(tablet, member).and_then(|one| cx.steady_at.get(&one.host));
+        steady_at.is_some_and(|at| !at.has_passed()) || !group.returns.is_due(cx.clock.monotonic())
+    };
+    !cx.clock.is_outvoted()
+        && !full_disk::is_full(cx)
+        && (to.iter()).all(|member| is_return(group, tablet, *member, cx) && is_early(*member))
+}
+
+/// Makes the most advanced of some members the leader, if one can lead and has nearly the whole log. Those in the preferred data
+/// center come first.
 fn transfer(
     group: &mut Group,
     to: &BTreeSet<MemberId>,
@@ -191,11 +229,21 @@ fn transfer(
             && peer.matched > 0
             && cx.can_lead(tablet, peer.member)
     });
-    if let Some(peer) = candidates.max_by_key(|peer| (peer.is_active, peer.matched))
+    let is_return = |member| is_return(group, tablet, member, cx);
+    let is_preferred = |member| {
+        let route = cx.route(group.identity);
+        replica_of(tablet, member).is_some_and(|one| route.is_in_leader_data_center(one.host))
+    };
+    let best =
+        candidates.max_by_key(|peer| (peer.is_active, is_preferred(peer.member), peer.matched));
+    if let Some((peer, is_return)) = best.map(|peer| (peer, is_return(peer.member)))
         && cx.driver.can_propose(group.id)
         && cx.driver.transfer_leadership(group.id, peer.member).is_ok()
     {
         group.ticks.led = 1;
+        if is_return {
+            group.returns.add(cx.clock.monotonic());
+        }
     }
 }
 

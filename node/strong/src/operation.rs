@@ -44,6 +44,19 @@ pub enum Operation {
     Flush(FlushRequest),
     /// Asks where the replica's log ends.
     LogEnd,
+    /// Asks whether the replica is frozen for the merge with this ID, and has applied its whole log.
+    Frozen(Uuid),
+}
+
+/// The log of a replica that is frozen for a merge. All of it is applied and synced.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FrozenLog {
+    /// The term of its last entry.
+    pub term: u64,
+    /// The index of that entry.
+    pub index: u64,
+    /// No row of the replica is later.
+    pub last_time: WriteTime,
 }
 
 /// The snapshot whose rows a member is about to copy.
@@ -102,6 +115,8 @@ pub enum Outcome {
     Standing(Standing),
     /// Of [`Operation::LogEnd`].
     LogEnd(LogEnd),
+    /// Of [`Operation::Frozen`].
+    Frozen(FrozenLog),
 }
 
 /// Why an operation has no outcome.
@@ -137,7 +152,7 @@ impl Operation {
             | Self::Replay(mutation) => Some(&mutation.key),
             Self::Conditional(conditional) => Some(&conditional.key),
             Self::Advance(_) | Self::Raise(_) | Self::Standing => None,
-            Self::Barrier | Self::Flush(_) | Self::LogEnd => None,
+            Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
         }
     }
 
@@ -153,7 +168,7 @@ impl Operation {
                 conditional.key.as_bytes().len() + conditional.write_bytes()
             }
             Self::Advance(_) | Self::Raise(_) | Self::Standing => 0,
-            Self::Barrier | Self::Flush(_) | Self::LogEnd => 0,
+            Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => 0,
         }
     }
 
@@ -175,7 +190,8 @@ impl Operation {
             | Self::Standing
             | Self::Barrier
             | Self::Flush(_)
-            | Self::LogEnd => None,
+            | Self::LogEnd
+            | Self::Frozen(_) => None,
         }
     }
 
@@ -191,7 +207,8 @@ impl Operation {
             | Self::Standing
             | Self::Barrier
             | Self::Flush(_)
-            | Self::LogEnd => WriteTime::MIN,
+            | Self::LogEnd
+            | Self::Frozen(_) => WriteTime::MIN,
         }
     }
 
@@ -226,7 +243,8 @@ impl Operation {
             | Self::Standing
             | Self::Barrier
             | Self::Flush(_)
-            | Self::LogEnd => {
+            | Self::LogEnd
+            | Self::Frozen(_) => {
                 unreachable!("{self:?} is evaluated as a write")
             }
         };

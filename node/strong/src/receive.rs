@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cql_types::HostId;
 use node_env::{Deadline, injected_bug};
 use node_raft::MemberId;
@@ -13,6 +14,7 @@ use crate::fence;
 use crate::full_disk;
 use crate::group::Group;
 use crate::groups::Groups;
+use crate::holders::Holder;
 use crate::membership::replica_of;
 
 /// Other nodes may start a new group or apply a change of group 0 a moment earlier, so their messages wait this long.
@@ -58,7 +60,7 @@ impl Receiver {
         cx: &mut Context,
     ) {
         while !body.is_empty() {
-            let before = body.len();
+            let before = body;
             let envelope = match Envelope::decode(&mut body) {
                 Ok(envelope) => envelope,
                 Err(error) => {
@@ -66,7 +68,7 @@ impl Receiver {
                     return cx.handle.counters().messages_dropped.add(1);
                 }
             };
-            let bytes = before - body.len();
+            let bytes = before.len() - body.len();
             let may_wait = match groups.running.get_mut(&envelope.group) {
                 // A member that has lost acknowledged entries could help to elect a leader that
                 // lacks committed writes.
@@ -79,7 +81,18 @@ impl Receiver {
                     continue;
                 }
                 Some(_) => true,
-                None => bytes <= FIRST_MESSAGE_BYTES_MAX,
+                None => match cx.holders.holder(envelope.group) {
+                    // The sender has not seen the tablet move, or its group has yet to follow.
+                    Some(Holder::Shard(shard)) if shard != cx.replica.shard() => {
+                        let (encoded, _) = before.split_at(bytes);
+                        cx.handle
+                            .deliver(shard, from, Bytes::copy_from_slice(encoded));
+                        continue;
+                    }
+                    Some(Holder::Shard(_) | Holder::Moving(_)) | None => {
+                        bytes <= FIRST_MESSAGE_BYTES_MAX
+                    }
+                },
             };
             if may_wait
                 && self.early.len() < EARLY_MAX

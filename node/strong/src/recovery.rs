@@ -3,7 +3,7 @@
 //! No transition leaves a tablet with one replica before that has stored itself as the only voter, so the mismatch is the order.
 
 use cql_types::Token;
-use node_cluster::Tablet;
+use node_cluster::{ClusterState, Tablet};
 use node_env::injected_bug;
 use node_raft::{
     GroupId, GroupState, HardState, InvalidState, LogEntry, MemberId, Members, Payload,
@@ -108,10 +108,10 @@ pub(crate) struct Heir {
 }
 
 /// The heirs of a group that this node has a replica of, ascending.
-pub(crate) fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<Heir> {
-    let (local, mut first, mut heirs) = (cx.state.local.host_id, machine.first, Vec::new());
-    let map = cx.state.tablets.get(identity.table);
-    let map = map.filter(|_| !injected_bug!(cx.bugs, RecoverChildOnAnySurvivor));
+pub(crate) fn heirs(identity: Identity, machine: Machine, state: &ClusterState) -> Vec<Heir> {
+    let (local, mut first, mut heirs) = (state.local.host_id, machine.first, Vec::new());
+    let map = state.tablets.get(identity.table);
+    let map = map.filter(|_| !injected_bug!(state.local.bugs, RecoverChildOnAnySurvivor));
     let below = map
         .into_iter()
         .flat_map(|map| map.overlapping(machine.first, identity.last));
@@ -136,9 +136,9 @@ pub(crate) fn heirs(identity: Identity, machine: Machine, cx: &Context) -> Vec<H
 }
 
 /// The [`heirs`] of a group that does not run.
-pub(crate) fn stored_heirs(stored: &Stored, cx: &Context) -> Vec<Heir> {
+pub(crate) fn stored_heirs(stored: &Stored, state: &ClusterState) -> Vec<Heir> {
     let machine = Machine::decode(&stored.state.snapshot.data);
-    machine.map_or(Vec::new(), |machine| heirs(stored.identity, machine, cx))
+    machine.map_or(Vec::new(), |machine| heirs(stored.identity, machine, state))
 }
 
 /// Applies the entries behind the machine of a group to heirs that are alone, as their recovery would, and returns their

@@ -15,7 +15,9 @@ use cql_types::{
 use node_replica::messages::response::{decode_write, encode_write};
 use node_replica::{MessageError, WriteCause, WriteError};
 
-use crate::operation::{FlushRequest, LogEnd, Operation, Outcome, Refusal, Response, Standing};
+use crate::operation::{
+    FlushRequest, FrozenLog, LogEnd, Operation, Outcome, Refusal, Response, Standing,
+};
 
 /// What the coordinator knew of a table. A replica waits until it knows as much.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +67,7 @@ const LOG_END: u8 = 8;
 const ADVANCE: u8 = 16;
 const RAISE: u8 = 17;
 const ASK_STANDING: u8 = 18;
+const ASK_FROZEN: u8 = 19;
 
 pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec<u8> {
     let mut out = Vec::with_capacity(64 + operation.write_bytes());
@@ -98,6 +101,10 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
             }
         }
         Operation::LogEnd => out.push(LOG_END),
+        Operation::Frozen(merge) => {
+            out.push(ASK_FROZEN);
+            out.extend(merge.as_bytes());
+        }
     }
     out
 }
@@ -134,6 +141,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         BARRIER => Operation::Barrier,
         FLUSH => Operation::Flush(decode_flush(bytes)?),
         LOG_END => Operation::LogEnd,
+        ASK_FROZEN => Operation::Frozen(Uuid::from_u128(bytes.try_get_u128()?)),
         other => return Err(MessageError::UnknownVersion(other.into())),
     };
     let key = operation.key();
@@ -167,6 +175,7 @@ const TIME: u8 = 8;
 const END: u8 = 9;
 const COVERED: u8 = 16;
 const STANDING: u8 = 17;
+const FROZEN: u8 = 18;
 
 /// No Raft group has more members.
 const VOTERS_MAX: u32 = 1_024;
@@ -231,6 +240,10 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             let (voters, end) = (encode_voters(&one.voters), encode_end(one.end));
             with(STANDING, &[&[one.is_suspended.into()], &voters, &end])
         }
+        Ok(Outcome::Frozen(log)) => {
+            let (term, index) = (log.term.to_le_bytes(), log.index.to_le_bytes());
+            with(FROZEN, &[&term, &index, &log.last_time.0.to_le_bytes()])
+        }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
         Ok(Outcome::Conditional(result)) => match result {
@@ -287,6 +300,11 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
             is_suspended: body.try_get_u8()? != 0,
             voters: decode_voters(&mut body)?,
             end: decode_end(&mut body)?,
+        }),
+        (FROZEN, Operation::Frozen(_)) => Outcome::Frozen(FrozenLog {
+            term: body.try_get_u64_le()?,
+            index: body.try_get_u64_le()?,
+            last_time: WriteTime(body.try_get_i64_le()?),
         }),
         (TIME, Operation::Barrier) => Outcome::Time(WriteTime(body.try_get_i64_le()?)),
         (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),

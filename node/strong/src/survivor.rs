@@ -23,6 +23,10 @@ pub(crate) fn standing(
     let map = cx.state.tablets.get(table).ok_or(Refusal::Retry(None))?;
     let own = map.tablet(last).and_then(|tablet| wanted(tablet, cx));
     let (group, member) = own.ok_or(Refusal::Retry(None))?;
+    // The asker may know the merged tablet, whose log begins anew and would seem shorter.
+    if group.merge.is_some() && !injected_bug!(cx.bugs, ReportFrozenLog) {
+        return Err(Refusal::Retry(Some(cx.state.local.host_id)));
+    }
     let nearest = groups.nearest_log(Identity {
         table,
         last,

@@ -1,16 +1,26 @@
 //! Balances the tablets of a node over its shards, after a start with another shard count.
 
 use cql_types::{HostId, Token};
-use node_cluster::{Tablet, TabletMap, TabletReplica, shard_for_tablet};
+use node_cluster::{
+    ClusterFeature, ClusterState, Tablet, TabletMap, TabletReplica, shard_for_tablet,
+};
+
+/// Whether the tablets of a table may be given to other shards of their nodes. A node without the
+/// feature would delete the Raft state of a strongly consistent one.
+#[must_use]
+pub fn moves_between_shards(state: &ClusterState, map: &TabletMap) -> bool {
+    !map.is_strongly_consistent() || state.feature_enabled(ClusterFeature::StrongTabletBalancing)
+}
 
 /// The same tablets, split if there are too few, with those of `host` spread over its shards so that their counts differ by
 /// one at most. `None` if they are balanced, or if they were and an operator has moved some since, or while some are in
-/// transition, or if they have Raft groups, whose state stays on its shard.
+/// transition. Tablets with Raft groups are not split, because new groups need more rows than those of replicas.
 #[must_use]
 pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<TabletMap> {
-    if map.has_transitions() || map.is_strongly_consistent() {
+    if map.has_transitions() {
         return None;
     }
+    let may_split = !map.is_strongly_consistent();
     let is_local = |tablet: &Tablet| tablet.replicas.iter().any(|replica| replica.host == host);
     let mut counts = vec![0_usize; shards as usize];
     let mut were_balanced = true;
@@ -23,13 +33,13 @@ pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<Tabl
     }
     let (least, most) = (counts.iter().min()?, counts.iter().max()?);
     let all: usize = counts.iter().sum();
-    let are_even = most - least <= 1 && (all >= counts.len() || all == 0);
+    let are_even = most - least <= 1 && (all >= counts.len() || all == 0 || !may_split);
     // With another number of shards, some have no tablet, or some tablets no shard.
     if are_even || (were_balanced && *least > 0) {
         return None;
     }
     let mut tablets = map.tablets().to_vec();
-    while tablets.iter().filter(|tablet| is_local(tablet)).count() < counts.len() {
+    while may_split && tablets.iter().filter(|tablet| is_local(tablet)).count() < counts.len() {
         tablets = split(&tablets);
     }
     let mut owned: Vec<&mut TabletReplica> = tablets
@@ -70,6 +80,7 @@ fn split(tablets: &[Tablet]) -> Vec<Tablet> {
 #[cfg(test)]
 mod tests {
     use cql_types::{ShardId, Uuid};
+    use node_cluster::RaftGroup;
 
     use super::*;
     use crate::balancer::model::transition;
@@ -82,6 +93,20 @@ mod tests {
         let owners: Vec<u32> = replicas.map(|replica| replica.shard_of(shards).0).collect();
         let count = |shard| owners.iter().filter(|owners| **owners == shard).count();
         (0..shards).map(count).collect()
+    }
+
+    #[test]
+    fn tablets_with_raft_groups_are_spread_and_not_split() {
+        let mut tablets = TabletMap::even(HOST, 1, 2).tablets().to_vec();
+        let group = RaftGroup::founded(Uuid::nil(), Token::MIN, [HOST].into_iter());
+        for tablet in &mut tablets {
+            tablet.raft_group = Some(group.clone().into());
+        }
+        let spread = balance_shards(&TabletMap::new(tablets).unwrap(), HOST, 4).unwrap();
+        assert_eq!(counts(&spread, 4), [1, 0, 1, 0]);
+        assert_eq!(balance_shards(&spread, HOST, 4), None);
+        let fewer = balance_shards(&spread, HOST, 2).unwrap();
+        assert_eq!(counts(&fewer, 2), [1, 1]);
     }
 
     #[test]

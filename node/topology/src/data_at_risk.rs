@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cql_schema::{Replication, Table};
-use cql_types::{HostId, Token, WriteTime, timeuuid_micros};
+use cql_types::{HostId, Token, WriteTime};
 use node_cluster::{ClusterState, Tablet};
 
 use crate::balancer::view::{tablet_maps, user_keyspaces};
+use crate::tablet_merge::emptied_at;
 
 /// The consistency level of a write.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -171,15 +172,12 @@ pub struct EmptiedRange<'s> {
 pub fn emptied_ranges(state: &ClusterState) -> Vec<EmptiedRange<'_>> {
     let mut ranges = Vec::<EmptiedRange<'_>>::new();
     for (table, map) in user_keyspaces(state).flat_map(|keyspace| tablet_maps(state, keyspace)) {
-        // `CREATE TABLE ... WITH ID` is a truncation, and any other id has the time of its creation.
-        let truncated = Some(state.truncation(table.id).0).filter(|time| *time > 0);
-        let began = truncated.or(timeuuid_micros(&table.id.0));
         for tablet in map.tablets() {
             let Some(group) = &tablet.raft_group else {
                 break;
             };
-            let founded = timeuuid_micros(&group.id).filter(|time| Some(*time) > began);
-            let Some((founding, at)) = group.founding.zip(founded.map(WriteTime)) else {
+            let Some((founding, at)) = group.founding.zip(emptied_at(state, table.id, tablet))
+            else {
                 continue;
             };
             let (first, last) = (founding.first, tablet.last_token);

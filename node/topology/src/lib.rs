@@ -25,6 +25,7 @@ mod replica_loss;
 mod stakes;
 mod step;
 mod tablet_load;
+mod tablet_merge;
 mod tablet_move;
 mod tablet_recovery;
 mod tokens;
@@ -35,7 +36,7 @@ mod voters;
 mod fixtures;
 
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
-pub use balance::balance_shards;
+pub use balance::{balance_shards, moves_between_shards};
 pub use balancer::{BalancerInput, plan};
 pub use cancellation::{Cancellation, cancellation};
 pub use completion::{node_request_step, request_steps};
@@ -59,6 +60,7 @@ pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_load::{
     LoadHistory, LoadLimits, LoadNote, LoadReport, Meter, load_notes, load_report,
 };
+pub use tablet_merge::{MergeEnd, TabletMerge, can_merge, pending_merges};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
 pub use tablet_recovery::{TabletRecovery, survivors};
 pub use tokens::{TokenError, allocate_tokens, parse_tokens};

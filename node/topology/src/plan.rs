@@ -37,6 +37,7 @@ pub enum TabletChange {
     /// Makes each of these tokens the last one of a tablet, on the replicas that have it now.
     Split(Vec<Token>),
     /// Joins each tablet that ends at one of these tokens with the next one, which has the same replicas.
+    /// Strongly consistent tablets are only [frozen](crate::TabletMerge) for that.
     Merge(Vec<Token>),
 }
 

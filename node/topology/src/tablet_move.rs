@@ -4,6 +4,7 @@ use cql_types::{HostId, ShardId, TableId, Token};
 use node_cluster::{ClusterFeature, ClusterNode, ClusterState, Tablet, TabletReplica};
 use system_tables::catalog;
 
+use crate::balance::moves_between_shards;
 use crate::plan::ReplicaChange;
 
 /// A request to move a tablet to another shard or node.
@@ -59,9 +60,9 @@ pub enum TabletMoveError {
     /// The ring alone places its table.
     #[error("the tablets of a keyspace with vnodes stay where the ring puts them")]
     Vnodes,
-    /// The Raft state of a replica stays on its shard.
+    /// The cluster has not enabled moves of Raft state between shards.
     #[error(
-        "a tablet of a strongly consistent table does not move within a node; move it to another node"
+        "a tablet of a strongly consistent table moves within a node only when all nodes run this release; upgrade them first"
     )]
     StronglyConsistent,
     /// The move is within this other node.
@@ -206,7 +207,7 @@ pub fn plan_move(
     let map = state.tablets.get(table).ok_or(TabletMoveError::NoTablets)?;
     movable_tablet(state, table, token)?;
     check_hosts(state, from.host, to.host)?;
-    if map.is_strongly_consistent() {
+    if !moves_between_shards(state, map) {
         return Err(TabletMoveError::StronglyConsistent);
     }
     let local = &state.local;
@@ -269,8 +270,10 @@ fn check_hosts(state: &ClusterState, from: HostId, to: HostId) -> Result<(), Tab
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use cql_types::Uuid;
-    use node_cluster::TabletMap;
+    use node_cluster::{RaftGroup, TabletMap};
     use system_tables::types::NodeState;
 
     use super::*;
@@ -305,6 +308,35 @@ mod tests {
     fn a_move_changes_its_tablet_and_those_of_missing_shards() {
         assert_eq!(plan(2, (1, 0), (1, 1)), Ok(vec![1]));
         assert_eq!(plan(4, (1, 0), (1, 1)), Ok(vec![1, 0, 1]));
+    }
+
+    #[test]
+    fn a_tablet_with_a_raft_group_changes_its_shard_only_with_the_feature() {
+        let (table, here) = (TableId(Uuid::from_u128(9)), host(1, 1));
+        let mut tablets = TabletMap::even(here, 1, 1).tablets().to_vec();
+        let group = RaftGroup::founded(Uuid::nil(), Token::MIN, [here].into_iter());
+        tablets[0].raft_group = Some(Arc::new(group));
+        let from = tablets[0].replicas[0];
+        let mut state = cluster(&[(1, NodeState::Normal)]);
+        state.tablets = [(table, TabletMap::new(tablets).unwrap())]
+            .into_iter()
+            .collect();
+        let request = TabletMove {
+            force: false,
+            table,
+            token: Token::MIN,
+            from,
+            to: TabletReplica {
+                shard: ShardId(1),
+                ..from
+            },
+        };
+        let refusal = TabletMoveError::StronglyConsistent;
+        assert_eq!(plan_move(&state, &request), Err(refusal));
+        let feature = ClusterFeature::StrongTabletBalancing.name().to_owned();
+        Arc::make_mut(&mut state.topology).features.insert(feature);
+        let moved = plan_move(&state, &request).unwrap();
+        assert_eq!(moved[0].replicas, [request.to]);
     }
 
     #[test]

@@ -187,6 +187,9 @@ pub(super) fn propose(
         }),
         ChangeKind::RecordLoad(changes) => only(profile_rows(changes, frame_max, at)),
         ChangeKind::GiveUpReplicas(all) => loss_draft(all, state, state_id, frame_max),
+        ChangeKind::EndMerges(all) => {
+            tablet_draft(state, state_id, frame_max, |rows| rows.add_merge_ends(all))
+        }
         ChangeKind::AdvanceTablets(step) => {
             tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
         }
@@ -599,6 +602,14 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .iter()
                 .filter_map(Diff::after)
                 .any(|keyspace| keyspace.is_strongly_consistent),
+        ),
+        (
+            ClusterFeature::LeaderDataCenter,
+            delta
+                .keyspaces
+                .iter()
+                .filter_map(Diff::after)
+                .any(|keyspace| keyspace.leader_data_center.is_some()),
         ),
         (
             ClusterFeature::Counters,

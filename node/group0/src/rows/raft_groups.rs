@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
-use node_cluster::{RaftGroup, Tablet, TabletMap, TabletReplica};
+use node_cluster::{MERGE_TASK, Merged, RaftGroup, Tablet, TabletMap, TabletReplica};
 use system_tables::system::tablets;
-use system_tables::{Change, Group0};
+use system_tables::types::TabletTaskInfo;
+use system_tables::{Change, Group0, Timestamp};
 
 use super::tablets::{keys, rows_for_each, transition_id};
 use crate::state_id::write_time;
@@ -59,6 +60,11 @@ fn group_rows(table: TableId, last: Token, group: &RaftGroup, at: WriteTime) -> 
             at,
         ));
     }
+    if let Some(merged) = group.founding.and_then(|founding| founding.merged) {
+        let (member, time) = (merged.first_member.cast_signed(), merged.last_time.0);
+        rows.add(tablets::set_raft_first_founder(&key, &row, member, at));
+        rows.add(tablets::set_raft_founding_time(&key, &row, time, at));
+    }
     rows
 }
 
@@ -73,7 +79,55 @@ pub(super) fn founding_rows(
     let first = map.first_token(last);
     let hosts = replicas.iter().map(|replica| replica.host);
     let group = RaftGroup::founded(transition_id(state_id, table, last), first, hosts);
-    group_rows(table, last, &group, write_time(state_id))
+    let ((key, row), at) = (keys(table, last), write_time(state_id));
+    let mut rows = group_rows(table, last, &group, at);
+    // Only then: a node of an earlier release does not know these columns.
+    let former = map.tablet(last).and_then(|one| one.raft_group.as_ref());
+    if former.and_then(|former| former.founding?.merged).is_some() {
+        rows.add(tablets::clear_raft_first_founder(&key, &row, at));
+        rows.add(tablets::clear_raft_founding_time(&key, &row, at));
+    }
+    rows
+}
+
+/// Freezes the neighbours with these last tokens for one merge.
+pub(super) fn freezing_rows(table: TableId, parts: &[Token], state_id: Uuid) -> Change<Group0> {
+    let (mut rows, at) = (Change::new(), write_time(state_id));
+    let task = TabletTaskInfo {
+        request_type: Some(MERGE_TASK.to_owned()),
+        tablet_task_id: parts
+            .last()
+            .map(|last| transition_id(state_id, table, *last)),
+        request_time: Some(Timestamp::from(at)),
+        sched_nr: None,
+        sched_time: None,
+        repair_hosts_filter: None,
+        repair_dcs_filter: None,
+    };
+    for last in parts {
+        let (key, row) = keys(table, *last);
+        rows.add(tablets::set_migration_task_info(&key, &row, &task, at));
+    }
+    rows
+}
+
+pub(super) fn thawing_rows(table: TableId, last: Token, at: WriteTime) -> Change<Group0> {
+    let (key, row) = keys(table, last);
+    tablets::clear_migration_task_info(&key, &row, at)
+}
+
+/// Founds a group for the last tablet of a merge, which then begins at `first`.
+pub(super) fn merged_rows(
+    table: TableId,
+    (first, tablet): (Token, &Tablet),
+    merged: Merged,
+    state_id: Uuid,
+) -> Change<Group0> {
+    let (last, at) = (tablet.last_token, write_time(state_id));
+    let hosts = tablet.replicas.iter().map(|replica| replica.host);
+    let id = transition_id(state_id, table, last);
+    let group = RaftGroup::founded_with(id, first, hosts, Some(merged));
+    group_rows(table, last, &group, at).and(thawing_rows(table, last, at))
 }
 
 /// Founds the groups of a new table.
@@ -93,6 +147,7 @@ pub(super) fn child_rows(table: TableId, child: &Tablet, state_id: Uuid) -> Chan
         id,
         members: parent.members.clone(),
         founding: None,
+        merge: None,
     };
     group_rows(table, child.last_token, &group, write_time(state_id))
 }

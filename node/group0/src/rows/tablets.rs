@@ -5,7 +5,7 @@ use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
     ClusterFeature, ClusterState, Measure, Tablet, TabletMap, TabletReplica, load_profiles,
 };
-use node_topology::{TABLET_BYTES, balance_shards};
+use node_topology::{TABLET_BYTES, balance_shards, moves_between_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
 use system_tables::{Change, Group0, system};
 
@@ -117,7 +117,7 @@ pub(crate) fn balanced_tablet_rows(
         // The tablets of system tables are balanced at every start, and are not replicated.
         let (Some(table), Some(balanced)) = (
             state.schema.table_by_id(id),
-            balance_shards(map, host, shards),
+            balance_shards(map, host, shards).filter(|_| moves_between_shards(state, map)),
         ) else {
             continue;
         };

@@ -6,19 +6,22 @@ use std::collections::BTreeSet;
 
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
-    ClusterState, RaftGroup, RepairTimes, Tablet, TabletMap, TabletReplica, Transition,
+    ClusterState, Merged, RaftGroup, RepairTimes, Tablet, TabletMap, TabletReplica, Transition,
     topology_key,
 };
 use node_env::injected_bug;
 use node_topology::{
-    Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletRecovery, TabletStep,
-    abandons_last_copy,
+    Action, MergeEnd, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletRecovery,
+    TabletStep, abandons_last_copy, can_merge,
 };
 use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
 use system_tables::{Change, Group0, Timestamp};
 
-use super::raft_groups::{child_rows, founding_rows, kept_member_rows, member_rows};
+use super::raft_groups::{
+    child_rows, founding_rows, freezing_rows, kept_member_rows, member_rows, merged_rows,
+    thawing_rows,
+};
 use super::repair::time_rows;
 use super::tablets::{int, keys, rows_for_each, rows_of_tablets, stored, transition_id};
 use crate::command::COMMAND_MAX;
@@ -43,6 +46,8 @@ pub(crate) struct TabletRows<'s> {
     resized: BTreeSet<TableId>,
     /// Whether a range of a vnode keyspace begins to move.
     moves_vnodes: bool,
+    /// By how much the version of the topology rises. Each version has one new member ID.
+    versions: i64,
 }
 
 /// Changes that are merged at the end: merging thousands one by one would take quadratic time.
@@ -75,6 +80,7 @@ impl<'s> TabletRows<'s> {
             changed: BTreeSet::new(),
             resized: BTreeSet::new(),
             moves_vnodes: false,
+            versions: 1,
         }
     }
 
@@ -90,7 +96,7 @@ impl<'s> TabletRows<'s> {
                 self.at,
             ));
         }
-        let version = self.state.topology.version + 1;
+        let version = self.state.topology.version + self.versions;
         self.rows
             .add(topology::set_version(&topology_key(), version, self.at));
         self.rows.merge()
@@ -283,7 +289,7 @@ impl<'s> TabletRows<'s> {
         for token in BTreeSet::from_iter(tokens.iter().copied()) {
             let Some(tablet) = map
                 .tablet(token)
-                .filter(|one| one.last_token != token)
+                .filter(|one| one.last_token != token && one.merge().is_none())
                 .filter(|one| {
                     one.transition.is_none()
                         || injected_bug!(self.state.local.bugs, SplitInTransition)
@@ -335,6 +341,10 @@ impl<'s> TabletRows<'s> {
         let (mut count, mut claimed) = (0, None);
         // The tablets that grow, with the earliest times of their parts.
         let mut merged = std::collections::BTreeMap::new();
+        // The last tokens of each run of neighbours that have Raft groups.
+        let mut frozen = Vec::<Vec<Token>>::new();
+        // A merge of Raft groups must later fit into one command, so its parts claim more now.
+        let bytes = usize::from(map.is_strongly_consistent()) * TRANSITION_BYTES;
         for token in BTreeSet::from_iter(tokens.iter().copied()) {
             let mut above = map.overlapping(token, Token::MAX);
             let Some((this, next)) = above.next().zip(above.next()) else {
@@ -342,14 +352,23 @@ impl<'s> TabletRows<'s> {
             };
             let replicas = |tablet: &Tablet| BTreeSet::from_iter(tablet.replicas.iter().copied());
             if this.last_token != token
-                // Two Raft logs cannot become one.
-                || this.raft_group.is_some()
+                || this.merge().or(next.merge()).is_some()
+                || !can_merge(self.state, table, this)
+                || !can_merge(self.state, table, next)
                 || this.transition.is_some()
                 || next.transition.is_some()
                 || replicas(this) != replicas(next)
-                || claimed != Some(token) && !self.claim(table, this, 0)
-                || !self.claim(table, next, 0)
+                || claimed != Some(token) && !self.claim(table, this, bytes)
+                || !self.claim(table, next, bytes)
             {
+                continue;
+            }
+            if this.raft_group.is_some() {
+                match frozen.last_mut().filter(|_| claimed == Some(token)) {
+                    Some(parts) => parts.push(next.last_token),
+                    None => frozen.push(vec![token, next.last_token]),
+                }
+                claimed = Some(next.last_token);
                 continue;
             }
             (count, claimed) = (count + 1, Some(next.last_token));
@@ -362,6 +381,10 @@ impl<'s> TabletRows<'s> {
             );
             let (key, row) = keys(table, token);
             self.rows.add(tablets::delete_row(&key, &row, self.at));
+        }
+        for parts in frozen {
+            tracing::info!(%table, tablets = parts.len(), reason, "freezing strongly consistent tablets for a merge");
+            self.rows.add(freezing_rows(table, &parts, self.state_id));
         }
         for (token, times) in merged {
             self.rows.add(time_rows(
@@ -380,6 +403,60 @@ impl<'s> TabletRows<'s> {
                 int(map.tablets().len() - count),
                 self.at,
             ));
+        }
+    }
+
+    /// Completes the merges of strongly consistent tablets that still can be, and thaws the tablets of the others.
+    pub(crate) fn add_merge_ends(&mut self, ends: &[MergeEnd]) {
+        let (state, at) = (self.state, self.at);
+        let mut counts = std::collections::BTreeMap::new();
+        for MergeEnd { merge, last_time } in ends {
+            let table = merge.table;
+            let (Some(map), Some((kept, others))) =
+                (state.tablets.get(table), merge.tablets.split_last())
+            else {
+                continue;
+            };
+            let Some(last_time) = last_time.filter(|_| merge.can_complete(state)) else {
+                for last in merge.tablets.iter().map(|tablet| tablet.last_token) {
+                    let frozen = map.tablet(last).filter(|one| one.merge() == Some(merge.id));
+                    if let Some(tablet) = frozen.filter(|one| self.claim(table, one, TABLET_BYTES))
+                    {
+                        self.rows.add(thawing_rows(table, tablet.last_token, at));
+                    }
+                }
+                continue;
+            };
+            if !self.claim(table, kept, TRANSITION_BYTES + others.len() * TABLET_BYTES) {
+                continue;
+            }
+            let (last, old) = (kept.last_token, map.repair_times(kept.last_token));
+            let mut times = old;
+            for other in others {
+                times = times.earliest(map.repair_times(other.last_token));
+                let (key, row) = keys(table, other.last_token);
+                self.rows.add(tablets::delete_row(&key, &row, at));
+            }
+            self.rows.add(time_rows(table, last, old, times, at));
+            // New member IDs, so that no node takes a log of the parts for one of the merged tablet.
+            let merged = Merged {
+                first_member: RaftGroup::new_member(state.topology.version + 1),
+                last_time,
+            };
+            self.versions = self.versions.max(i64::from(int(kept.replicas.len())));
+            self.rows.add(merged_rows(
+                table,
+                (merge.first, kept),
+                merged,
+                self.state_id,
+            ));
+            *counts.entry(table).or_insert(map.tablets().len()) -= others.len();
+        }
+        for (table, count) in counts {
+            tracing::info!(%table, tablets = count, "merged strongly consistent tablets");
+            let key = tablets::Key { table_id: table.0 };
+            self.rows
+                .add(tablets::set_tablet_count(&key, int(count), at));
         }
     }
 

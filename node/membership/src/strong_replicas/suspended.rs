@@ -1,7 +1,7 @@
 //! Gives up this node's replicas of strongly consistent tablets that may have lost Raft state, so that they are rebuilt under new
 //! member ids, and recovers the groups that such a step has left without a majority. [`ReplicaLoss`] has the rules.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use cql_schema::Table;
 use futures_util::future::join_all;
 use futures_util::{StreamExt as _, stream};
 use node_cluster::{ClusterState, Tablet};
-use node_env::{Deadline, offload};
+use node_env::{Deadline, injected_bug, offload};
 use node_strong::Suspects;
 use node_topology::{ReplicaLoss, ReplicaReport};
 use tokio::time::sleep;
@@ -50,6 +50,19 @@ fn suspects(state: &ClusterState) -> Suspects {
     members.collect()
 }
 
+/// Waits for the end of the merges that are pending now. This node may have agreed to one before it lost its state, and its
+/// member of the merged tablet must then be suspect too. It cannot agree to a later one while no group runs.
+async fn await_merges(node: &StrongReplicaContext) {
+    let pending = || {
+        let state = node.published.load();
+        BTreeSet::from_iter(own_tablets(&state).filter_map(|(_, tablet)| tablet.merge()))
+    };
+    let agreed = pending();
+    while !agreed.is_disjoint(&pending()) && !injected_bug!(node.env.bugs, MergeAfterLoss) {
+        sleep(INTERVAL).await;
+    }
+}
+
 /// To be called before the shards start. The future never ends.
 pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> impl Future<Output = ()> {
     if file.exists {
@@ -61,6 +74,7 @@ pub fn run(node: StrongReplicaContext, file: RaftLossFile) -> impl Future<Output
             while node.group0.read_barrier(TIMEOUT).await.is_err() {
                 sleep(INTERVAL).await;
             }
+            await_merges(&node).await;
             node.strong
                 .set_suspects(Some(suspects(&node.published.load())));
             while !give_up(&node, true).await {}

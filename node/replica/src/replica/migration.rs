@@ -94,7 +94,10 @@ impl Replica {
     }
 
     /// Waits until this shard serves the tablet with this token, unless that belongs to another one.
-    pub(super) async fn await_tablet(&self, table: TableId, token: Token) {
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn await_tablet(&self, table: TableId, token: Token) {
         loop {
             let arrived = self.arrived.notified();
             if !self.is_pending(table, token) {

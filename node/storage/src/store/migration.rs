@@ -35,6 +35,12 @@ impl UnflushedRows {
     pub fn memtables(&self) -> usize {
         self.memtables.len()
     }
+
+    /// Whether the engine has all of them by now.
+    #[must_use]
+    pub fn is_flushed(&self) -> bool {
+        self.memtables.iter().all(|one| one.strong_count() == 0)
+    }
 }
 
 impl ShardStore {
@@ -131,9 +137,23 @@ impl ShardStore {
     /// Reads what another shard has shared beside its own rows, until it is flushed.
     pub fn attach_unflushed(&self, rows: UnflushedRows) {
         let mut attached = self.shard.attached.borrow_mut();
-        let known: BTreeSet<*const Memtable> = attached.iter().map(Weak::as_ptr).collect();
+        // Rows that a shard passes on may be those of the receiver.
+        let sealed = self.shard.sealed.borrow();
+        let own = sealed.iter().map(|one| Arc::as_ptr(&one.memtable));
+        let known: BTreeSet<*const Memtable> =
+            attached.iter().map(Weak::as_ptr).chain(own).collect();
         let new = rows.memtables.into_iter();
         attached.extend(new.filter(|memtable| !known.contains(&memtable.as_ptr())));
+    }
+
+    /// What other shards have shared with this one.
+    #[must_use]
+    pub fn attached_rows(&self) -> UnflushedRows {
+        let attached = self.shard.attached.borrow();
+        let unflushed = attached.iter().filter(|one| one.strong_count() > 0);
+        UnflushedRows {
+            memtables: unflushed.cloned().collect(),
+        }
     }
 
     /// The bug that a simulation has switched on, if any.

@@ -16,6 +16,7 @@ use super::planner::Planner;
 use super::rules::rack_gain;
 use super::spread::{Means, RELIEF_LIMIT, mean_at};
 use super::view::{TableView, TabletView};
+use crate::balance::moves_between_shards;
 
 /// A tablet with less than one in so many requests of its shard is not worth a move.
 const SHARE_MIN: u64 = 100;
@@ -105,7 +106,7 @@ fn relieve_shard(
         };
         // A move within the node copies nothing.
         let own = Some(rates.coolest(from.host))
-            .filter(|to| !view.table.map.is_strongly_consistent() && takes(*to));
+            .filter(|to| moves_between_shards(planner.input.state, view.table.map) && takes(*to));
         let Some(to) = own.or_else(|| other_node(planner, means, view, from.host, takes)) else {
             continue;
         };

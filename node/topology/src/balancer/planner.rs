@@ -109,9 +109,10 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Whether a tablet is neither in transition nor dealt with.
+    /// Whether a tablet is neither in transition, nor frozen for a merge, nor dealt with.
     pub(super) fn is_free(&self, view: TabletView<'_>) -> bool {
         view.tablet.transition.is_none()
+            && view.tablet.merge().is_none()
             && !self.claimed.contains(&(view.table.table.id, view.last()))
     }
 

@@ -9,6 +9,7 @@ use super::planner::Planner;
 use super::ranges::may_merge;
 use super::view::{TableView, TabletView};
 use crate::plan::TabletChange;
+use crate::tablet_merge::can_merge;
 
 /// The most parts into which its size splits a tablet at once.
 const PARTS_MAX: u64 = 64;
@@ -19,6 +20,14 @@ pub(super) fn can_split(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
     planner.is_free(view)
         && (!view.tablet.lacks_majority(is_absent)
             || injected_bug!(planner.input.state.local.bugs, RecoverChildOnAnySurvivor))
+}
+
+/// A merge of Raft groups needs all their members, and would only pause the writes of the others.
+fn can_freeze(planner: &Planner<'_>, view: TabletView<'_>) -> bool {
+    let mut hosts = view.tablet.replicas.iter().map(|replica| replica.host);
+    view.tablet.raft_group.is_none()
+        || hosts.all(|host| planner.topology.is_up(host, planner.input.down))
+            && can_merge(planner.input.state, view.table.table.id, view.tablet)
 }
 
 /// Splits the tablets within which the home changes. They move only afterwards.
@@ -110,8 +119,7 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
     let room = count
         .saturating_sub(minimum as usize)
         .min(planner.tokens_left());
-    // Two Raft logs cannot become one.
-    if room == 0 || table.map.is_strongly_consistent() {
+    if room == 0 {
         return;
     }
     // Whether `right` may join the tablets from `first` to `left`, if their shards agree.
@@ -128,6 +136,8 @@ pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
             && these.iter().any(|one| planner.input.loads.contains_key(&one.host))
             && planner.is_free(left)
             && planner.is_free(right)
+            && can_freeze(planner, left)
+            && can_freeze(planner, right)
         };
     let pairs = || table.tablets().zip(table.tablets().skip(1));
     let (mut joined, mut run) = (Vec::new(), None);

@@ -15,6 +15,7 @@ use super::homes::has_replica;
 use super::planner::Planner;
 use super::rules::rack_gain;
 use super::view::{TableView, TabletView};
+use crate::balance::moves_between_shards;
 
 /// A tablet goes home while that leaves the node within this multiple of the mean utilisation.
 const HOME_LIMIT: f64 = 1.05;
@@ -250,13 +251,11 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
         .map(|(host, _)| host)
         .filter(|host| !planner.input.down.contains(host));
     let hosts = hosts.filter(|host| uneven_shards(planner, *host).is_some());
-    for (host, views) in tablets_on(
-        planner,
-        tables
-            .iter()
-            .filter(|table| !table.is_small && !table.map.is_strongly_consistent()),
-        hosts,
-    ) {
+    let state = planner.input.state;
+    let movable = tables
+        .iter()
+        .filter(|table| !table.is_small && moves_between_shards(state, table.map));
+    for (host, views) in tablets_on(planner, movable, hosts) {
         let mut on_shard: BTreeMap<ShardId, Vec<TabletView<'_>>> = BTreeMap::new();
         for view in views {
             for replica in view

@@ -1,0 +1,110 @@
+//! Gives a request to the group of its tablet, or to the shard that has that.
+
+use node_cluster::Tablet;
+use node_env::injected_bug;
+use node_raft::GroupId;
+
+use crate::context::{AfterSync, Context};
+use crate::groups::{Groups, id_of};
+use crate::handle::Request;
+use crate::holders::Holder;
+use crate::operation::{Operation, Outcome, Response};
+use crate::{copy, freeze, survivor};
+
+pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) {
+    let route = cx.state.route(request.table.id);
+    let route = route.filter(|route| !route.has_replaced(&request.table));
+    let tablet = route.as_ref().map(|route| route.tablet(request.token));
+    let Some((tablet, recorded)) = tablet.and_then(|one| Some((one, one.raft_group.as_deref()?)))
+    else {
+        return request.responder.retry(None);
+    };
+    let id = id_of(recorded);
+    // Clients are served only on the shard that reads the rows of the tablet.
+    let is_here = !groups.leaving.contains_key(&id);
+    match *request.operation {
+        Operation::Write(_)
+        | Operation::Conditional(_)
+        | Operation::Increment(_)
+        | Operation::Logged(..)
+        | Operation::Replay(_)
+        | Operation::Advance(_) => {
+            // A merge founds its group on the rows that the replicas had when they were asked.
+            let takes_writes = recorded.merge.is_none() || injected_bug!(cx.bugs, WriteWhileFrozen);
+            match groups.running.get_mut(&id) {
+                Some(group) if is_here && takes_writes => group.write(request, cx),
+                Some(_) | None => request.responder.retry(None),
+            }
+        }
+        Operation::Barrier => match groups.running.get_mut(&id) {
+            Some(group) if is_here => group.barrier(request, cx),
+            Some(_) | None => request.responder.retry(None),
+        },
+        Operation::Raise(_)
+        | Operation::Flush(_)
+        | Operation::Standing
+        | Operation::LogEnd
+        | Operation::Frozen(_) => match cx.holders.holder(id) {
+            Some(Holder::Shard(shard)) if shard != cx.replica.shard() => {
+                cx.handle.pass_on(shard, request);
+            }
+            Some(Holder::Moving(_)) => request.responder.retry(Some(cx.state.local.host_id)),
+            // Another shard may have its state, and be unable to read it.
+            None if !groups.contains(id) => request.responder.retry(None),
+            Some(Holder::Shard(_)) | None => serve_held(request, (id, tablet), groups, cx),
+        },
+    }
+}
+
+/// Serves a request about the Raft state of a replica, which this shard holds.
+fn serve_held(
+    request: Request,
+    (id, tablet): (GroupId, &Tablet),
+    groups: &mut Groups,
+    cx: &mut Context,
+) {
+    let (table, token, local) = (request.table.id, request.token, cx.state.local.host_id);
+    let response: Response = match (&*request.operation, groups.running.get_mut(&id)) {
+        (Operation::LogEnd, _) => {
+            let standing = survivor::standing(groups, table, token, cx);
+            let end = standing.map(|standing| Outcome::LogEnd(standing.end));
+            return request.responder.respond(end);
+        }
+        (Operation::Standing, _) => {
+            survivor::standing(groups, table, token, cx).map(Outcome::Standing)
+        }
+        (&Operation::Frozen(merge), _) => {
+            freeze::frozen_log(groups, tablet, merge, cx).map(Outcome::Frozen)
+        }
+        // The merge may have been told the last write time already.
+        (&Operation::Raise(time), Some(group))
+            if tablet.merge().is_some() && time > group.last_time() =>
+        {
+            return request.responder.retry(Some(local));
+        }
+        (&Operation::Raise(time), Some(group)) => {
+            group.raise(time, cx);
+            Ok(Outcome::Covered(time, group.identity.last))
+        }
+        (&Operation::Flush(wanted), Some(group)) => return copy::flush(group, wanted, request, cx),
+        (Operation::Raise(_) | Operation::Flush(_), None) => return request.responder.retry(None),
+        (
+            Operation::Write(_)
+            | Operation::Conditional(_)
+            | Operation::Increment(_)
+            | Operation::Logged(..)
+            | Operation::Replay(_)
+            | Operation::Advance(_)
+            | Operation::Barrier,
+            _,
+        ) => unreachable!("group {id} serves a client's request outside its log"),
+    };
+    // The caller relies on the response after a crash too: it stores rows up to the raised time,
+    // merges the tablet, or lets a replica that has gone on alone forget its suspension.
+    match response {
+        Ok(outcome) => cx
+            .after_sync
+            .push(AfterSync::Respond(request.responder, outcome)),
+        Err(refusal) => request.responder.respond(Err(refusal)),
+    }
+}
