@@ -130,6 +130,7 @@ pub fn unfinished(state: &ClusterState, nodes: usize, factor: usize) -> Option<S
     let is_wrong = |tablet: &&Tablet| {
         let mut hosts = tablet.replicas.iter().map(|replica| replica.host);
         tablet.transition.is_some()
+            || tablet.merge().is_some()
             || hosts.len() != factor
             || !hosts.all(|host| topology.is_normal(host))
     };

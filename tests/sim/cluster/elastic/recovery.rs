@@ -45,7 +45,7 @@ async fn cluster(bugs: InjectedBugs, nodes: u8, is_strong: bool, definitions: &[
 }
 
 /// Kills nodes, heals the others, and excludes the dead: by a recovery, unless group 0 has kept its quorum.
-async fn give_up(cluster: &mut Cluster, numbers: [u8; 2]) {
+pub(super) async fn give_up(cluster: &mut Cluster, numbers: [u8; 2]) {
     let dead = BTreeSet::from(numbers.map(|number| cluster.node(number).host()));
     for number in numbers {
         cluster.kill(number).await;
@@ -64,7 +64,7 @@ async fn give_up(cluster: &mut Cluster, numbers: [u8; 2]) {
     }
 }
 
-async fn recover_tablets(member: &Member) {
+pub(super) async fn recover_tablets(member: &Member) {
     messina::recover_tablets(member.node.shared.clone(), true)
         .await
         .unwrap();

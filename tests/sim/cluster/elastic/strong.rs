@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{Any, One, Quorum, Serial};
 use futures_util::future::join_all;
-use messina_sim::tablets::{self, migration};
+use messina_sim::tablets;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
@@ -41,7 +41,7 @@ async fn strong(nodes: u8, factor: usize) -> Cluster {
 }
 
 /// The node that leads partition 0, and the others.
-fn leader_and_followers(cluster: &Cluster) -> (&Member, Vec<&Member>) {
+pub(super) fn leader_and_followers(cluster: &Cluster) -> (&Member, Vec<&Member>) {
     let state = cluster.members[0].state();
     let table = state.schema.table("k", "t").unwrap().id;
     let leader = state
@@ -58,7 +58,7 @@ fn leader_and_followers(cluster: &Cluster) -> (&Member, Vec<&Member>) {
 }
 
 /// The rows of a response, or the code of its error.
-async fn answer(
+pub(super) async fn answer(
     member: &Member,
     statement: &str,
 ) -> Result<Vec<Vec<Option<Vec<u8>>>>, Option<ErrorCode>> {
@@ -324,6 +324,19 @@ fn what_is_unsupported_is_refused_with_its_reason() {
                 &create("consistency = 'global' AND tablets = {'enabled': false}"),
                 "without tablets",
             ),
+            (
+                "ALTER KEYSPACE e WITH leader_data_center = 'datacenter1'",
+                "Only a strongly consistent keyspace has leaders",
+            ),
+            (
+                "ALTER KEYSPACE k WITH leader_data_center = 'west'",
+                "no replicas in data center 'west'",
+            ),
+            (
+                "CREATE KEYSPACE x WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} \
+                 AND consistency = 'global' AND leader_data_center = 'datacenter1'",
+                "use NetworkTopologyStrategy",
+            ),
         ] {
             let error = node.request(One, statement).await.unwrap_err().to_string();
             assert!(error.contains(reason), "{statement}: {error}");
@@ -580,18 +593,6 @@ fn groups_follow_moves_splits_and_the_factor() {
         cluster.fill(One).await;
         let (old, others) = cluster.replicas(0);
         move_tablet(0, old[0], others[0]).await;
-        let within = migration(&others[0].state(), 0, others[0].host(), others[0].host());
-        let error = others[0]
-            .node
-            .shared
-            .group0
-            .move_tablet(within, "move")
-            .await
-            .unwrap_err();
-        assert!(
-            error.to_string().contains("does not move within a node"),
-            "{error}"
-        );
 
         let first = cluster.node(1);
         first
@@ -619,6 +620,8 @@ fn groups_follow_moves_splits_and_the_factor() {
             assert_eq!(first.run(Quorum, SCAN).await, all_keys());
             cluster.assert_all_have(&all_keys()).await;
         }
+        // Until the tablets that the ring no longer divides are merged.
+        sleep(10 * SECOND).await;
         // Each replica has the Raft state of its group, and no other node has any.
         let (state, mut stored) = (first.state(), 0);
         for member in &cluster.members {

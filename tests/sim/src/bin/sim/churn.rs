@@ -128,6 +128,7 @@ impl<'a> Operator<'a> {
             let count = 1 + u64::from(rng.one_in(2));
             let operations = (0..count).map(|_| self.operate(SeededRng::new(rng.next_u64())));
             let operations = join_all(Vec::from_iter(operations));
+            let reshaping = self.reshape(rng.fork("reshape"));
             let faults = async {
                 for _ in 0..FAULTS_PER_ROUND {
                     let kind = &kinds[rng.index(kinds.len())];
@@ -140,7 +141,22 @@ impl<'a> Operator<'a> {
                 }
                 self.world.network.heal();
             };
-            tokio::join!(operations, faults);
+            tokio::join!(operations, reshaping, faults);
+        }
+    }
+
+    /// Splits or merges strongly consistent tablets, and moves them between shards, beside whatever else happens.
+    async fn reshape(&self, mut rng: SeededRng) {
+        if !self.world.variant.is_strong {
+            return;
+        }
+        for _ in 0..3 {
+            sleep(random_duration(&mut rng, 1_000)).await;
+            if rng.one_in(3) {
+                self.resize(&mut rng).await;
+            } else if let Some(node) = self.any_node(&mut rng) {
+                strong::move_between_shards(self.world, &node, &mut rng).await;
+            }
         }
     }
 
@@ -540,6 +556,9 @@ impl<'a> Operator<'a> {
 async fn disturb_transition(world: &World, rng: &mut SeededRng) {
     if world.variant.is_strong && rng.one_in(4) {
         return strong::die_before_applying_members(world, rng).await;
+    }
+    if world.variant.is_strong && rng.one_in(5) {
+        return strong::delay_merge_or_move(world, rng);
     }
     match rng.below(8) {
         0 | 1 => {

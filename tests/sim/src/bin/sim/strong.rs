@@ -5,7 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use cql_types::Consistency::{One, Quorum};
+use cql_types::ShardId;
+use messina::boot::NodeShared;
 use messina_sim::machine::Machine;
+use messina_sim::tablets::{migration, replicas};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
 use node_rpc::verb;
@@ -131,6 +134,45 @@ pub(crate) async fn die_before_applying_members(world: &World, rng: &mut SeededR
     }
 }
 
+/// Moves the tablet of a partition that most workloads use to another shard of a node, if that has the tablet and such a shard.
+pub(crate) async fn move_between_shards(world: &World, node: &NodeShared, rng: &mut SeededRng) {
+    let (state, key) = (node.published.load(), [0, 1, 2][rng.index(3)]);
+    let (host, shards) = (state.local.host_id, state.local.shards);
+    // A node that has just joined may not have the table yet.
+    let has_table = state.schema.table("k", "t").is_some();
+    if shards == 1 || !has_table || !replicas(&state, key).contains(&host) {
+        return;
+    }
+    let mut wanted = migration(&state, key, host, host);
+    wanted.to.shard = ShardId((wanted.from.shard.0 + 1) % shards);
+    // A node that is killed never responds.
+    let moving = node.group0.move_tablet(wanted, "move by hand");
+    let moved = timeout(Duration::from_secs(7), moving).await;
+    tracing::info!(?wanted, ?moved, "operator: move between shards");
+    if matches!(moved, Ok(Ok(_))) {
+        world.count("moves between shards");
+    }
+}
+
+/// Makes the next merge, or a step of each node's next move between shards, so slow that other faults meet it.
+pub(crate) fn delay_merge_or_move(world: &World, rng: &mut SeededRng) {
+    let points = [
+        "tablet_merge_before_ending",
+        "tablet_merge_before_ending",
+        "tablet_move_before_storing",
+        "tablet_move_before_deleting",
+        "tablet_move_before_starting",
+    ];
+    let (point, delay) = (points[rng.index(points.len())], random_duration(rng, 2_500));
+    tracing::info!(point, ?delay, "delaying a merge or a move between shards");
+    for node in world.serving() {
+        let (action, times) = (Action::Delay(delay), Times::Once { skip: 0 });
+        let injections = &node.env.injections;
+        let enabled = injections.enable(point, action, times, Parameters::new());
+        enabled.unwrap();
+    }
+}
+
 /// All replicas come to have the same rows, all groups fall silent, and each has stored the vote that made its leader.
 pub(crate) async fn check(world: &World) {
     const SELECT: &str = "SELECT * FROM k.t";
@@ -175,6 +217,10 @@ pub(crate) async fn check(world: &World) {
             .get()
         {
             world.count("tablets copied");
+        }
+        let strong = host.shared().unwrap().strong;
+        for _ in strong.counters().merges_aborted.get()..strong.counters().merges.get() {
+            world.count("merges of Raft groups");
         }
     }
     assert!(
