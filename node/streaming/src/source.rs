@@ -132,6 +132,7 @@ impl StreamSource {
                 return compare::respond((&env, &storage), (&request, known), range, bytes);
             }
             let mut chunk = storage.export(table, range, &cursor, bytes, small_rows)?;
+            storage.add_passed_deletions((table, range.space), &cursor, bytes, &mut chunk)?;
             // A tablet that was merged lies in several spaces.
             let next_range = range.last.next().filter(|token| *token <= last);
             chunk.next = chunk.next.or(next_range.map(ExportCursor::before));
