@@ -199,9 +199,7 @@ impl Config {
             .filter(|change| change.live == Live::Yes)
         {
             if let Some(spec) = spec(change.name) {
-                let given = RawValue::Text(&change.to);
-                // It was the text of a value that passed before.
-                drop((spec.set)(&mut merged.options, given));
+                (spec.copy)(&mut merged.options, &new.options);
                 merged.sources.insert(spec.name, new.source(spec.name));
             }
         }

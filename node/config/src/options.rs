@@ -55,6 +55,8 @@ pub struct OptionSpec {
     derived_default: Option<&'static str>,
     pub(crate) set: fn(&mut Options, RawValue<'_>) -> Result<(), String>,
     pub(crate) get: fn(&Options) -> String,
+    /// Gives the first options the value of the second. An unset option has no text that sets it.
+    pub(crate) copy: fn(&mut Options, &Options),
 }
 
 impl OptionSpec {
@@ -161,6 +163,7 @@ macro_rules! options {
                     Ok(())
                 },
                 get: |options| options.$name.to_text(),
+                copy: |options, other| Clone::clone_from(&mut options.$name, &other.$name),
             },
         )+)+ ];
     };
