@@ -35,6 +35,20 @@ tests:
           - { labels: '{alertname="MessinaStrongTabletsUnavailable", instance="leaderless"}', value: 1 }
           - { labels: '{alertname="MessinaStrongGroupFailed", instance="failed"}', value: 1 }
 
+  - name: self-healing alerts when it stays blocked, and when rows were too old
+    interval: 1m
+    input_series:
+      - { series: 'messina_self_healing_blocked{job="stuck", instance="a"}', values: 1 1 1 1 1 1 1 }
+      - { series: 'messina_self_healing_blocked{job="brief", instance="b"}', values: 0 0 0 0 0 1 1 }
+      - { series: 'messina_retained_rows_too_old_total{job="late", instance="c"}', values: 0 0 0 0 0 0 4 }
+      - { series: 'messina_retained_rows_too_old_total{job="early", instance="d"}', values: 0 0 0 0 0 0 0 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - { labels: '{alertname="MessinaSelfHealingBlocked", job="stuck"}', value: 1 }
+          - { labels: '{alertname="MessinaRetainedRowsTooOld", job="late"}', value: 1 }
+
   - name: each state of the data has its alert, and a restart raises none
     interval: 1m
     input_series:

@@ -6,6 +6,7 @@
 mod availability;
 mod credentials;
 mod gossip;
+mod healing;
 mod maintenance;
 mod operations;
 mod recovery;
@@ -20,6 +21,7 @@ mod views;
 pub use availability::{Availability, DataProblem, Lack, StopRequest, StopVerdict, TabletsLacking};
 pub use credentials::{Credentials, TOKEN_DIGITS};
 pub use gossip::{APPLICATION_STATES, ApplicationState, EndpointState, Pair};
+pub use healing::{HealingNode, SelfHealing};
 pub use maintenance::{ANY_TABLE, Compaction, CompactionRecord, CompactionStatus, Maintenance};
 pub use node_env::task_manager::{Progress, TaskState};
 pub use operations::{

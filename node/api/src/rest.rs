@@ -20,6 +20,7 @@ pub(crate) mod cross_site;
 mod docs;
 mod endpoint;
 mod gossip;
+mod healing;
 mod health;
 mod hints;
 mod injection;

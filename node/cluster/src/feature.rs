@@ -98,6 +98,8 @@ cluster_features! {
     Roles = "roles",
     /// Group 0 has the version 1 tables of roles.
     RolesVersion1 = "roles_version_1",
+    /// The replicas of a node that stays down are rebuilt without it, and it may return.
+    SelfHealing = "self_healing",
     /// The source of a stream leaves out the rows whose hashes the receiver names, and a follower of
     /// a strongly consistent tablet can be the source of a copy.
     StreamComparison = "stream_comparison",

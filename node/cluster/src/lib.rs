@@ -11,6 +11,7 @@
 mod dependent_rows;
 mod drain;
 mod feature;
+mod healing;
 mod hex_id;
 mod identity;
 mod incarnation;
@@ -21,6 +22,7 @@ mod load_table;
 mod load_topology;
 mod node_load;
 mod nodes;
+mod purge_holds;
 mod raft_group;
 mod reload;
 mod repair;
@@ -41,6 +43,7 @@ mod view_builds;
 
 pub use drain::{Drain, VersionHold};
 pub use feature::ClusterFeature;
+pub use healing::Healing;
 pub use hex_id::HexId;
 pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
@@ -52,6 +55,7 @@ pub use load_profile::{
 pub use load_topology::{CANCELLED, FORCED};
 pub use node_load::NodeLoad;
 pub use nodes::{NodeIter, NodeMap};
+pub use purge_holds::{PurgeHold, RetainedRange, empty_at};
 pub use raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
 pub use reload::{Reloaded, reload};
 pub use repair::RepairRecord;

@@ -8,6 +8,7 @@ use cql_types::{HostId, Seconds, ShardId, Space, Token, Uuid, WriteTime};
 use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
+use crate::healing::Healing;
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
 use crate::state::{ClusterState, SpaceAssignment};
@@ -313,6 +314,7 @@ fn with_topology_statics(
         is_balancing_disabled: statics.tablet_balancing_enabled == Some(false),
         replication_changes: changes.collect::<Result<_, LoadError>>()?,
         cancelled_removals: known.cancelled_removals.clone(),
+        healing: Healing::load(system_cache)?,
         version: statics.version,
         fence_version: statics.fence_version,
         requests: statics.global_requests,

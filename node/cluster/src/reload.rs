@@ -347,6 +347,14 @@ impl ChangedObjects {
             let nodes = self.topology.get_or_insert_default();
             nodes.add(mutation, rows.into_iter().map(|row| row.host_id));
         }
+        if mutation.table == system::messina_healing::TABLE.id() {
+            self.topology.get_or_insert_default();
+        }
+        if mutation.table == system::messina_purge_holds::TABLE.id() {
+            let key: system::messina_purge_holds::Key =
+                system::messina_purge_holds::TABLE.key_of(mutation)?;
+            self.places.entry(TableId(key.table_id)).or_default();
+        }
         self.requests |= mutation.table == system::topology_requests::TABLE.id();
         Ok(())
     }

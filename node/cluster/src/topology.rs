@@ -9,6 +9,7 @@ use system_tables::system;
 use system_tables::types::{NodeRequest, NodeState};
 
 use crate::feature::ClusterFeature;
+use crate::healing::Healing;
 use crate::nodes::NodeMap;
 
 /// The nodes of the cluster, and what it agrees on besides tables.
@@ -32,6 +33,8 @@ pub struct Topology {
     pub replication_changes: BTreeMap<String, ReplicationChange>,
     /// Excluded nodes whose replicas are not rebuilt until an operator removes or replaces them again.
     pub cancelled_removals: BTreeSet<HostId>,
+    /// The nodes that are marked out, and those in maintenance.
+    pub healing: Healing,
 }
 
 /// A pending `ALTER KEYSPACE`. The keyspace keeps its replication until all tablets have the new one.
@@ -202,6 +205,12 @@ impl Topology {
     #[must_use]
     pub fn is_excluded(&self, host: HostId) -> bool {
         self.nodes.get(&host).is_none_or(|node| node.is_excluded)
+    }
+
+    /// Whether a node is [marked out](Healing::out), and not excluded.
+    #[must_use]
+    pub fn is_out(&self, host: HostId) -> bool {
+        self.healing.out.contains_key(&host) && !self.is_excluded(host)
     }
 
     /// Whether a node may be asked: the failure detector has not put it into `down`, and it is not

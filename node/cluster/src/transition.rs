@@ -25,7 +25,8 @@ pub struct Transition {
     pub stage: TabletStage,
     /// All replicas afterwards, also those that stay.
     pub new_replicas: Vec<TabletReplica>,
-    /// A migration copies the leaving replica; a rebuild merges all.
+    /// A migration copies the leaving replica; a rebuild merges all. See also
+    /// [`Transition::is_healing`].
     pub kind: TabletTransition,
     /// Unique; also the id of its session.
     pub id: Uuid,
@@ -79,6 +80,12 @@ impl Transition {
         .then_some(self.id)
     }
 
+    /// Whether it rebuilds the replica of a node that was marked out, from the other replicas.
+    #[must_use]
+    pub fn is_healing(&self) -> bool {
+        self.kind == TabletTransition::RebuildV2
+    }
+
     /// Whether it ends with the replicas that it began with.
     #[must_use]
     pub fn is_rolling_back(&self) -> bool {
@@ -106,6 +113,37 @@ fn first_not_in(these: &[TabletReplica], others: &[TabletReplica]) -> Option<Tab
 }
 
 impl Tablet {
+    /// Whether every quorum of some replicas has a member that is neither marked out nor excluded.
+    /// Those members then have all that a quorum has acknowledged, and their fence keeps the others
+    /// from forming a quorum.
+    #[must_use]
+    pub fn keeps_quorums(&self, replicas: &[TabletReplica], topology: &Topology) -> bool {
+        let is_in =
+            |one: &&TabletReplica| !topology.is_out(one.host) && !topology.is_excluded(one.host);
+        let data_center = |one: &TabletReplica| {
+            let node = topology.nodes.get(&one.host);
+            node.map(|node| node.data_center.as_str())
+        };
+        // Exactly half of a data center is no LOCAL_QUORUM. A Raft group has no local quorums.
+        let keeps_local_quorums = |out: &TabletReplica| {
+            let all = replicas.iter();
+            let local = all.filter(|one| data_center(one) == data_center(out));
+            2 * local.clone().filter(is_in).count() >= local.count()
+        };
+        let mut out = replicas.iter().filter(|one| topology.is_out(one.host));
+        2 * replicas.iter().filter(is_in).count() > replicas.len()
+            && (self.raft_group.is_some() || out.all(keeps_local_quorums))
+    }
+
+    /// Whether its transition does not wait for a node: the node is marked out, and the old and the
+    /// new replicas both [keep their quorums](Self::keeps_quorums).
+    #[must_use]
+    pub fn bypasses(&self, host: HostId, topology: &Topology) -> bool {
+        topology.is_out(host)
+            && self.keeps_quorums(&self.replicas, topology)
+            && (self.transition.iter()).all(|one| self.keeps_quorums(&one.new_replicas, topology))
+    }
+
     /// Whether it has a group that can elect no leader any more, because half of its voters were removed from the cluster.
     #[must_use]
     pub fn has_lost_majority(&self, topology: &Topology) -> bool {
@@ -171,12 +209,17 @@ impl Tablet {
             let hosts = replicas.iter().map(|replica| replica.host);
             Vec::from_iter(hosts.filter(|host| !topology.is_excluded(*host)))
         };
+        let rebuild_sources = || {
+            let mut sources = usable(&self.replicas);
+            sources.retain(|host| !(transition.is_healing() && self.bypasses(*host, topology)));
+            sources
+        };
         let leaving = self.leaving_replica();
         let (sources, receivers) = match (self.pending_replica(), transition.kind) {
             (Some(pending), TabletTransition::Migration) => {
                 (usable(leaving.as_slice()), usable(&[pending]))
             }
-            (Some(pending), _) => (usable(&self.replicas), usable(&[pending])),
+            (Some(pending), _) => (rebuild_sources(), usable(&[pending])),
             // Without it, a quorum that has acknowledged a write may be too few for the smaller set.
             (None, _) if leaving.is_some_and(|leaving| topology.is_excluded(leaving.host)) => {
                 (usable(&self.replicas), usable(&transition.new_replicas))
@@ -186,7 +229,7 @@ impl Tablet {
         // Its leader gives every voter what is committed, and a new one copies any of them.
         if self.raft_group.is_some() {
             return StreamPlan {
-                sources: usable(&self.replicas),
+                sources: rebuild_sources(),
                 receivers: usable(self.pending_replica().as_slice()),
             };
         }

@@ -502,6 +502,10 @@ options! {
         /// Partition reads and writes per second on one replica up to which the balancer takes no tablet or shard for hot.
         /// The value of the Raft leader counts, so set it on all nodes.
         hot_tablet_requests_per_second: u32 = 5_000, Yes, in 100..=100_000_000;
+        /// Time for which a node is down before its replicas are rebuilt on other nodes; 0 turns self-healing off.
+        /// The value of the Raft leader counts, so set it on all nodes.
+        /// See `docs/operations/self-healing.md`.
+        self_healing_delay_in_s: Option<u32> = None, Yes, in 0..=31_536_000, default "1800, or 0 in a cluster that a release before 0.5 has founded";
         /// How long the task manager lists finished tablet transitions, streams and builds; at most the last 1,000, or 256 builds, until a restart.
         task_ttl_in_seconds: u32 = 86_400, Yes, in 0..=2_592_000;
         /// How long the task manager lists its other finished tasks, such as topology requests, of which it keeps at most the last 100.

@@ -638,6 +638,14 @@ fn only_live_options_change_in_a_running_node() {
     assert_eq!(then.source("read_request_timeout_in_ms").word(), "config");
 }
 
+#[test]
+fn a_live_option_that_leaves_the_file_is_unset_again() {
+    let set = config("self_healing_delay_in_s: 0", &[], &[]);
+    assert_eq!(set.options.self_healing_delay_in_s, Some(0));
+    let then = set.with_live_changes(&config("", &[], &[])).unwrap();
+    assert_eq!(then.options.self_healing_delay_in_s, None);
+}
+
 #[rstest]
 #[case("64MB", "64MB")]
 #[case("64 MiB", "64MB")]

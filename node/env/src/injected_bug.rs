@@ -137,8 +137,6 @@ pub enum InjectedBug {
     RebuildFromOneSource,
     /// A source that has read less than the receiver has hashed goes on from the receiver's end.
     CompareToEndOfReceiver,
-    /// A chunk that begins within a partition lacks the deletions that lie before its cursor.
-    SkipPassedDeletions,
     /// A replica is dropped without streaming its data to those that stay.
     DropWithoutStreaming,
     /// A stream begins without a flush of its source.
@@ -272,6 +270,29 @@ pub enum InjectedBug {
     IgnoreExcludedReplicas,
     /// A sole replica reports its clock as the ballot floor, not the times that it has used.
     BallotFloorFromClock,
+    /// Self-healing rebuilds a replica of a tablet that has no live majority.
+    HealWithoutMajority,
+    /// It goes on while nodes are down in several racks.
+    HealSeveralRacks,
+    /// It puts a replica into the rack of another one, which leaves the tablet in fewer racks.
+    HealIntoUsedRack,
+    /// It ignores an announced maintenance.
+    HealDuringMaintenance,
+    /// A node that returns discards the replicas that were rebuilt without it, and the writes that
+    /// only it had.
+    DiscardRowsOfHealedReplica,
+    /// The new replicas purge tombstones that such a node has never seen, before it has delivered.
+    PurgeDuringHold,
+    /// They take its rows although the hold on those tombstones is released.
+    DeliverAfterHold,
+    /// It delivers rows from before a truncation.
+    DeliverTruncatedRows,
+    /// It serves after a restart with the tablets that it knew, although a peer says that it is out.
+    ServeBeforeCatchUp,
+    /// A repair folds the shards of counters that such a node has yet to deliver.
+    FoldDuringHold,
+    /// It is decommissioned before it has delivered.
+    LeaveWithRetainedRows,
     /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
     RepairTimeOfOtherTablet,
 }

@@ -35,6 +35,14 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             system::messina_view_builds::TABLE.id(),
             ClusterFeature::IndexesAndViews,
         ),
+        (
+            system::messina_healing::TABLE.id(),
+            ClusterFeature::SelfHealing,
+        ),
+        (
+            system::messina_purge_holds::TABLE.id(),
+            ClusterFeature::SelfHealing,
+        ),
     ];
     let version_1 = AccessVersion::One
         .tables()
@@ -74,6 +82,10 @@ pub(crate) fn require(feature: ClusterFeature, state: &ClusterState) -> Result<(
 
 /// Rejects rows of a table that some node may not know.
 pub(crate) fn require_tables(rows: &Group0Rows, state: &ClusterState) -> Result<(), Group0Error> {
+    // The command that founds a cluster enables the features of its one node.
+    if state.topology.nodes.is_empty() {
+        return Ok(());
+    }
     let mutations = rows.mutations().iter();
     let mut features = mutations.filter_map(|mutation| of_table(mutation.table));
     features.try_for_each(|feature| require(feature, state))

@@ -8,7 +8,7 @@ use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::{ClusterState, Drain, ProfileChange, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
-use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
+use node_topology::{Action, HealingChange, NodeOperation, TabletMove, TopologyStep};
 use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
@@ -400,6 +400,20 @@ impl Group0Handle {
         let description = format!("end {} merges of strongly consistent tablets", ends.len());
         let timeout = self.timeouts.load().change;
         self.request(ChangeKind::EndMerges(ends), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Changes the state of self-healing, if the change still applies.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn change_healing(&self, change: HealingChange) -> Result<(), Group0Error> {
+        let (description, timeout) = (change.to_string(), self.timeouts.load().change);
+        self.request(ChangeKind::Healing(change), &description, timeout)
             .await
             .map(drop)
     }

@@ -86,9 +86,9 @@ pub use error::{
 };
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, forces_older_copy, group_id, is_standalone};
-pub use node_topology::{Force, NodeOperation, ReplicaLoss, TabletMove};
+pub use node_topology::{Force, HealingChange, NodeOperation, ReplicaLoss, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
-pub use reports::Reports;
+pub use reports::{DeliveryStatus, HealingStatus, Reports};
 pub use request::{Author, ChangeOutcome, MigrationStep};
 pub use retention::{Retention, is_partial_snapshot};
 pub use rows::raft::committed_terms;

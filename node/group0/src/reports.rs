@@ -20,12 +20,36 @@ pub struct Reports {
     pub obstacles: Published<Vec<String>>,
     /// Whether the decommission of this node is done. Its own state never says so: it is out of the Raft group by then.
     pub has_left: Published<bool>,
-    /// Published when an operator waits for dead ranges, which then do not wait for further moves.
-    pub cleanups: Published<()>,
     /// How many dead token ranges the engine has not been told of. It is never behind the published state.
     pub ranges_to_discard: Published<usize>,
     /// The nodes that relay the heartbeats of a large cluster; none while all nodes talk to each other.
     pub relays: Published<BTreeSet<HostId>>,
+    /// What self-healing does, as this node sees it.
+    pub healing: Published<HealingStatus>,
+    /// How far this node is with the rows of the replicas that were rebuilt without it.
+    pub delivery: Published<DeliveryStatus>,
+}
+
+/// What self-healing does, as one node sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HealingStatus {
+    /// For how many seconds a node is down before it is marked out; 0 if self-healing is off.
+    pub delay_s: u32,
+    /// What it is doing, or why it does nothing, as lines for the operator.
+    pub notices: Vec<String>,
+    /// Whether it should rebuild replicas, and cannot.
+    pub is_blocked: bool,
+}
+
+/// What a node has done since its start with the rows of replicas that were rebuilt without it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DeliveryStatus {
+    /// The rows that it has sent to a replica that lacked them.
+    pub delivered_rows: u64,
+    /// The rows that a replica lacked, and that were too old for it, by the name of their table.
+    pub too_old_rows: BTreeMap<String, u64>,
+    /// Why the last attempt has failed.
+    pub obstacle: Option<String>,
 }
 
 impl Default for Reports {
@@ -36,9 +60,10 @@ impl Default for Reports {
             loads: Published::new(BTreeMap::new()),
             obstacles: Published::new(Vec::new()),
             has_left: Published::new(false),
-            cleanups: Published::new(()),
             ranges_to_discard: Published::new(0),
             relays: Published::new(BTreeSet::new()),
+            healing: Published::new(HealingStatus::default()),
+            delivery: Published::new(DeliveryStatus::default()),
         }
     }
 }

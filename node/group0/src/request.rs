@@ -10,7 +10,8 @@ use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::{ProfileChange, RepairRecord, TokenRanges};
 use node_topology::{
-    Action, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep, TopologyStep,
+    Action, HealingChange, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep,
+    TopologyStep,
 };
 
 use crate::recovery::markers::UpgradeState;
@@ -74,6 +75,8 @@ pub(crate) enum ChangeKind {
     GiveUpReplicas(Vec<node_topology::ReplicaLoss>),
     /// Completes or aborts merges of strongly consistent tablets.
     EndMerges(Vec<node_topology::MergeEnd>),
+    /// Changes the state of self-healing.
+    Healing(HealingChange),
     /// Records the request of an operator.
     Operation(NodeOperation),
     /// Stores the next upgrade state of this node, after the changes that were requested before.

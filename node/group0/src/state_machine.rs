@@ -1,6 +1,7 @@
 //! The replicated state machine: the durable state, and the frame that collects the rows of the next one.
 
 pub(crate) mod apply;
+mod retained;
 pub(crate) mod spaces;
 
 use std::collections::{BTreeSet, VecDeque};

@@ -3,7 +3,7 @@
 //! A frame is awaited inline: until it is durable this node sends nothing, so one whose disk is stalled loses the leadership.
 //! Everything else that takes time runs concurrently.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_types::{HostId, Space, TableId};
 use node_cluster::{
-    ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, SpaceAssignment, SystemTableCache,
+    ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, RetainedRange, SpaceAssignment,
+    SystemTableCache,
 };
 use node_env::{Deadline, Env, InjectionPoint, Published, Reader, injected_bug};
 use node_local::{ConfiguredSpaces, LocalStore, SpaceAllocator};
@@ -33,6 +34,7 @@ use crate::recovery::message::{MemberReport, RecoveryStep};
 use crate::reports::Reports;
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
 use crate::retention::{KeptRanges, Retention};
+use crate::state_machine::spaces::DeadSpace;
 use crate::time::TICK;
 use crate::versions::Versions;
 
@@ -160,6 +162,8 @@ pub struct Group0Task {
     discarding: Option<PendingEvent>,
     kept: KeptRanges,
     configured: ConfiguredSpaces,
+    /// The dead ranges of the tables that have [retained ranges](RetainedRange).
+    retained: BTreeMap<TableId, Vec<DeadSpace>>,
     /// When dead ranges are discarded although tablets still move.
     discard_at: Option<Deadline>,
     /// Until when tablets count as moving.
@@ -168,7 +172,6 @@ pub struct Group0Task {
     reports: Reports,
     progress: Reader<LocalProgress>,
     load: Reader<NodeLoad>,
-    cleanups: Reader<()>,
     /// What the drain said last.
     oldest_version: i64,
     ticker: Interval,
@@ -197,6 +200,7 @@ impl Group0Task {
             group0,
             kept: KeptRanges::new(&*runner.retention),
             configured: ConfiguredSpaces::new(runner.env.bugs),
+            retained: BTreeMap::new(),
             runner,
             transport,
             requests,
@@ -206,7 +210,6 @@ impl Group0Task {
             reports: handle.reports().clone(),
             progress: handle.reports().progress.subscribe(),
             load: handle.reports().load.subscribe(),
-            cleanups: handle.reports().cleanups.subscribe(),
             oldest_version: 0,
             versions,
             waiter: None,
@@ -286,13 +289,13 @@ impl Group0Task {
     }
 
     /// Works until this node has all that was committed while it was away, or for so long: one that reaches no majority goes on
-    /// with what it has.
+    /// with what it has. Returns `false` in that case.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn catch_up(&mut self, timeout: Duration) {
+    pub async fn catch_up(&mut self, timeout: Duration) -> bool {
         if !self.has_peers() || self.is_suspended() {
-            return;
+            return true;
         }
         let deadline = Deadline::after(timeout);
         let description = "catch up after startup".to_owned();
@@ -301,7 +304,9 @@ impl Group0Task {
             .await
         {
             tracing::warn!(%error, "failed to catch up with group 0; this node may be missing recent schema or topology changes");
+            return false;
         }
+        true
     }
 
     /// Serves changes until every handle is gone or the node has ended.
@@ -380,10 +385,6 @@ impl Group0Task {
             event = wait_for(&mut self.discarding) => event,
             _ = self.kept.spaces.changed() => {
                 self.kept.release(&*self.runner.retention, None, &mut self.runner.dead);
-                return true;
-            }
-            _ = self.cleanups.changed() => {
-                self.moving_until = None;
                 return true;
             }
             event = wait_for(&mut self.space) => event,
@@ -628,16 +629,14 @@ impl Group0Task {
                 Effect::Publish { state, tables } => {
                     self.runner.retention.before_publish(&state, &tables);
                     self.configured.follow(&self.runner.spaces, &state, &tables);
+                    self.release_retained(&state);
                     let is_discard = |effect: &&Effect| matches!(effect, Effect::Discard(_));
                     self.report_discards(effects.iter().filter(is_discard).count());
                     self.runner.published.publish(state);
                 }
                 Effect::NotifyClients(changes) => (self.runner.listener)(&changes),
                 Effect::Respond(result) => self.respond(result),
-                Effect::Discard(dead) => {
-                    self.kept
-                        .release(&*self.runner.retention, Some(dead), &mut self.runner.dead)
-                }
+                Effect::Discard(dead) => self.discard(&self.runner.published.load(), dead),
                 Effect::Send { to, message } => (self.transport.outbox)(to, message),
                 Effect::PublishLoad(host, load) => {
                     self.reports
@@ -670,6 +669,26 @@ impl Group0Task {
                         .await;
                     return self.respond_stopped();
                 }
+            }
+        }
+    }
+
+    /// Queues a dead range, unless its rows may still be delivered, or a snapshot keeps it.
+    fn discard(&mut self, state: &ClusterState, dead: DeadSpace) {
+        if RetainedRange::any_of(&state.system_cache, dead.table) {
+            self.retained.entry(dead.table).or_default().push(dead);
+        } else {
+            self.kept
+                .release(&*self.runner.retention, Some(dead), &mut self.runner.dead);
+        }
+    }
+
+    /// Discards the dead ranges of the tables whose rows are delivered in a state.
+    fn release_retained(&mut self, state: &ClusterState) {
+        let is_free = |table: &TableId| !RetainedRange::any_of(&state.system_cache, *table);
+        for table in Vec::from_iter(self.retained.keys().copied().filter(is_free)) {
+            for dead in self.retained.remove(&table).unwrap_or_default() {
+                self.discard(state, dead);
             }
         }
     }
@@ -710,6 +729,7 @@ impl Group0Task {
             .dead
             .iter()
             .chain(&self.kept.ranges)
+            .chain(self.retained.values().flatten())
             .map(|dead| dead.range.space)
     }
 

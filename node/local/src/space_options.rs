@@ -21,6 +21,8 @@ pub(crate) struct Placed {
     pub(crate) table: Arc<Table>,
     pub(crate) map: TabletMap,
     pub(crate) places: Arc<[SpaceAssignment]>,
+    /// From this second on its tombstones are kept for nodes that self-healing has replaced.
+    pub(crate) held_since: Seconds,
 }
 
 /// Something that holds for some tokens of a space. The order makes the earliest times the first.
@@ -102,7 +104,9 @@ impl SpaceFacts {
         if !Arc::ptr_eq(&old.table, &new.table) {
             defined.extend(all);
             touched.extend(&defined);
-        } else if new.map.ballot_floor() < old.map.ballot_floor() {
+        } else if new.map.ballot_floor() < old.map.ballot_floor()
+            || new.held_since != old.held_since
+        {
             touched.extend(all);
         } else if new.map.ballot_floor() > old.map.ballot_floor() {
             touched.extend(&self.held_by_floor);
@@ -192,6 +196,9 @@ impl SpaceFacts {
                     ..RepairTimes::default()
                 };
                 options.repaired_before = times.repaired_before(table);
+            }
+            if !injected_bug!(self.bugs, PurgeDuringHold) {
+                options.repaired_before = options.repaired_before.min(self.placed.held_since);
             }
             if self.holds(space, Fact::Single) {
                 // Only their age rules out the hints and batches of other nodes.
@@ -292,14 +299,19 @@ mod tests {
             table: Arc::new(table.options(options).build().unwrap()),
             map: TabletMap::new(tablets.collect()).unwrap(),
             places: Arc::from([SpaceAssignment::whole(Space(1))]),
+            held_since: Seconds::MAX,
         }
     }
 
     /// The options of a space, by a look at each of its tablets.
-    fn expected(Placed { table, map, places }: &Placed, space: Space) -> SpaceOptions {
+    fn expected(placed: &Placed, space: Space) -> SpaceOptions {
+        let Placed {
+            table, map, places, ..
+        } = placed;
         let grace_s = table.options.gc_grace_seconds;
         let mut options = SpaceOptions {
             paxos_settled_before: map.ballot_floor(),
+            repaired_before: placed.held_since,
             is_replicated: true,
             ..SpaceOptions::with_grace(table.options.tombstone_gc.grace_s(grace_s))
         };
@@ -349,6 +361,7 @@ mod tests {
             match rng.below(8) {
                 0 => placed.places = random_places(&mut rng),
                 1 | 2 => placed.map = placed.map.clone().with_ballot_floor(WriteTime(time)),
+                3 => placed.held_since = Seconds(time - 3_600),
                 _ => placed.map = placed.map.with_rows(&[Token(removed)], [row]).unwrap(),
             }
             told.extend(facts.update(&placed).options);

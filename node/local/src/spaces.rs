@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{Space, TableId, Token};
-use node_cluster::{ClusterState, TabletMap};
+use node_cluster::{ClusterState, PurgeHold, TabletMap};
 use node_env::{InjectedBugs, Published};
 use node_storage::{SpaceRange, Storage, StorageError, TabletLookup};
 
@@ -124,7 +124,12 @@ fn placed(state: &ClusterState, id: TableId) -> Option<Placed> {
     let Some(map) = state.tablets.get(id).cloned() else {
         unreachable!("table {} has spaces and no tablets", table.name)
     };
-    Some(Placed { table, map, places })
+    Some(Placed {
+        table,
+        map,
+        places,
+        held_since: PurgeHold::kept_since(&state.system_cache, id),
+    })
 }
 
 /// It reads the newest tablets of a table, so that no space need be told of a split or merge.

@@ -14,7 +14,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::spawn::offload;
-use node_env::{Deadline, Env, Published, Stopwatch};
+use node_env::{Env, Published, Stopwatch};
 use node_group0::Group0Handle;
 use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
@@ -77,6 +77,10 @@ impl BalancerContext {
                 if state.topology.present().any(|(host, _)| is_unknown(host)) {
                     // Large tables would pass for small ones. Nodes are drained and replicas rebuilt all the same.
                     Arc::make_mut(&mut state.topology).is_balancing_disabled = true;
+                }
+                if !state.topology.healing.out.is_empty() {
+                    let is_enabled = options.healing_delay_in(&state.topology) > 0;
+                    Arc::make_mut(&mut state.topology).healing.is_enabled = is_enabled;
                 }
                 let plan = plan(&BalancerInput {
                     state: &state,
@@ -145,11 +149,9 @@ pub async fn run(node: BalancerContext) {
         }
         let is_idle = settled.is_some() && !is_deferred || !has_work;
         let changed = async {
-            // A burst of schema changes is planned for once, but it does not hold up the next moves.
+            // A burst of schema changes is planned for once.
             if Arc::ptr_eq(&states.changed().await.topology, &topology) {
-                let has_moved =
-                    async { while Arc::ptr_eq(&states.changed().await.topology, &topology) {} };
-                _ = Deadline::after(INTERVAL).run(has_moved).await;
+                sleep(INTERVAL).await;
             }
         };
         let is_alone = topology.present().nth(1).is_none();

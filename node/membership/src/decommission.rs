@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use cql_types::HostId;
 use node_api::AdminError;
-use node_cluster::{ClusterState, LocalProgress};
+use node_cluster::{ClusterState, LocalProgress, RetainedRange};
 use node_coordinator::{Coordinator, CoordinatorOptions, HintBacklog};
-use node_env::{Deadline, Published};
+use node_env::{Deadline, Published, injected_bug};
 use node_group0::{Group0Handle, NodeOperation};
 use node_replica::ShardHandle;
 use node_views::ViewChecks;
@@ -139,9 +139,25 @@ async fn pending_view_updates(node: &DecommissionContext) -> Option<String> {
     None
 }
 
+/// Why the node may have the only copies of rows of replicas that were rebuilt without it.
+fn undelivered_rows(node: &DecommissionContext) -> Option<String> {
+    let state = node.published.load();
+    if !RetainedRange::any(&state.system_cache)
+        || injected_bug!(state.local.bugs, LeaveWithRetainedRows)
+    {
+        return None;
+    }
+    let status = node.group0.reports().delivery.load();
+    Some(format!(
+        "it has yet to deliver the rows of replicas that were rebuilt without it ({})",
+        status.obstacle.as_deref().unwrap_or("this is under way")
+    ))
+}
+
 /// All that the node may have the only copy of: the operator accepts the loss of everything at once.
 async fn find_obstacle(node: &DecommissionContext, coordinator: &Coordinator) -> Option<String> {
     let mut causes = Vec::from_iter(pending_view_updates(node).await);
+    causes.extend(undelivered_rows(node));
     match coordinator.hints().find_only_copies().await {
         Ok(hosts) if hosts.is_empty() => {}
         Ok(hosts) => {
@@ -230,6 +246,8 @@ pub async fn run(node: DecommissionContext, coordinator: Rc<Coordinator>) {
             target: LOGGER,
             "leaving with hints or logged batches that could not be delivered; the replicas that are down miss these writes until they are repaired"
         );
+    } else if undelivered_rows(&node).is_some() {
+        await_only_copies(&node, &coordinator).await;
     }
     if node.view_checks.required() > 0 {
         tracing::warn!(

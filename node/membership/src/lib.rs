@@ -9,6 +9,7 @@
 //! | [`directory_guard`] | stops a node that runs from an old or a lost data directory |
 //! | [`heartbeats`], [`replica_status`], [`clocks`] | publish who is down or impaired, and whose clock is wrong |
 //! | [`balancer`], [`tablet_moves`] | move tablets, by plan or at an operator's request |
+//! | [`healing`] | marks nodes out that stay down, so that their replicas are rebuilt |
 //! | [`decommission`], [`drain`] | take this node out of the cluster, or out of service |
 //! | [`operations`], [`data_at_risk`], [`node_states`] | `removenode`, `rebuild` and `cleanup`, and what operators are shown |
 //! | [`group0_recovery`], [`strong_replicas`] | restore a majority of group 0, or of a tablet's Raft group |
@@ -25,6 +26,7 @@ pub mod discovery;
 pub mod drain;
 mod errors;
 pub mod group0_recovery;
+pub mod healing;
 pub mod heartbeats;
 pub mod node_states;
 pub mod operations;

@@ -2,6 +2,7 @@
 
 mod context;
 mod disk;
+mod healing;
 mod maintenance;
 mod process;
 mod strong;
@@ -192,6 +193,7 @@ fn notices(
     problems.extend(second_cluster(&node.endpoint, state));
     problems.extend(replacement_notice(state));
     problems.extend(data.problems());
+    problems.extend(healing::notices(node));
     problems.extend(strong::problems(node, state, data.strong_without_quorum()));
     problems.extend(maintenance::notices(node));
     problems
@@ -211,12 +213,13 @@ fn node_metrics(node: &StatusContext, uptime: Duration, free: Option<u64>) -> Ve
 }
 
 fn health_metrics(node: &StatusContext, problems: &[String]) -> Vec<Metric> {
-    metrics! {
+    let own = metrics! {
         /// Problems that `/health` lists.
         Gauge "messina_health_problems" = problems.len(),
         /// 1 while `/health` says that a disk is almost full.
         Gauge "messina_disk_almost_full" = node.storage.disk().state() == DiskState::Low,
-    }
+    };
+    [own, healing::metrics(node)].concat()
 }
 
 /// The metrics of the clock; adds what is wrong with it to the problems.

@@ -32,7 +32,7 @@ pub(crate) async fn fetch_excluded(node: &Client<'_>) -> Result<DataAtRisk, Stri
     }
 }
 
-fn time(seconds: i64) -> String {
+pub(crate) fn time(seconds: i64) -> String {
     jiff::Timestamp::from_second(seconds)
         .map_or_else(|_| seconds.to_string(), |time| time.to_string())
 }

@@ -8,6 +8,7 @@ mod client;
 mod cluster_snapshots;
 mod compaction;
 mod data_at_risk;
+mod healing;
 mod histograms;
 pub mod http_client;
 mod logging;
@@ -80,6 +81,7 @@ pub fn command() -> Command {
         .subcommands(settings::commands())
         .subcommands(operations::commands())
         .subcommands(removal::commands())
+        .subcommands(healing::commands())
         .subcommand(repair::command())
         .mut_subcommand("cluster", |cluster| {
             cluster
@@ -161,6 +163,8 @@ async fn dispatch(
         "repair" => repair::run(node, given, false, console).await,
         "availability" => availability::tables(node).await,
         "ok-to-stop" => availability::ok_to_stop(node, given, console).await,
+        "selfhealing" => healing::status(node).await,
+        "maintenance" => healing::maintenance(node, given).await,
         "tablestats" => table_stats::run(node, given).await,
         "tablehistograms" => histograms::of_tables(node, given).await,
         "proxyhistograms" => histograms::of_coordinator(node).await,

@@ -1,4 +1,4 @@
-//! The fuzz target of the messages of repair.
+//! The fuzz target of the messages of repair, and of the delivery of retained rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use crate::message::{
     Cursor, Fold, Fragments, Mark, PaxosPage, Request, Step, Summary, decode_hashes,
 };
 use crate::relay::batches;
+use crate::retained::message as delivery;
 use crate::sketch;
 
 /// Reads any bytes as a request, as responses, as a sketch, as a set of hashes and as stored marks.
@@ -26,6 +27,15 @@ pub fn repair(bytes: &[u8]) {
             Some(request)
         );
     }
+    if let Ok(request) = body::from_bytes::<delivery::Request>(bytes) {
+        assert_eq!(
+            body::from_bytes(&body::to_bytes(&request)).ok(),
+            Some(request)
+        );
+    }
+    drop(body::from_bytes::<Result<delivery::Standing, NodeError>>(
+        bytes,
+    ));
     drop(body::from_bytes::<Result<Summary, NodeError>>(bytes));
     drop(body::from_bytes::<Result<PaxosPage, NodeError>>(bytes));
     drop(body::from_bytes::<Vec<Result<Summary, NodeError>>>(bytes));
@@ -122,6 +132,38 @@ mod tests {
             assert_eq!(body::from_bytes(&bytes), Ok(request));
             for _ in 0..200 {
                 let (mut damaged, at) = (bytes.clone(), rng.index(bytes.len().min(80)));
+                rng.fill(&mut damaged[at..=at]);
+                repair(&damaged);
+            }
+        }
+    }
+
+    #[test]
+    fn deliveries_survive_encoding_and_damaged_ones_cause_no_panic() {
+        let mut rng = SeededRng::new(2);
+        let target = delivery::Target {
+            table: u128::MAX,
+            truncation: 0,
+            held_at: i64::MAX,
+            tokens: (i64::MIN, 7),
+            replicas: vec![1, u128::MAX],
+        };
+        let comparison = delivery::Comparison {
+            from: Cursor::before(3),
+            bytes: 1 << 20,
+            seed: rng.next_u64(),
+            now: 1,
+            hashes: vec![7; 80].into(),
+        };
+        for request in [
+            delivery::Request::Standing,
+            delivery::Request::Compare(target.clone(), comparison),
+            delivery::Request::Write(target, vec![vec![7; 300].into()]),
+        ] {
+            let bytes = body::to_bytes(&request);
+            assert_eq!(body::from_bytes(&bytes), Ok(request));
+            for _ in 0..200 {
+                let (mut damaged, at) = (bytes.clone(), rng.index(bytes.len()));
                 rng.fill(&mut damaged[at..=at]);
                 repair(&damaged);
             }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cql_schema::Table;
 use cql_types::{Seconds, TableId, Token};
-use node_cluster::{ClusterState, RestoreMarker, Tablet, TokenRanges};
+use node_cluster::{ClusterState, RestoreMarker, Tablet, TokenRanges, empty_at};
 use node_env::{Backoff, Deadline, SeededRng, Stopwatch};
 
 use crate::context::RepairContext;
 use crate::job::primary_replica;
-use crate::status::{empty_at, interval_s};
+use crate::status::interval_s;
 
 /// Lost hints gather for so many seconds, so that one repair covers them.
 const LOSS_DELAY_S: u32 = 30;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds, Token, WriteTime};
 use futures_util::future::join_all;
-use node_cluster::{ClusterFeature, ClusterState, RepairRecord, RepairTimes};
+use node_cluster::{ClusterFeature, ClusterState, PurgeHold, RepairRecord, RepairTimes};
 use node_env::{Deadline, InjectionPoint, Stopwatch, Throttle, injected_bug};
 use tokio::time::sleep;
 
@@ -23,6 +23,7 @@ use crate::invariants::assert_established;
 use crate::message::{Cursor, Fold, Mark, Open, Opened, PaxosPage, Read, Selection, Step, Tokens};
 use crate::only_copies::Hold;
 use crate::participant::Participant;
+use crate::status::is_long_out;
 use crate::tasks::RepairTask;
 use crate::walk::Walk;
 
@@ -154,13 +155,14 @@ impl<'s> Session<'s> {
         if self.table.options.tombstone_gc.mode != TombstoneGcMode::Repair {
             return Ok(None);
         }
-        let topology = &self.state.topology;
+        let (topology, now) = (&self.state.topology, self.node.env.clock.purge_seconds());
         let members = Vec::from_iter(
             topology
                 .nodes
                 .keys()
                 .copied()
-                .filter(|host| topology.is_member(*host) && !topology.is_excluded(*host)),
+                .filter(|host| topology.is_member(*host) && !topology.is_excluded(*host))
+                .filter(|host| !is_long_out(self.state, self.table, *host, now)),
         );
         // The others would wait for their hints to it.
         if let Some(&host) = members.iter().find(|host| !self.node.is_up(**host)) {
@@ -331,7 +333,10 @@ impl<'s> Session<'s> {
         // A total would count twice if it came back after its tombstone was purged.
         // A strongly consistent counter has only one.
         let has_totals = self.table.is_counter() && !self.table.is_strongly_consistent;
-        let fold = (is_complete && has_totals && gc.awaits_repair()).then(|| Fold {
+        // A node that is out may yet deliver a total that is folded here, which would count twice.
+        let is_held = PurgeHold::kept_since(&self.state.system_cache, self.table.id) < Seconds::MAX
+            && !injected_bug!(self.node.env.bugs, FoldDuringHold);
+        let fold = (is_complete && has_totals && gc.awaits_repair() && !is_held).then(|| Fold {
             running: self.opened.iter().map(|one| one.process_id).collect(),
             before: self.began().before(gc.propagation_delay_s).0,
             now: self.node.env.clock.request_time().0,

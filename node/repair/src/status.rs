@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cql_schema::{Table, TombstoneGcMode};
-use cql_types::{HostId, Seconds, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterFeature, ClusterState};
+use cql_types::{HostId, Seconds};
+use node_cluster::{ClusterFeature, ClusterState, PurgeHold, empty_at};
 use node_storage::Storage;
 
 use crate::local_session::stored_ranges;
@@ -18,14 +18,13 @@ pub(crate) fn interval_s(table: &Table, configured: u32) -> u32 {
     }
 }
 
-/// When a table was last empty, and its replicas thus equal.
-pub(crate) fn empty_at(state: &ClusterState, table: &Table) -> Seconds {
-    match state.truncation(table.id) {
-        // A table with a given id begins with a truncation.
-        WriteTime(0) => WriteTime(timeuuid_micros(&table.id.0).unwrap_or_default()),
-        truncation => truncation,
-    }
-    .seconds()
+/// Whether a node has been marked out for so long that the mode `repair` does without its hints.
+/// Those from before have expired. The moves of its replicas have fenced off any later ones until
+/// it knows the repair times, which then rule them out.
+pub(crate) fn is_long_out(state: &ClusterState, table: &Table, host: HostId, now: Seconds) -> bool {
+    let since = state.topology.healing.out.get(&host);
+    since.is_some_and(|since| since.after(table.options.gc_grace_seconds) <= now)
+        && (PurgeHold::all(&state.system_cache).iter()).any(|hold| hold.host == host)
 }
 
 /// The seconds since the oldest of the full repairs on which this node's replicas of a table build. A replica that has
@@ -79,7 +78,7 @@ impl RepairStatus {
         let interval = u64::from(interval_s(table, configured_interval_s));
         let needs_all = table.options.tombstone_gc.mode == TombstoneGcMode::Repair;
         let is_needed = |host: HostId| {
-            needs_all && topology.is_member(host)
+            needs_all && topology.is_member(host) && !is_long_out(state, table, host, now)
                 || tablets().any(|tablet| tablet.storage_on(host).is_some())
         };
         let blockers = topology.present().filter(|(host, node)| {

@@ -157,6 +157,8 @@ verbs! {
     TABLET_LOAD = 34 "tablet_load" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("tablet_load") }
     /// A relay tells a node what has changed of the others, twice a second, and gets its heartbeat in response.
     RELAY = 28 "relay" { class: Control, mutates: false, fencing: None, idempotent: true, feature: Some("relays") }
+    /// Compares or writes rows of a replica that was rebuilt without their node, or asks whether the caller is marked out.
+    DELIVERY = 29 "delivery" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("self_healing") }
     /// Asks for a node's upgrade state and its position in group 0. A release without it says so, and is waited for.
     GROUP0_STATE = 30 "group0_state" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// A step of the recovery of group 0, for a node that has responded to `group0_state`.

@@ -14,6 +14,7 @@ mod admin;
 mod backups;
 mod contexts;
 mod group0;
+mod healing;
 mod identity;
 mod offline;
 mod open;
@@ -167,7 +168,7 @@ pub(crate) async fn boot_with(
         &env,
         opened,
         (published, group0_reports),
-        control.into_transport(seed),
+        (control.into_transport(seed), &endpoint),
         &versions,
         (options.group0, config.clone()),
         (senders.events, start_recovery),
@@ -271,6 +272,8 @@ fn spawn_maintenance(
     let damage = local_damage::run(shared.damage_context());
     spawn_until_stopped(tasks, "damage", damage)?;
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.balancer_context()))?;
+    let healing = node_membership::healing::run(shared.balancer_context());
+    spawn_until_stopped(tasks, "self-healing", healing)?;
     spawn_until_stopped(
         tasks,
         "superuser",

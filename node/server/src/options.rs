@@ -94,6 +94,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             load_interval: Duration::from_secs(
                 options.tablet_load_stats_refresh_interval_in_seconds.into(),
             ),
+            healing_delay_s: options.self_healing_delay_in_s,
             balances_by_load: options.load_based_balancing_enabled,
             hot_requests: options.hot_tablet_requests_per_second.into(),
         },

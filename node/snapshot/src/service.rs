@@ -509,9 +509,15 @@ fn describe(state: &ClusterState, names: &Names, down: &BTreeSet<HostId>, now: i
             .keys()
             .filter(|host| topology.is_normal(**host)),
     );
+    // Such a node may never return, and must not make every backup fail.
+    let is_healed = |host: HostId| {
+        topology.is_out(host)
+            && down.contains(&host)
+            && !state.user_tablets().any(|(_, map)| map.has_host(host))
+    };
     let members = hosts
         .into_iter()
-        .filter(|host| !topology.is_excluded(*host))
+        .filter(|host| !topology.is_excluded(*host) && !is_healed(*host))
         .map(|host| Member {
             host: host.0.into(),
             address: topology

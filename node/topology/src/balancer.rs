@@ -1,13 +1,14 @@
 //! The balancer: from the tablets, the load reports and who is down to the next few changes.
 //!
 //! ```text
-//! rebuild ─► drain ─► reach the factor ─► cut at the ring ─► cut by load ─► go home ─► relieve hot shards
+//! heal ─► rebuild ─► drain ─► reach the factor ─► cut at the ring ─► cut by load ─► go home ─► relieve hot shards
 //!         ─► relieve nodes ─► split, merge ─► even out shards
 //! ```
 //!
 //! It remembers nothing, so a new leader continues where the last one stopped. `docs/internals/balancer.md` has the rules.
 
 pub(crate) mod counts;
+mod heal;
 pub(crate) mod homes;
 mod hot;
 mod load;
@@ -38,6 +39,7 @@ use self::planner::Planner;
 use self::view::TableView;
 use crate::plan::Plan;
 
+pub use heal::{Blocker, unhealed_replicas};
 pub use load::BalancerInput;
 
 /// The changes to begin now; none in a settled cluster. Transitions in flight count as done, and as streams.
@@ -51,6 +53,7 @@ pub fn plan(input: &BalancerInput<'_>) -> Plan {
     let is_enabled = !planner.topology.is_balancing_disabled;
     let follows_ring = |table: &TableView<'_>| is_enabled || table.keyspace.keyspace.uses_vnodes();
 
+    heal::heal(&mut planner, &tables);
     // A tablet at home has all its replicas, on nodes that stay.
     let tablets = tables.iter().flat_map(TableView::tablets);
     let away =

@@ -15,6 +15,7 @@ mod cancellation;
 mod completion;
 mod data_at_risk;
 mod features;
+mod healing;
 mod member;
 mod new_table;
 mod operations;
@@ -37,11 +38,12 @@ mod fixtures;
 
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::{balance_shards, moves_between_shards};
-pub use balancer::{BalancerInput, plan};
+pub use balancer::{BalancerInput, Blocker, plan, unhealed_replicas};
 pub use cancellation::{Cancellation, cancellation};
 pub use completion::{node_request_step, request_steps};
 pub use data_at_risk::{EmptiedRange, TableRisk, WriteLevel, data_at_risk, emptied_ranges};
 pub use features::common_features;
+pub use healing::{Expiries, HealingChange, Suspension, may_mark_out, suspension};
 pub use member::member_id;
 pub use new_table::{
     PlacementLimits, TABLET_BYTES, check_replication_change, tablet_count_warning,

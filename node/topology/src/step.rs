@@ -18,6 +18,9 @@ use crate::features::common_features;
 use crate::member::member_id;
 use crate::voters::{Candidate, select_voters};
 
+/// Fewer voters survive no failure.
+const VOTERS_MIN: usize = 3;
+
 /// What the leader observes, in addition to the committed topology.
 #[derive(Debug)]
 pub struct LeaderView<'a> {
@@ -254,7 +257,14 @@ fn voter_changes(topology: &Topology, view: &LeaderView<'_>) -> Option<Vec<Membe
             is_voter,
         })
     });
-    let wanted = select_voters(&candidates.collect::<Vec<_>>());
+    let mut candidates = Vec::from_iter(candidates);
+    // A node that is marked out may never return, and as a voter it would count towards every quorum.
+    let out = BTreeSet::from_iter(topology.healing.out.keys().copied().filter_map(member_id));
+    let is_in = |one: &Candidate| one.is_leader || !out.contains(&one.member);
+    if candidates.iter().filter(|one| is_in(one)).count() >= VOTERS_MIN {
+        candidates.retain(is_in);
+    }
+    let wanted = select_voters(&candidates);
     // A leader that is about to leave hands over first.
     let is_leaving = |(host, node): (HostId, &ClusterNode)| {
         member_id(host) == Some(view.leader) && node.state == NodeState::Decommissioning

@@ -40,7 +40,7 @@ pub enum TabletMoveError {
     /// The tablet is moving.
     #[error("the tablet is in transition, in stage {0}; wait until that has ended")]
     InTransition(&'static str),
-    /// The destination is joining or leaving, or has no tokens.
+    /// The destination is joining, leaving or marked out, or has no tokens.
     #[error("node {0} is not a normal node that owns tablets")]
     NotNormal(HostId),
     /// The source is being removed.
@@ -143,7 +143,7 @@ pub fn plan_migration(
         }
     } else if source.is_excluded {
         TabletMoveError::Excluded(from.host)
-    } else if !destination.accepts_tablets() {
+    } else if !destination.accepts_tablets() || state.topology.is_out(to.host) {
         TabletMoveError::NotNormal(to.host)
     } else if on(to.host).is_some() {
         TabletMoveError::AlreadyReplica(to.host)

@@ -2,7 +2,7 @@
 //!
 //! A stage's barrier is passed when every replica of the tablet has applied the stage, and no request of an earlier stage can
 //! reach one any more: all coordinators have drained those, or the replicas have applied a fence. So a node that is down stalls
-//! only its own tablets.
+//! only its own tablets, and not even those once it is [marked out](Tablet::bypasses).
 //!
 //! # Invariants
 //! * The last complete copy on a node that is not excluded is never deleted; see [`abandons_last_copy`].
@@ -227,6 +227,8 @@ fn find_obstacle(
         view.reports.get(host).is_some_and(holds)
     };
     let or_majority = |obstacle| lacking_majority(tablet, topology, view).unwrap_or(obstacle);
+    let is_awaited =
+        |host: &HostId| !topology.is_excluded(*host) && !tablet.bypasses(*host, topology);
     if transition.stage == TabletStage::Streaming {
         let plan = tablet.stream_plan(topology);
         let is_done = |report: &NodeReport| report.progress.streamed.contains(&transition.id);
@@ -250,7 +252,7 @@ fn find_obstacle(
             .new_replicas
             .iter()
             .map(|replica| replica.host)
-            .filter(|host| !topology.is_excluded(*host));
+            .filter(is_awaited);
         let is_done = |report: &NodeReport| report.progress.reconfigured.contains(&transition.id);
         if let Some(host) = new.find(|host| !reports(host, &is_done)) {
             return Some(or_majority(Obstacle::Voters(host)));
@@ -277,9 +279,7 @@ fn find_obstacle(
         let hosts = tablet
             .all_replicas()
             .filter(|replica| Some(**replica) != abandoned);
-        hosts
-            .map(|replica| replica.host)
-            .filter(|host| !topology.is_excluded(*host))
+        hosts.map(|replica| replica.host).filter(is_awaited)
     };
     let version = transition.version;
     if let Some(host) = replicas().find(|host| !reports(host, &|report| report.version >= version))
@@ -336,7 +336,7 @@ fn next_stage(stage: TabletStage) -> Option<TabletStage> {
 
 #[cfg(test)]
 mod tests {
-    use cql_types::ShardId;
+    use cql_types::{Seconds, ShardId};
     use node_cluster::{TabletMap, TabletReplica};
     use system_tables::types::TabletStage::*;
     use system_tables::types::{NodeState, TabletTransition};
@@ -522,6 +522,59 @@ mod tests {
         };
         assert_eq!(fenced(&[1, 3]), "- - new - - - - - - -");
         assert_eq!(fenced(&[1, 2, 3]), FORWARD);
+    }
+
+    /// Node 2 is marked out. The tablet has a third replica on node 4 if it `has_majority`.
+    fn without_node_2(kind: TabletTransition, has_majority: bool) -> impl Fn(&mut Case) {
+        move |case| {
+            let table = TableId(Uuid::nil());
+            let map = case.state.tablets.get(table).unwrap();
+            let mut tablet = map.tablet(Token::MAX).unwrap().clone();
+            let third = has_majority.then_some(TabletReplica {
+                host: host(4, 1),
+                shard: ShardId(0),
+            });
+            let transition = tablet.transition.as_mut().unwrap();
+            transition.kind = kind;
+            transition.new_replicas.extend(third);
+            tablet.replicas.extend(third);
+            let map = TabletMap::new(vec![tablet]).ok();
+            case.state.tablets.set(table, map, host(1, 1));
+            case.silence(2);
+            case.fence(&[1, 3, 4]);
+            let topology = std::sync::Arc::make_mut(&mut case.state.topology);
+            topology.healing.out.insert(host(2, 1), Seconds(0));
+        }
+    }
+
+    #[test]
+    fn a_replica_that_is_marked_out_is_bypassed_while_the_others_are_a_majority() {
+        let healing = without_node_2(TabletTransition::RebuildV2, true);
+        assert_eq!(steps(&healing), FORWARD);
+        let back = "cleanup_target cleanup_target cleanup_target old_fallback_cleanup";
+        assert_eq!(
+            steps(without_node_2(TabletTransition::Migration, true)),
+            FORWARD.replacen("old streaming new use_new", back, 1)
+        );
+        let waiting = "- - new - - - - - - -";
+        assert_eq!(
+            steps(without_node_2(TabletTransition::RebuildV2, false)),
+            waiting
+        );
+        let unfenced = steps(|case| {
+            healing(case);
+            case.report(4).fence_version = 1;
+        });
+        assert_eq!(unfenced, waiting);
+        let returned = steps(|case| {
+            healing(case);
+            let topology = std::sync::Arc::make_mut(&mut case.state.topology);
+            topology.healing.out.clear();
+        });
+        assert_eq!(
+            returned,
+            "cleanup_target cleanup_target cleanup_target - - - - - - -"
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use cql_types::{HostId, ShardId, Token};
 use futures_util::future::BoxFuture;
-use node_api_types::{DataAtRisk, DryRun, LostTablet, Stakes};
+use node_api_types::{DataAtRisk, DryRun, LostTablet, SelfHealing, Stakes};
 
 use super::error::AdminError;
 
@@ -45,6 +45,21 @@ pub trait MembershipApi {
     /// # Errors
     /// [`AdminError::Rejected`] for an unknown node.
     fn data_at_risk(&self, dead: &[String]) -> Result<DataAtRisk, AdminError>;
+
+    /// Self-healing as this node sees it.
+    fn self_healing(&self) -> SelfHealing;
+
+    /// Announces the maintenance of a node for so many seconds, or ends it. `node` is a host id or
+    /// an address; without one it is this node.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`] for an unknown node, a time out of range, or before all nodes are
+    /// upgraded. [`AdminError::Failed`] without a quorum of group 0.
+    fn set_maintenance(
+        &self,
+        node: Option<String>,
+        seconds: Option<u32>,
+    ) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// The wall clock is right, though it has jumped; done when that lasts over a restart.
     fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>>;

@@ -4,9 +4,9 @@ use serde::Serialize;
 
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, availability, config, console, docs, gossip, health, hints, injection, maintenance,
-    monitoring, openapi, raft, repair, ring, roles, snapshots, status_page, storage_service,
-    swagger, system, tasks, topology, traces, views,
+    access, availability, config, console, docs, gossip, healing, health, hints, injection,
+    maintenance, monitoring, openapi, raft, repair, ring, roles, snapshots, status_page,
+    storage_service, swagger, system, tasks, topology, traces, views,
 };
 use crate::error::ApiError;
 
@@ -59,6 +59,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         maintenance::ENDPOINTS,
         snapshots::ENDPOINTS,
         topology::ENDPOINTS,
+        healing::ENDPOINTS,
         views::ENDPOINTS,
         repair::ENDPOINTS,
         tasks::ENDPOINTS,

@@ -163,12 +163,19 @@ impl HintManager {
         after: WriteTime,
     ) -> Result<Option<WriteTime>, ReplayError> {
         // A node that has left is never up again, so its hints go to other replicas at once.
-        let is_down = self.remote.is_marked_down(queue.target);
+        let mut is_down = self.remote.is_marked_down(queue.target);
         let reading = Stopwatch::start();
         // For a node that is down, a look at one hint tells which have expired.
-        let (rows, stamps) = self
+        let (mut rows, mut stamps) = self
             .read_hints(queue, after, if is_down { 1 } else { PAGE_HINTS })
             .await?;
+        if is_down && self.count_healed(queue.target, &rows) > 0 {
+            (rows, stamps) = self.read_hints(queue, after, PAGE_HINTS).await?;
+            let healed = self.count_healed(queue.target, &rows);
+            is_down = healed == 0;
+            rows.truncate(healed.max(1));
+            stamps.truncate(rows.len());
+        }
         let Some(last) = rows.last().map(messina_hints::Row::clustering) else {
             return Ok(None);
         };
@@ -211,6 +218,20 @@ impl HintManager {
             sleep_until(next_page.instant()).await;
         }
         Ok(Some(until))
+    }
+
+    /// How many of the first hints for a node that is marked out need not wait for it, because its
+    /// replicas of their tablets were rebuilt on others. It may never return.
+    fn count_healed(&self, target: HostId, rows: &[messina_hints::Row]) -> usize {
+        let state = self.local.state();
+        let is_awaited = |hint: Mutation| {
+            state.schema.table_by_id(hint.table).is_some()
+                && recipients(&state, target, &hint).contains(&target)
+        };
+        let healed = rows.iter().take_while(|row| {
+            state.topology.is_out(target) && !Mutation::decode(&row.mutation).is_ok_and(is_awaited)
+        });
+        healed.count()
     }
 
     /// By when hints must be applied so that none is older than the grace of its table.

@@ -27,6 +27,7 @@ use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
+use crate::rows::healing::healing_rows;
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::load_profiles::profile_rows;
 use crate::rows::local_node::topology_rows;
@@ -172,6 +173,7 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
+        ChangeKind::Healing(change) => only(healing_rows(state, change, at)),
         ChangeKind::RaiseBallotFloor(table, floor) => {
             only(ballot_floor_rows(state, *table, *floor, at))
         }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use cql_types::{Partitioner, Uuid, WriteTime};
 use node_auth::{AccessVersion, stored_upgrade_state};
-use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
+use node_cluster::{ClusterFeature, ClusterState, LocalNode, SystemTableCache, topology_key};
 use node_topology::parse_tokens;
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
 
 use super::tablets::int;
-use super::{history, markers};
+use super::{healing, history, markers};
 use crate::versions::Versions;
 
 /// The rows in which the node describes itself at startup.
@@ -150,6 +150,9 @@ pub(crate) fn topology_rows(
     if is_first {
         rows.add(system::topology::set_version(&key, 1, at));
         rows.add(system::topology::set_fence_version(&key, 1, at));
+        if features.contains(ClusterFeature::SelfHealing.name()) {
+            rows.add(healing::enabling_rows(at));
+        }
     }
     if enables {
         rows.add(system::topology::set_enabled_features(&key, &features, at));

@@ -18,6 +18,7 @@ use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
 use system_tables::{Change, Group0, Timestamp};
 
+use super::healing::NewHolds;
 use super::raft_groups::{
     child_rows, founding_rows, freezing_rows, kept_member_rows, member_rows, merged_rows,
     thawing_rows,
@@ -48,6 +49,7 @@ pub(crate) struct TabletRows<'s> {
     moves_vnodes: bool,
     /// By how much the version of the topology rises. Each version has one new member ID.
     versions: i64,
+    holds: NewHolds,
 }
 
 /// Changes that are merged at the end: merging thousands one by one would take quadratic time.
@@ -81,6 +83,7 @@ impl<'s> TabletRows<'s> {
             resized: BTreeSet::new(),
             moves_vnodes: false,
             versions: 1,
+            holds: NewHolds::default(),
         }
     }
 
@@ -89,6 +92,7 @@ impl<'s> TabletRows<'s> {
         if self.changed.is_empty() {
             return self.rows.merge();
         }
+        self.rows.add(self.holds.rows(self.state, self.at));
         if self.moves_vnodes && self.state.topology.session.is_none() {
             self.rows.add(topology::set_session(
                 &topology_key(),
@@ -138,6 +142,7 @@ impl<'s> TabletRows<'s> {
                 || nodes
                     .get(&new.host)
                     .is_some_and(|node| node.accepts_tablets())
+                    && !self.state.topology.is_out(new.host)
         };
         map.tablet(change.last_token).filter(|tablet| {
             tablet.last_token == change.last_token
@@ -171,6 +176,9 @@ impl<'s> TabletRows<'s> {
             "a transition must add or drop one replica, or both: {change:?}"
         );
         let kind = match (leaving.first(), pending.first()) {
+            (Some(source), Some(_)) if tablet.bypasses(*source, &self.state.topology) => {
+                TabletTransition::RebuildV2
+            }
             (Some(source), Some(_)) if !self.state.topology.is_excluded(*source) => {
                 TabletTransition::Migration
             }
@@ -514,6 +522,8 @@ impl<'s> TabletRows<'s> {
         {
             return false;
         }
+        self.holds
+            .add(self.state, (table, tablet), change.to, self.at);
         if let Some(stage) = change.to {
             let mut next = Transition {
                 stage,

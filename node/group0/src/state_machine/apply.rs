@@ -15,14 +15,15 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{
-    ClusterFeature, ClusterState, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache, Tablet,
-    TabletMap, reload,
+    ClusterFeature, ClusterState, Reloaded, RetainedRange, SCHEMA_VERSION_KEY, SystemTableCache,
+    Tablet, TabletMap, reload,
 };
 use node_local::LocalFrame;
 use system_tables::{
     Change, Group0Rows, Local, TableError, Timestamp, catalog, system, system_schema,
 };
 
+use super::retained::{release_rows, retention_rows};
 use super::spaces::{
     DeadSpace, FreshSpaces, SpaceRows, follow_changes, follow_tablets, replace_spaces,
     tables_with_spaces,
@@ -123,6 +124,7 @@ pub(crate) fn apply(
     let (first, mut state) = (frame.mutations().len(), state);
     let is_replaced = |table: &TableId| command.spaces.iter().any(|one| one.table == *table);
     for &table in &tables {
+        spaces.release(frame, &state, table)?;
         // A dropped table has no tablets to follow, and its command may name thousands of tables.
         if state.tablets.get(table).is_some() {
             spaces.follow(
@@ -154,6 +156,8 @@ pub(crate) fn apply(
 pub(crate) struct SpaceUpdate {
     fresh: FreshSpaces,
     dead: Vec<DeadSpace>,
+    /// The tables of which this node may have lost tablets without seeing their transitions.
+    unseen_losses: BTreeSet<TableId>,
     /// Behind all rows that this node has written for itself.
     at: WriteTime,
 }
@@ -163,6 +167,7 @@ impl SpaceUpdate {
         Self {
             fresh: FreshSpaces::new(free),
             dead: Vec::new(),
+            unseen_losses: BTreeSet::new(),
             at,
         }
     }
@@ -196,6 +201,33 @@ impl SpaceUpdate {
         self.write(frame, table, rows)
     }
 
+    /// As [`SpaceUpdate::write`], where tablets have come or gone and their table keeps its rows.
+    fn write_moves(
+        &mut self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+        table: TableId,
+        mut spaces: SpaceRows,
+    ) -> Result<(), TableError> {
+        let retained = retention_rows(frame.system_cache(), state, table, &spaces.dead, self.at)?;
+        spaces.rows.add(retained);
+        self.write(frame, table, spaces)
+    }
+
+    /// Lets the retained ranges of a table go if its hold has ended.
+    fn release(
+        &self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+        table: TableId,
+    ) -> Result<(), TableError> {
+        let rows = release_rows(frame.system_cache(), state, table, self.at);
+        if rows.is_empty() {
+            return Ok(());
+        }
+        frame.write(rows)
+    }
+
     /// Lets the spaces of a table follow its tablets in `state`. `before` is the state before that,
     /// if the table has the same spaces in both.
     fn follow(
@@ -213,12 +245,15 @@ impl SpaceUpdate {
         let (tables, fresh, at) = (frame.system_cache(), &mut self.fresh, self.at);
         let rows = match before {
             Some(before) => follow_changes(tables, (table, map), (before, state), fresh, at)?,
-            None => follow_tablets(tables, (table, map), state, fresh, at)?,
+            None => {
+                let may_have_lost = self.unseen_losses.contains(&table);
+                follow_tablets(tables, (table, map), state, may_have_lost, fresh, at)?
+            }
         };
-        self.write(frame, table, rows)?;
+        self.write_moves(frame, state, table, rows)?;
         if before.is_some() && state.checks_derivations() {
             let (tables, fresh) = (frame.system_cache(), &mut FreshSpaces::new([]));
-            let left = follow_tablets(tables, (table, map), state, fresh, at)?;
+            let left = follow_tablets(tables, (table, map), state, false, fresh, at)?;
             assert!(left.rows.is_empty(), "table {table} still needs {left:?}");
         }
         Ok(())
@@ -235,14 +270,21 @@ impl SpaceUpdate {
                 self.replace(frame, table, None)?;
             }
         }
+        for range in RetainedRange::all(&state.system_cache) {
+            self.release(frame, state, range.table)?;
+        }
         for (table, map) in state.user_tablets() {
             let stores = |tablet: &Tablet| tablet.storage_on(state.local.host_id).is_some();
             let has_spaces = !spaces_of(state, table).is_empty();
-            if !map.tablets().iter().any(stores) {
-                self.replace(frame, table, None)?;
-            } else if !has_spaces || missed_truncation(&state.system_cache, table)?.is_some() {
-                let live = (!map.has_transitions()).then(|| self.fresh.take());
+            let stores_any = map.tablets().iter().any(stores);
+            if !has_spaces || missed_truncation(&state.system_cache, table)?.is_some() {
+                let live = (stores_any && !map.has_transitions()).then(|| self.fresh.take());
                 self.replace(frame, table, live)?;
+            } else if !stores_any {
+                let rows = replace_spaces(frame.system_cache(), table, None, self.at)?;
+                self.write_moves(frame, state, table, rows)?;
+            } else if state.topology.is_out(state.local.host_id) {
+                self.unseen_losses.insert(table);
             }
         }
         let mut tables = state.user_tablets();

@@ -28,10 +28,10 @@ pub(crate) struct DeadSpace {
 
 /// Tokens of a space that are in use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Stored {
-    range: SpaceRange,
+pub(super) struct Stored {
+    pub(super) range: SpaceRange,
     /// The transition that fills it.
-    pending: Option<Uuid>,
+    pub(super) pending: Option<Uuid>,
 }
 
 /// Hands out unused space numbers, and counts how many were wanted, also beyond those that there are.
@@ -138,7 +138,7 @@ fn pending_difference(
 }
 
 /// Ascending.
-fn stored(tables: &SystemTableCache, table: TableId) -> Result<Vec<Stored>, TableError> {
+pub(super) fn stored(tables: &SystemTableCache, table: TableId) -> Result<Vec<Stored>, TableError> {
     let pending = messina_pending_spaces::read(tables, &pending_key(table))?.into_iter();
     let pending =
         BTreeMap::from_iter(pending.map(|row| ((row.first_token, row.space), row.transition)));
@@ -203,16 +203,19 @@ fn is_whole(state: &ClusterState, table: TableId) -> bool {
 }
 
 /// Brings the spaces of a table in line with what its tablets in `state` have on this node.
+/// `may_have_lost` says that tablets may have left without this node seeing their transitions.
 pub(crate) fn follow_tablets(
     tables: &SystemTableCache,
     (table, map): (TableId, &TabletMap),
     state: &ClusterState,
+    may_have_lost: bool,
     fresh: &mut FreshSpaces,
     at: WriteTime,
 ) -> Result<SpaceRows, TableError> {
     let (old, host) = (stored(tables, table)?, state.local.host_id);
     let is_whole = matches!(&old[..], [one] if one.range == SpaceRange::whole(one.range.space) && one.pending.is_none());
-    if is_whole && !comes_or_goes(state, table) || old.is_empty() && !map.has_host(host) {
+    let stays_whole = is_whole && !may_have_lost && !comes_or_goes(state, table);
+    if stays_whole || old.is_empty() && !map.has_host(host) {
         return Ok(SpaceRows::default());
     }
     let wanted = map.ranges().filter_map(|(first, tablet)| {
@@ -244,7 +247,7 @@ pub(crate) fn follow_changes(
     let is_in_line = is_in_line && !injected_bug!(state.local.bugs, ReuseOldSpace);
     let places = state.space_assignments(table).filter(|_| is_in_line);
     let Some((old_map, places)) = old_map.zip(places) else {
-        return follow_tablets(tables, (table, map), state, fresh, at);
+        return follow_tablets(tables, (table, map), state, false, fresh, at);
     };
     let host = state.local.host_id;
     let changes = Vec::from_iter(map.changes_since(old_map).filter_map(|change| {

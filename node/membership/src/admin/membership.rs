@@ -4,10 +4,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use node_api::{AdminError, DataAtRisk, DryRun, LostTablet, MembershipApi, Stakes, TabletMove};
+use node_api::{
+    AdminError, DataAtRisk, DryRun, LostTablet, MembershipApi, SelfHealing, Stakes, TabletMove,
+};
 
 use crate::clocks::ClockFile;
 use crate::data_at_risk::{self, DataAtRiskContext};
+use crate::healing::requests::{set_maintenance, status};
 use crate::operations::{OperationContext, dry_runs};
 use crate::strong_replicas::StrongReplicaContext;
 use crate::strong_replicas::lost_majority::recover_tablets;
@@ -17,7 +20,7 @@ use crate::tablet_moves::{TabletMoveContext, move_tablet_with};
 pub struct MembershipAdmin {
     /// The handles that tablet moves use.
     pub moves: Arc<TabletMoveContext>,
-    /// The handles that dry runs use.
+    /// The handles that dry runs and self-healing use.
     pub cluster: OperationContext,
     /// The handles that the recovery of strongly consistent tablets uses.
     pub strong_replicas: StrongReplicaContext,
@@ -52,6 +55,19 @@ impl MembershipApi for MembershipAdmin {
 
     fn data_at_risk(&self, dead: &[String]) -> Result<DataAtRisk, AdminError> {
         data_at_risk::report(&self.data_at_risk, dead)
+    }
+
+    fn self_healing(&self) -> SelfHealing {
+        status(&self.cluster.balancer)
+    }
+
+    fn set_maintenance(
+        &self,
+        node: Option<String>,
+        seconds: Option<u32>,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        let context = self.cluster.balancer.clone();
+        Box::pin(set_maintenance(context, node, seconds))
     }
 
     fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>> {

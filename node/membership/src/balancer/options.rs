@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use node_cluster::Topology;
 use node_topology::LoadLimits;
 
 /// The live options of balancing and streaming.
@@ -19,9 +20,21 @@ pub struct BalancerOptions {
     pub balances_by_load: bool,
     /// No tablet or shard with fewer requests in a second is hot.
     pub hot_requests: u64,
+    /// For how many seconds a node is down before it is marked out; 0 turns self-healing off, and
+    /// `None` leaves that to the cluster.
+    pub healing_delay_s: Option<u32>,
 }
 
 impl BalancerOptions {
+    /// Longer than a reboot takes, and short beside the time that an operator takes to arrive.
+    pub(crate) const HEALING_DELAY_S: u32 = 1_800;
+
+    /// The delay of self-healing in a cluster; 0 if it is off.
+    pub(crate) fn healing_delay_in(self, topology: &Topology) -> u32 {
+        let default = u32::from(topology.healing.is_enabled) * Self::HEALING_DELAY_S;
+        self.healing_delay_s.unwrap_or(default)
+    }
+
     pub(super) const fn load_limits(self) -> LoadLimits {
         LoadLimits {
             target_tablet_bytes: self.target_tablet_bytes,
@@ -39,6 +52,7 @@ impl Default for BalancerOptions {
             load_interval: Duration::from_secs(60),
             balances_by_load: true,
             hot_requests: 5_000,
+            healing_delay_s: None,
         }
     }
 }

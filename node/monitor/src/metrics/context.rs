@@ -5,6 +5,7 @@ use std::sync::Arc;
 use node_cluster::ClusterState;
 use node_coordinator::{CoordinatorCounters, HintBacklog};
 use node_env::{Env, Published};
+use node_group0::Reports;
 use node_membership::clocks::ClockSkews;
 use node_query::{Clients, RequestCounters};
 use node_repair::Repairs;
@@ -41,6 +42,8 @@ pub struct StatusContext {
     pub coordinator_counters: Arc<CoordinatorCounters>,
     /// This node's end of internode RPC.
     pub endpoint: Endpoint,
+    /// What group 0 and the rest of the node tell each other.
+    pub group0_reports: Reports,
     /// How far the hints of all shards are delivered.
     pub hint_backlog: HintBacklog,
     /// The repairs that this node coordinates.

@@ -74,6 +74,21 @@ groups:
           summary: "A replication factor exceeds the nodes"
           description: "/health names the keyspace. Add nodes, or lower the factor."
 
+      - alert: MessinaSelfHealingBlocked
+        expr: max by (job) (messina_self_healing_blocked) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The replicas of a dead node cannot be rebuilt"
+          description: "`messina nodetool selfhealing` says why."
+
+      - alert: MessinaRetainedRowsTooOld
+        expr: messina_retained_rows_too_old_total > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has returned too late to deliver {{ $value }} rows"
+          description: "Writes that only it had acknowledged are lost. `messina nodetool selfhealing` on it names the tables."
+
       - alert: MessinaRestoreStopped
         expr: min by (job) (messina_restores_stopped) > 0
         for: 1m

@@ -209,6 +209,7 @@ impl NodeShared {
             clock_skews: self.clock_skews.clone(),
             coordinator_counters: Arc::clone(&self.coordinator_counters),
             endpoint: self.endpoint.clone(),
+            group0_reports: self.group0.reports().clone(),
             hint_backlog: self.hint_backlog.clone(),
             repairs: Arc::clone(&self.repairs),
             streams: self.streams.clone(),

@@ -1,7 +1,6 @@
 //! Starts group 0, which publishes the first state of the cluster.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
@@ -13,15 +12,14 @@ use node_group0::{
 };
 use node_local::SpaceAllocator;
 use node_query::Events;
+use node_rpc::Endpoint;
 use tokio::sync::mpsc;
 
 use super::backups::retention;
+use super::healing::catch_up;
 use super::identity::VERSIONS;
 use super::open::Opened;
 use crate::error::{BootContext, BootError};
-
-/// How long a node that comes back waits for the others to tell it what it has missed.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The Raft log, and the state that it publishes.
 pub(super) struct StartedGroup0 {
@@ -34,7 +32,7 @@ pub(super) async fn start(
     env: &Env,
     opened: Opened,
     (published, reports): (Arc<Published<ClusterState>>, Reports),
-    transport: PeerTransport,
+    (transport, endpoint): (PeerTransport, &Endpoint),
     versions: &Versions,
     (options, config): (Group0Options, Published<Config>),
     (shards, on_started): (
@@ -64,7 +62,7 @@ pub(super) async fn start(
         running.join().await.context("join the cluster")?;
     } else {
         // A table that was dropped meanwhile would take writes, and forget them.
-        running.catch_up(CATCH_UP_TIMEOUT).await;
+        catch_up(&mut running, env, &published, endpoint).await;
     }
     check_not_ended(env)?;
     Ok(StartedGroup0 {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, ShardId, Space, TableId};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, RetainedRange};
 use node_coordinator::{Coordinator, CoordinatorParts, ReadBarrier, VirtualTables};
 use node_env::{Env, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
@@ -125,7 +125,9 @@ pub(super) async fn replay(
     snapshots
         .forget_stale(&dead)
         .context("check the snapshots")?;
-    let kept = snapshots.kept().load();
+    let mut kept = BTreeSet::clone(&snapshots.kept().load());
+    let retained = RetainedRange::all(&state.system_cache);
+    kept.extend(retained.iter().map(|range| range.space));
     let tables: BTreeMap<Space, TableId> = state
         .spaces
         .iter()
@@ -256,6 +258,7 @@ impl ShardInit {
         let groups = group_host(&shared, &replica, peers, streams, inbox.groups);
         spawn_until_stopped(&tasks, "tablet Raft groups", groups.run())?;
         let answers = super::repair::start(&shared, &coordinator, answers, &tasks)?;
+        let answers = super::healing::start_delivery(&shared, &coordinator, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();

@@ -341,8 +341,9 @@ impl Model {
             "{action:?}"
         );
         assert!(
-            old.union(&new)
-                .all(|host| topology.is_excluded(*host) || !self.down.contains(host)),
+            old.union(&new).all(|host| topology.is_excluded(*host)
+                || topology.is_out(*host)
+                || !self.down.contains(host)),
             "{action:?}"
         );
         tablet.transition = Some(transition(&change.from, change.to.clone()));

@@ -39,6 +39,8 @@ pub(super) struct Planner<'a> {
     pub(super) rates: Rates,
     /// Whether tablets of tables that are not small are on their way home or to their replication, so that loads will change.
     pub(super) is_settling: bool,
+    /// Whether the transitions that begin now do without the replicas that are marked out.
+    pub(super) is_healing: bool,
     /// The tablets of all tables.
     pub(super) tablet_count: usize,
     pub(super) undrainable: BTreeMap<HostId, String>,
@@ -68,6 +70,7 @@ impl<'a> Planner<'a> {
             rates: Rates::new(&input, &usage, tables),
             usage,
             is_settling: false,
+            is_healing: false,
             tablet_count: tables.iter().map(|table| table.map.tablets().len()).sum(),
             undrainable: BTreeMap::new(),
             actions: Vec::new(),
@@ -151,9 +154,14 @@ impl<'a> Planner<'a> {
         }
     }
 
+    /// Whether a node is down, or has returned and not marked itself in yet.
+    pub(super) fn is_down(&self, host: HostId) -> bool {
+        self.input.down.contains(&host) || self.topology.is_out(host)
+    }
+
     /// What keeps a node from receiving a tablet.
     pub(super) fn obstacle(&self, host: HostId, bytes: u64) -> Option<Obstacle> {
-        if self.input.down.contains(&host) {
+        if self.is_down(host) {
             Some(Obstacle::Down)
         } else {
             (!self.usage.can_store(host, bytes)).then_some(Obstacle::DiskFull)
@@ -162,9 +170,7 @@ impl<'a> Planner<'a> {
 
     /// Notes that a tablet waits because none of these nodes can receive it.
     pub(super) fn wait_for_receivers(&mut self, hosts: &[HostId]) {
-        let (down, full): (Vec<_>, Vec<_>) = hosts
-            .iter()
-            .partition(|host| self.input.down.contains(host));
+        let (down, full): (Vec<_>, Vec<_>) = hosts.iter().partition(|host| self.is_down(**host));
         self.wait(Obstacle::Down, &down);
         self.wait(Obstacle::DiskFull, &full);
     }
@@ -218,12 +224,13 @@ impl<'a> Planner<'a> {
         let live = Vec::from_iter(
             old.iter()
                 .copied()
-                .filter(|one| !self.topology.is_excluded(one.host)),
+                .filter(|one| !self.topology.is_excluded(one.host))
+                .filter(|one| !(self.is_healing && self.topology.is_out(one.host))),
         );
         let down = Vec::from_iter(
             live.iter()
                 .map(|one| one.host)
-                .filter(|host| self.input.down.contains(host)),
+                .filter(|host| self.is_down(*host)),
         );
         if !down.is_empty() {
             self.wait(Obstacle::Down, &down);
@@ -276,7 +283,13 @@ impl<'a> Planner<'a> {
 
     /// Gives a tablet that has lost all replicas new, empty ones at its home.
     pub(super) fn recreate(&mut self, view: TabletView<'_>) {
-        let to = Vec::from_iter(view.home().iter().map(|host| self.arrival(view, *host)));
+        // A node that is marked out may still have rows of it from before.
+        let topology = self.topology;
+        let hosts = view.home().iter().filter(|host| !topology.is_out(**host));
+        let to = Vec::from_iter(hosts.map(|host| self.arrival(view, *host)));
+        if to.is_empty() {
+            return self.wait(Obstacle::Down, view.home());
+        }
         debug_assert!(to.iter().all(|one| !has_replica(view.replicas(), one.host)));
         let lost = self
             .topology

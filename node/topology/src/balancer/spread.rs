@@ -33,7 +33,7 @@ pub(super) fn means<'a>(planner: &Planner<'a>) -> Means<'a> {
         if let Some(usage) = planner.usage.node(host) {
             let (bytes, capacity) = sums.entry(&node.data_center).or_default();
             *bytes += usage.bytes as f64;
-            *capacity += if node.accepts_tablets() {
+            *capacity += if node.accepts_tablets() && !planner.topology.is_out(host) {
                 usage.capacity
             } else {
                 0.0
@@ -88,7 +88,7 @@ pub(super) fn go_home(planner: &mut Planner<'_>, means: &Means<'_>, view: Tablet
             };
             if is_due && planner.obstacle(to, view.bytes).is_none() {
                 moves.push((gain, planner.usage.utilisation(from, 0.0), from, to));
-            } else if is_due {
+            } else if is_due && !planner.topology.is_out(to) {
                 blocked.push(to);
             }
         }

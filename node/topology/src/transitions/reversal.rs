@@ -96,6 +96,7 @@ pub(super) fn reversal(
     } else {
         target_failure(tablet, transition, topology, view)
             .or_else(|| source_failure(tablet, transition, topology).filter(|_| !has_streamed))
+            .or_else(|| healing_failure(tablet, transition, topology))
             .or_else(|| stream_failure(transition, topology, view))
             .or_else(|| obsolescence(state, table, tablet))
     };
@@ -120,6 +121,8 @@ fn target_failure(
         "was removed"
     } else if view.long_down.contains(&pending) {
         "has been down for a minute"
+    } else if topology.is_out(pending) {
+        "is marked out"
     } else {
         return None;
     };
@@ -134,6 +137,23 @@ fn source_failure(tablet: &Tablet, transition: &Transition, topology: &Topology)
     let source = tablet.leaving_replica()?.host;
     (transition.kind == TabletTransition::Migration && topology.is_excluded(source))
         .then(|| format!("its source {} was removed", name(topology, source)))
+}
+
+/// Why a transition gives way to self-healing, or why that is no longer needed.
+fn healing_failure(
+    tablet: &Tablet,
+    transition: &Transition,
+    topology: &Topology,
+) -> Option<String> {
+    if transition.is_healing() {
+        let host = tablet.leaving_replica()?.host;
+        let has_returned = !topology.is_out(host) && !topology.is_excluded(host);
+        return (has_returned && transition.stage != TabletStage::WriteBothReadNew)
+            .then(|| format!("node {} has returned", name(topology, host)));
+    }
+    let mut hosts = tablet.replicas.iter().map(|replica| replica.host);
+    let out = hosts.find(|host| tablet.bypasses(*host, topology))?;
+    Some(format!("its replica {} is marked out", name(topology, out)))
 }
 
 fn stream_failure(

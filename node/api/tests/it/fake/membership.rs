@@ -4,7 +4,10 @@ use std::net::IpAddr;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use node_api::{AdminError, DataAtRisk, DryRun, LostTablet, MembershipApi, Stakes, TabletMove};
+use node_api::{
+    AdminError, DataAtRisk, DryRun, HealingNode, LostTablet, MembershipApi, SelfHealing, Stakes,
+    TabletMove,
+};
 
 use super::node::FakeNode;
 
@@ -44,6 +47,30 @@ impl MembershipApi for FakeNode {
 
     fn data_at_risk(&self, _: &[String]) -> Result<DataAtRisk, AdminError> {
         Ok(DataAtRisk::default())
+    }
+
+    fn self_healing(&self) -> SelfHealing {
+        let node = HealingNode {
+            address: "10.0.0.2".to_owned(),
+            host_id: "00000000-0000-0000-0000-000000000002".to_owned(),
+            out_since: Some(1_750_000_000),
+            maintenance_until: None,
+            tables_to_deliver: 2,
+            tables_too_old: 1,
+        };
+        SelfHealing {
+            delay_seconds: 1_800,
+            nodes: vec![node],
+            ..SelfHealing::default()
+        }
+    }
+
+    fn set_maintenance(
+        &self,
+        node: Option<String>,
+        seconds: Option<u32>,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("maintenance of {node:?} for {seconds:?} s"))
     }
 
     fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>> {

@@ -1,0 +1,37 @@
+//! What the status says of self-healing.
+
+use node_cluster::RetainedRange;
+use node_env::{Metric, metrics};
+
+use super::context::StatusContext;
+
+pub(super) fn notices(node: &StatusContext) -> Vec<String> {
+    let mut notices = node.group0_reports.healing.load().notices.clone();
+    let delivery = node.group0_reports.delivery.load();
+    notices.extend(delivery.obstacle.iter().map(|why| {
+        format!("This node cannot deliver the rows of replicas that were rebuilt without it: {why}")
+    }));
+    notices
+}
+
+pub(super) fn metrics(node: &StatusContext) -> Vec<Metric> {
+    let state = node.published.load();
+    let (reports, healing) = (&node.group0_reports, &state.topology.healing);
+    let (status, delivery) = (reports.healing.load(), reports.delivery.load());
+    metrics! {
+        /// Time for which a node is down before its replicas are rebuilt; 0 if self-healing is off.
+        Gauge "messina_self_healing_delay_seconds" = u64::from(status.delay_s),
+        /// 1 while self-healing should rebuild replicas and cannot; `/health` says why.
+        Gauge "messina_self_healing_blocked" = status.is_blocked,
+        /// Nodes of the cluster that self-healing has marked out.
+        Gauge "messina_nodes_out" = healing.out.len(),
+        /// Nodes of the cluster whose maintenance is announced.
+        Gauge "messina_nodes_in_maintenance" = healing.maintenance.len(),
+        /// Token ranges that this node keeps of replicas that were rebuilt without it, until it has delivered their rows.
+        Gauge "messina_retained_ranges" = RetainedRange::all(&state.system_cache).len(),
+        /// Rows of such ranges that a replica lacked and has taken.
+        Counter "messina_retained_rows_delivered_total" = delivery.delivered_rows,
+        /// Rows of such ranges that a replica lacked, and that were too old to be delivered.
+        Counter "messina_retained_rows_too_old_total" = delivery.too_old_rows.values().sum::<u64>(),
+    }
+}

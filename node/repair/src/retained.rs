@@ -1,0 +1,81 @@
+//! Delivers the rows of replicas that self-healing has rebuilt while their node was out.
+//!
+//! ```text
+//! sender: for each chunk of a retained range ── hashes ──► each replica of its tablet
+//!                                            ◄─ those that it lacks
+//!                                            ── these rows ──► written, or reported as too old
+//! then the purge hold ends in group 0, and the range is discarded
+//! ```
+//!
+//! Rows go one way only, and never through hints: the hold ends when every replica has them.
+//! `docs/internals/self-healing.md` explains why nothing deleted comes back.
+
+mod context;
+pub(crate) mod message;
+mod replica;
+mod sender;
+
+use std::rc::Rc;
+
+use futures_util::future::join_all;
+use node_cluster::ClusterState;
+use node_env::Deadline;
+use node_rpc::{Handlers, Peers, Reply, verb};
+
+use self::message::{Request, Standing, call};
+
+pub use self::context::DeliveryContext;
+
+/// How many peers a starting node asks whether it is out.
+const PEERS_ASKED: usize = 16;
+
+/// The delivery of retained rows, on shard 0 of a node.
+pub struct DeliveryService {
+    node: Rc<DeliveryContext>,
+}
+
+impl DeliveryService {
+    /// One that sends nothing until it [runs](Self::run).
+    #[must_use]
+    pub fn new(node: DeliveryContext) -> Self {
+        Self {
+            node: Rc::new(node),
+        }
+    }
+
+    /// Adds the verb by which this node takes the rows of others.
+    #[must_use]
+    pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
+        let node = Rc::clone(&self.node);
+        handlers.with(&verb::DELIVERY, move |request| {
+            let node = Rc::clone(&node);
+            Reply::later(async move {
+                Ok(replica::serve(&node, request.from.host_id, &request.body).await)
+            })
+        })
+    }
+
+    /// Delivers what this node retains; never ends.
+    ///
+    /// # Cancel safety
+    /// Safe: a table is delivered again from its beginning.
+    pub async fn run(self) {
+        sender::run(&self.node).await;
+    }
+}
+
+/// Whether a peer with a newer topology than `state` says that this node is marked out. The
+/// tablets of that state may then be on other nodes.
+///
+/// # Cancel safety
+/// Safe.
+pub async fn is_marked_out(peers: &Peers, state: &ClusterState, deadline: Deadline) -> bool {
+    let (topology, voters) = (&state.topology, state.voters());
+    let others = topology.present().map(|(host, _)| host);
+    let mut hosts = Vec::from_iter(others.filter(|host| *host != state.local.host_id));
+    hosts.sort_by_key(|host| !voters.iter().any(|set| set.contains(host)));
+    hosts.truncate(PEERS_ASKED);
+    let ask = async |host| call::<Standing>(peers, state, host, &Request::Standing, deadline).await;
+    let mut answers = join_all(hosts.into_iter().map(ask)).await.into_iter();
+    answers.any(|one| one.is_ok_and(|one| one.is_out && one.version > topology.version))
+}
