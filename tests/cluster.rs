@@ -16,6 +16,7 @@ mod fragments;
 mod full_disk;
 mod group0_upgrade;
 mod guided_recovery;
+mod healing;
 mod history;
 mod joins;
 mod journal;

@@ -4,6 +4,7 @@ mod availability;
 mod cancellations;
 mod data_centers;
 mod files;
+mod healing;
 mod injected_bugs;
 mod last_copy;
 mod load;

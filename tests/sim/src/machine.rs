@@ -20,7 +20,7 @@ use backend_memory::{EngineKind, MemoryDisk};
 use cql_protocol::Version;
 use cql_types::{HostId, ShardId, Token};
 use messina::boot::{
-    BootError, Control, Identity, NodeOptions, NodeShared, Shard, Transport, boot,
+    BalancerOptions, BootError, Control, Identity, NodeOptions, NodeShared, Shard, Transport, boot,
 };
 use messina_tests::client::{ClientError, Connection, SUPERUSER, cheap_hash};
 use node_api::{AdminError, TabletMove};
@@ -144,7 +144,11 @@ fn options(seed: u64) -> NodeOptions {
             hints: HintOptions::default(),
         },
         large_responses: LargeResponses::new(1, 64 << 20),
-        balancing: Default::default(),
+        // Self-healing would take the replicas of a node that a scenario keeps down.
+        balancing: BalancerOptions {
+            healing_delay_s: Some(0),
+            ..BalancerOptions::default()
+        },
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),
@@ -209,6 +213,7 @@ impl Machine {
             options.rpc_address = Host::Address(address);
             // It would hide what a scenario expects of hints and read repair.
             options.auto_repair_enabled = false;
+            options.self_healing_delay_in_s = Some(0);
             options.seeds = Seeds(vec![Seed {
                 host: Host::Address(Ipv4Addr::LOCALHOST.into()),
                 port: None,

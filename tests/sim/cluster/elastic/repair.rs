@@ -9,6 +9,7 @@ mod large_deletions;
 mod old_commits;
 mod only_copies;
 mod orphans;
+mod retained_rows;
 mod sessions;
 mod spellings;
 mod tombstones;

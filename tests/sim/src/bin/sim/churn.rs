@@ -26,7 +26,7 @@ use system_tables::types::{NodeRequest, NodeState, TabletStage};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{Host, TIMEOUT, Variant, World, random_duration};
-use crate::{faults, strong, update};
+use crate::{faults, healing, strong, update};
 
 const ROUNDS: usize = 4;
 const FAULTS_PER_ROUND: usize = 3;
@@ -171,12 +171,13 @@ impl<'a> Operator<'a> {
             sleep(Duration::from_secs(3)).await;
             let state = self.world.state();
             let work = unfinished(&state, self.world.hosts().len(), self.factor.get());
+            let work = work.or_else(|| healing::unfinished(self.world));
             if work.is_none() && tablets(&state) == tablets(&before) {
                 self.stop_balancing_by_load();
                 let has_profiles =
                     |state: &ClusterState| !load_profiles(&state.system_cache).is_empty();
                 if !has_profiles(&before) && !has_profiles(&state) {
-                    return;
+                    return healing::count_deliveries(self.world);
                 }
                 self.world.count("rests with load profiles");
             }
@@ -231,6 +232,10 @@ impl<'a> Operator<'a> {
     /// One operation that the cluster can bear now.
     async fn operate(&self, mut rng: SeededRng) {
         sleep(random_duration(&mut rng, 600)).await;
+        let is_first = !self.world.counts.borrow().contains_key(healing::ABSENCES);
+        if self.world.variant.is_healing && !self.is_fragile.get() && (is_first || rng.one_in(2)) {
+            return self.alone(Box::pin(self.absent_node(&mut rng))).await;
+        }
         loop {
             let (staying, is_fragile) = (self.staying(), self.is_fragile.get());
             let host = &staying[rng.index(staying.len())];
@@ -257,6 +262,18 @@ impl<'a> Operator<'a> {
             }
             return;
         }
+    }
+
+    /// Gives the cluster the replicas and nodes that self-healing needs, and takes a node away.
+    async fn absent_node(&self, rng: &mut SeededRng) {
+        while self.staying().len() <= self.factor.get().max(3) {
+            self.join(None, rng).await;
+        }
+        if self.factor.get() < 3 {
+            self.set_factor(3, rng).await;
+        }
+        let staying = self.staying();
+        healing::absence(self.world, &staying[rng.index(staying.len())], rng).await;
     }
 
     async fn alone(&self, operation: impl Future<Output = ()>) {

@@ -22,6 +22,7 @@ mod churn;
 mod counter;
 mod ddl;
 mod faults;
+mod healing;
 mod health;
 mod hints;
 mod index;
@@ -85,6 +86,31 @@ const CHURN_WORKLOADS: [&str; 13] = [
 
 const CHURN: &str = "churn";
 
+/// Workloads with churn and self-healing, in which nodes stay away and return. [`HEALING`] stands
+/// for all of them.
+const HEALING_WORKLOADS: [&str; 18] = [
+    "healing-register",
+    "healing-list",
+    "healing-batch",
+    "healing-hints",
+    "healing-truncate",
+    "healing-purge",
+    "healing-cas",
+    "healing-cas-list",
+    "healing-counter",
+    "healing-index",
+    "healing-view",
+    "healing-repair",
+    "healing-health",
+    "healing-strong-cas",
+    "healing-strong-cas-list",
+    "healing-strong-counter",
+    "healing-strong-batch",
+    "healing-strong-truncate",
+];
+
+const HEALING: &str = "healing";
+
 /// Workloads in which most voters die. [`RECOVERY`] stands for all of them.
 const RECOVERY_WORKLOADS: [&str; 16] = [
     "recovery-survivors",
@@ -137,6 +163,9 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
     if workload.starts_with(CHURN) {
         (config.has_churn, config.nodes) =
             (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
+    } else if workload.starts_with(HEALING) {
+        (config.has_churn, config.is_healing) = (true, true);
+        config.nodes = 4 + u8::from(seed % 5 < 2);
     } else if workload == "recovery-survivors" {
         config.loss = Some(Loss::MostReplicas);
     } else if ["recovery-ddl", "recovery-roles"].contains(&workload) {
@@ -175,6 +204,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     }
     let scenario_result = match workload
         .trim_start_matches("churn-")
+        .trim_start_matches("healing-")
         .trim_start_matches("recovery-")
         .trim_start_matches("strong-")
     {
@@ -226,7 +256,7 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, RECOVERY, STRONG, OPERATIONS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, RECOVERY, STRONG, OPERATIONS, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
@@ -248,6 +278,8 @@ fn main() -> ExitCode {
     let expand = |name| {
         if name == CHURN {
             CHURN_WORKLOADS.to_vec()
+        } else if name == HEALING {
+            HEALING_WORKLOADS.to_vec()
         } else if name == RECOVERY {
             RECOVERY_WORKLOADS.to_vec()
         } else if name == STRONG {
@@ -310,7 +342,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::world::STATEMENTS;
+    use crate::world::{HEALED, STATEMENTS};
 
     /// With seven workloads, some 240 scenarios.
     const SEEDS: u64 = 34;
@@ -369,6 +401,20 @@ mod tests {
             "splits",
             STATEMENTS,
         ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
+    }
+
+    #[test]
+    fn workloads_keep_their_guarantees_while_nodes_are_healed_and_return() {
+        let mut counts = Counts::new();
+        for (seed, workload) in
+            (1..).zip(["healing-hints", "healing-counter", "healing-strong-cas"])
+        {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [HEALED, "returns after a rebuild", STATEMENTS] {
             assert!(counts.contains_key(what), "no {what} in {counts:?}");
         }
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use crate::churn::{self, Operator};
 use crate::recovery::Loss;
 use crate::world::{Counts, Variant, World, random_duration, until};
-use crate::{faults, strong};
+use crate::{faults, healing, strong};
 
 const CLIENTS: usize = 4;
 
@@ -37,6 +37,8 @@ pub(crate) struct ScenarioConfig {
     pub(crate) has_churn: bool,
     /// Whether the keyspace is strongly consistent.
     pub(crate) is_strong: bool,
+    /// Whether self-healing is on during the churn.
+    pub(crate) is_healing: bool,
     /// Whether most voters die.
     pub(crate) loss: Option<Loss>,
 }
@@ -51,6 +53,7 @@ impl ScenarioConfig {
             bugs: InjectedBugs::NONE,
             has_churn: false,
             is_strong: false,
+            is_healing: false,
             loss: None,
         }
     }
@@ -166,6 +169,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
                 if config.has_churn {
                     churn::set_up(&mut machine, config.seed);
                 }
+                if config.is_healing {
+                    healing::set_up(&mut machine);
+                }
                 if config.is_strong {
                     strong::set_up(&mut machine, config.seed);
                 }
@@ -187,6 +193,9 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
             };
             if config.has_churn {
                 variant = churn::variant(variant, config.nodes, config.seed);
+            }
+            if config.is_healing {
+                (variant.is_healing, variant.replication_factor) = (true, config.nodes.min(3));
             }
             let nodes = config.nodes + W::SPARE_NODES;
             let variant = config.loss.map_or(variant, |loss| Variant {

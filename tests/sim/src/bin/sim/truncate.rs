@@ -65,7 +65,8 @@ impl Workload for Truncations {
             if world
                 .request(
                     node,
-                    world.durable_level(),
+                    // A node that is cut off does not learn of a truncation.
+                    world.level_without_delivery(),
                     &format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3),
                 )
                 .await

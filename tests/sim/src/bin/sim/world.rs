@@ -80,6 +80,8 @@ pub(crate) struct Variant {
     pub(crate) loses_nodes: bool,
     /// Whether the keyspace is strongly consistent.
     pub(crate) is_strong: bool,
+    /// Whether self-healing is on, and nodes stay away for it.
+    pub(crate) is_healing: bool,
 }
 
 impl Variant {
@@ -88,6 +90,7 @@ impl Variant {
         sync: SyncMode::Batch,
         loses_nodes: false,
         is_strong: false,
+        is_healing: false,
     };
 }
 
@@ -96,6 +99,9 @@ pub(crate) type Counts = BTreeMap<&'static str, u64>;
 
 /// Of the statements that have succeeded.
 pub(crate) const STATEMENTS: &str = "statements";
+
+/// Of the transitions that self-healing has begun.
+pub(crate) const HEALED: &str = "replicas healed";
 
 pub(crate) struct World {
     pub(crate) variant: Variant,
@@ -404,6 +410,15 @@ impl World {
         }
     }
 
+    /// As [`World::durable_level`], where a node that was healed may not deliver what it alone has.
+    pub(crate) fn level_without_delivery(&self) -> Consistency {
+        if self.variant.is_healing && !self.variant.is_strong {
+            Consistency::Quorum
+        } else {
+            self.durable_level()
+        }
+    }
+
     async fn keep_running(&self, host: &Host, mut machine: Machine, mut rng: SeededRng) {
         let address = host.address;
         machine.options.storage.log.sync = self.variant.sync;
@@ -547,6 +562,7 @@ impl World {
             {
                 self.count(match (tablet.pending_replica(), tablet.leaving_replica()) {
                     _ if is_rolling_back => "rollbacks",
+                    _ if transition.is_healing() => HEALED,
                     (Some(_), Some(_)) => "replicas moved",
                     (Some(_), None) => "replicas added",
                     (None, _) => "replicas dropped",

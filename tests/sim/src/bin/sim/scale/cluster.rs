@@ -130,7 +130,7 @@ impl LargeCluster {
         if let Some(count) = shape.num_tokens {
             options.identity.join.num_tokens = count;
         }
-        options.config.options.self_healing_delay_in_s = HEALING_DELAY_S.into();
+        options.balancing.healing_delay_s = Some(HEALING_DELAY_S);
         options.storage.memtable_bytes = 4 << 20;
         options.storage.local_segment_bytes = LOCAL_SEGMENT_BYTES;
         options.storage.part_bytes = node_storage::PART_BYTES;

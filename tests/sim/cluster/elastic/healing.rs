@@ -1,0 +1,357 @@
+//! Self-healing: when the replicas of a node are rebuilt, and how that node returns.
+//!
+//! What becomes of its rows is in `repair/retained_rows.rs`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cql_types::Consistency::{All, One, Quorum};
+use cql_types::HostId;
+use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{InjectedBug, InjectedBugs};
+use node_group0::HealingChange;
+use system_tables::types::TabletStage;
+use tokio::time::sleep;
+
+use super::super::{Member, isolate};
+use super::injected_bugs::assert_needed;
+use super::{Cluster, HOLD, SECOND, TABLE, all_keys, replication, until};
+use crate::machine::{Machine, run};
+
+const DELAY_S: u32 = 2;
+
+/// Enough to notice a death, elect a leader, wait for the delay and rebuild a few tablets.
+const HEALING_S: u32 = 15;
+
+pub(super) const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
+pub(super) const UPDATE: &str = "UPDATE k.t SET v = 7 WHERE p = 0";
+
+/// Nodes 1, 2, ... in the racks with these digits. They heal soon, and store no hints.
+pub(super) async fn nodes(bugs: InjectedBugs, racks: &str, change: fn(&mut Machine)) -> Cluster {
+    let mut cluster = Cluster::empty(bugs);
+    for (number, rack) in (1..).zip(racks.chars()) {
+        let mut machine = cluster.machine(number);
+        machine.options.identity.rack = format!("rack{rack}");
+        machine.options.balancing.healing_delay_s = Some(DELAY_S);
+        machine.options.coordinator.hints.window = Duration::ZERO;
+        change(&mut machine);
+        cluster.start(number, machine).await;
+    }
+    cluster.stop_balancer().await;
+    cluster
+}
+
+/// The same with a keyspace and a table.
+pub(super) async fn cluster(
+    bugs: InjectedBugs,
+    racks: &str,
+    factor: usize,
+    table: &str,
+) -> Cluster {
+    Cluster::found(nodes(bugs, racks, |_| {}).await, 0, factor, table).await
+}
+
+/// A replica of partition 0 other than node 1, through which the scenarios look at the cluster.
+pub(super) fn victim(cluster: &Cluster) -> u8 {
+    let (replicas, _) = cluster.replicas(0);
+    replicas.iter().map(|member| member.number).max().unwrap()
+}
+
+pub(super) async fn await_healed(cluster: &Cluster, host: HostId) {
+    until("a node is out, and its replicas are rebuilt", || {
+        let state = cluster.node(1).state();
+        state.topology.is_out(host) && state.tablets_naming(host) == 0
+    })
+    .await;
+    // Until the others know.
+    sleep(SECOND / 10).await;
+}
+
+/// Kills a node, and waits until its replicas are rebuilt.
+pub(super) async fn heal(cluster: &mut Cluster, number: u8) -> Machine {
+    let (host, machine) = cluster.lose(number).await;
+    await_healed(cluster, host).await;
+    machine
+}
+
+/// Waits until no node is out, and none has rows to deliver.
+pub(super) async fn await_delivered(cluster: &Cluster) {
+    let is_done = |member: &Member| {
+        let state = member.state();
+        state.topology.healing.out.is_empty()
+            && !PurgeHold::any(&state.system_cache)
+            && !RetainedRange::any(&state.system_cache)
+    };
+    until("all rows are delivered", || {
+        cluster.members.iter().all(is_done)
+    })
+    .await;
+}
+
+/// Whether the health of node 1 has some words about self-healing.
+fn says(cluster: &Cluster, words: &str) -> bool {
+    let status = cluster.node(1).node.shared.group0.reports().healing.load();
+    status.notices.iter().any(|notice| notice.contains(words))
+}
+
+#[test]
+fn one_node_after_another_is_lost_and_healed() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "12345", 3, TABLE).await;
+        cluster
+            .node(1)
+            .set_hints(|hints| hints.window = 3_600 * SECOND);
+        for _ in 0..2 {
+            let number = victim(&cluster);
+            let (host, _machine) = cluster.lose(number).await;
+            cluster.fill(Quorum).await;
+            await_healed(&cluster, host).await;
+            assert!(!cluster.node(1).state().topology.is_excluded(host));
+            assert_eq!(
+                cluster.node(1).run(All, "SELECT p FROM k.t").await,
+                all_keys()
+            );
+            until("only live nodes vote", || {
+                let voters = cluster.node(1).state().voters();
+                voters.iter().all(|set| !set.contains(&host))
+            })
+            .await;
+        }
+        let live = BTreeSet::from_iter(cluster.members.iter().map(Member::host));
+        assert_eq!(cluster.node(1).state().voters().first(), Some(&live));
+        let backlog = &cluster.node(1).node.shared.hint_backlog;
+        until("the hints for the lost nodes are forwarded", || {
+            backlog.queues() == 0
+        })
+        .await;
+        until("health says what is left to do", || {
+            says(&cluster, "has rebuilt all")
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_healed_node_is_removed_or_replaced() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "11111", 3, TABLE).await;
+        cluster.fill(All).await;
+        let number = victim(&cluster);
+        let host = cluster.node(number).host();
+        let _machine = heal(&mut cluster, number).await;
+        let first = cluster.node(1);
+        first.complete(first.removal(host, false)).await.unwrap();
+        let number = victim(&cluster);
+        let host = cluster.node(number).host();
+        let _machine = heal(&mut cluster, number).await;
+        let mut machine = cluster.machine(6);
+        machine.set_replaced(host);
+        cluster.start(6, machine).await;
+        await_delivered(&cluster).await;
+        assert_eq!(
+            cluster.node(6).run(All, "SELECT p FROM k.t").await,
+            all_keys()
+        );
+    });
+}
+
+#[test]
+fn a_tablet_without_a_live_majority_is_left_alone() {
+    assert_needed(InjectedBug::HealWithoutMajority, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 2, TABLE).await;
+        let _lost = cluster.lose(victim(&cluster)).await;
+        sleep(HEALING_S * SECOND).await;
+        !cluster.node(1).state().tablets.has_transitions()
+            && says(&cluster, "too few other replicas")
+    });
+}
+
+#[test]
+fn nothing_is_healed_while_several_racks_are_affected() {
+    assert_needed(InjectedBug::HealSeveralRacks, async |bugs| {
+        let mut cluster = cluster(bugs, "12345", 3, TABLE).await;
+        let mut lost = Vec::new();
+        for _ in 0..2 {
+            lost.push(cluster.kill(victim(&cluster)).await);
+        }
+        sleep(HEALING_S * SECOND).await;
+        cluster.node(1).state().topology.healing.out.is_empty()
+            && says(&cluster, "more than one rack")
+    });
+}
+
+#[test]
+fn a_tablet_never_ends_up_in_fewer_racks() {
+    assert_needed(InjectedBug::HealIntoUsedRack, async |bugs| {
+        let mut cluster = cluster(bugs, "1233", 3, TABLE).await;
+        let (host, _machine) = cluster.lose(2).await;
+        sleep(HEALING_S * SECOND).await;
+        cluster.node(1).state().tablets_naming(host) > 0
+            && says(&cluster, "rack of another replica")
+    });
+}
+
+#[test]
+fn a_maintenance_suspends_healing_until_it_expires() {
+    assert_needed(InjectedBug::HealDuringMaintenance, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
+        let number = victim(&cluster);
+        let change = HealingChange::BeginMaintenance(cluster.node(number).host(), 2 * HEALING_S);
+        let group0 = &cluster.node(1).node.shared.group0;
+        group0.change_healing(change).await.unwrap();
+        let (host, _machine) = cluster.lose(number).await;
+        sleep(HEALING_S * SECOND).await;
+        let is_spared =
+            !cluster.node(1).state().topology.is_out(host) && says(&cluster, "maintenance");
+        await_healed(&cluster, host).await;
+        is_spared
+    });
+}
+
+#[test]
+fn a_node_that_returns_during_its_rebuild_keeps_the_replica() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+        cluster.fill(All).await;
+        for member in &cluster.members {
+            member.inject("stream_before_import", HOLD);
+        }
+        let number = victim(&cluster);
+        let (host, machine) = cluster.lose(number).await;
+        cluster.node(1).reach(0, Some(TabletStage::Streaming)).await;
+        cluster.node(1).run(Quorum, UPDATE).await;
+        cluster.start(number, machine).await;
+        until("the node is in", || {
+            !cluster.node(1).state().topology.is_out(host)
+        })
+        .await;
+        cluster.members.iter().for_each(Member::end_injections);
+        await_delivered(&cluster).await;
+        cluster.settle(3).await;
+        assert!(
+            cluster
+                .replicas(0)
+                .0
+                .iter()
+                .any(|member| member.host() == host)
+        );
+        assert_eq!(cluster.node(number).run(All, SELECT).await, [7]);
+        assert_eq!(
+            cluster.node(number).run(All, "SELECT p FROM k.t").await,
+            all_keys()
+        );
+    });
+}
+
+#[test]
+fn a_node_that_is_cut_off_forms_no_quorum_and_delivers_its_writes() {
+    run(1, async {
+        let cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+        let alone = cluster.node(victim(&cluster));
+        isolate(&cluster.network, alone.number);
+        await_healed(&cluster, alone.host()).await;
+        alone.run(One, UPDATE).await;
+        assert!(alone.request(Quorum, SELECT).await.is_err());
+        assert_eq!(cluster.node(1).run(All, SELECT).await, [0; 0]);
+        cluster.network.heal();
+        await_delivered(&cluster).await;
+        for member in &cluster.members {
+            assert_eq!(member.run(One, SELECT).await, [7]);
+        }
+    });
+}
+
+#[test]
+fn a_node_that_is_marked_out_catches_up_before_it_serves() {
+    assert_needed(InjectedBug::ServeBeforeCatchUp, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let number = victim(&cluster);
+        let machine = heal(&mut cluster, number).await;
+        cluster
+            .node(1)
+            .run(All, "DELETE FROM k.t WHERE p = 0")
+            .await;
+        let injections = machine.injections.clone();
+        injections.enable_early(
+            "rpc_receive_group0",
+            Action::Fail,
+            Times::Always,
+            Parameters::new(),
+        );
+        let reading = async {
+            let member = Member::start(number, machine).await;
+            (member.request(One, SELECT).await, member)
+        };
+        let ((rows, _member), ()) = tokio::join!(reading, async {
+            sleep(HEALING_S * SECOND).await;
+            injections.disable_all();
+        });
+        rows.unwrap_or_default().is_empty()
+    });
+}
+
+#[test]
+fn a_strongly_consistent_tablet_gets_another_voter() {
+    run(1, async {
+        let mut cluster = nodes(InjectedBugs::NONE, "1111", |_| {}).await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 2}} AND consistency = 'global'",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(3 * SECOND).await;
+        cluster.node(1).run(Quorum, UPDATE).await;
+        let number = victim(&cluster);
+        let machine = heal(&mut cluster, number).await;
+        assert!(!PurgeHold::any(&cluster.node(1).state().system_cache));
+        assert_eq!(cluster.node(1).run(Quorum, SELECT).await, [7]);
+        cluster
+            .node(1)
+            .run(Quorum, "UPDATE k.t SET v = 8 WHERE p = 0")
+            .await;
+        cluster.start(number, machine).await;
+        await_delivered(&cluster).await;
+        sleep(3 * SECOND).await;
+        // The new voter and one of the old ones are a majority.
+        let _lost = cluster.lose(victim(&cluster)).await;
+        sleep(5 * SECOND).await;
+        let returned = cluster.node(number);
+        assert_eq!(returned.run(Quorum, SELECT).await, [8]);
+        assert_eq!(returned.node.shared.strong.failed_groups(), 0);
+    });
+}
+
+#[test]
+fn it_is_on_in_a_new_cluster_and_off_in_an_upgraded_one() {
+    for (suppressed, delay_s) in [("", 1_800), (ClusterFeature::SelfHealing.name(), 0)] {
+        run(1, async {
+            let mut cluster = Cluster::empty(InjectedBugs::NONE);
+            let mut machine = cluster.machine(1);
+            machine.options.balancing.healing_delay_s = None;
+            let value = Parameters::from([("value".to_owned(), suppressed.to_owned())]);
+            (machine.injections).enable_early(
+                "suppress_features",
+                Action::Custom,
+                Times::Always,
+                value,
+            );
+            cluster.start(1, machine).await;
+            let machine = cluster.kill(1).await;
+            cluster.start(1, machine).await;
+            let node = cluster.node(1);
+            until("the feature is enabled", || {
+                node.state().feature_enabled(ClusterFeature::SelfHealing)
+            })
+            .await;
+            sleep(SECOND).await;
+            assert_eq!(
+                node.node.shared.group0.reports().healing.load().delay_s,
+                delay_s
+            );
+        });
+    }
+}

@@ -1,0 +1,119 @@
+//! Nodes that stay away until self-healing rebuilds their replicas, and return during or after that.
+
+use std::time::Duration;
+
+use messina_sim::machine::Machine;
+use node_cluster::{ClusterState, PurgeHold, RetainedRange, Tablet};
+use node_env::{Deadline, Rng as _, SeededRng};
+use tokio::time::sleep;
+
+use crate::world::{Host, World, random_duration};
+
+/// So short that some crashes and partitions among the faults are healed too.
+const DELAY_S: u32 = 3;
+
+/// Other faults may keep a node from being healed. It then returns after this time.
+const ABSENCE_MAX: Duration = Duration::from_secs(25);
+
+const POLL: Duration = Duration::from_millis(20);
+
+pub(crate) const ABSENCES: &str = "absences";
+
+pub(crate) fn set_up(machine: &mut Machine) {
+    machine.options.balancing.healing_delay_s = Some(DELAY_S);
+}
+
+/// Stops a node, or cuts it off while it goes on serving clients, and brings it back later.
+pub(crate) async fn absence(world: &World, host: &Host, rng: &mut SeededRng) {
+    let id = host.id.get().unwrap();
+    let is_rebuilding = |state: &ClusterState| {
+        let leaves = |tablet: &Tablet| tablet.leaving_replica().is_some_and(|one| one.host == id);
+        let mut transitions = state.tablets.transitions();
+        transitions.any(|(_, _, tablet, transition)| transition.is_healing() && leaves(tablet))
+    };
+    let is_rebuilt =
+        |state: &ClusterState| state.topology.is_out(id) && state.tablets_naming(id) == 0;
+    let (is_cut_off, returns_early) = (rng.one_in(2), rng.one_in(3));
+    tracing::info!(node = %host.address, is_cut_off, returns_early, "a node goes away");
+    world.count(ABSENCES);
+    let machine = if is_cut_off {
+        None
+    } else {
+        Some(host.stop().await)
+    };
+    let set_cut = |is_cut| {
+        for other in world.hosts().iter().filter(|_| is_cut_off) {
+            if other.address != host.address {
+                world.network.set_cut(host.address, other.address, is_cut);
+            }
+        }
+    };
+    // The longest stay lets repairs and purges go on without the node.
+    let longest_ms = match (returns_early, rng.one_in(4)) {
+        (true, _) => 600,
+        (false, false) => 3_000,
+        (false, true) => 25_000,
+    };
+    let (stay, mut end) = (
+        random_duration(rng, longest_ms),
+        Deadline::after(ABSENCE_MAX),
+    );
+    let mut is_awaited = true;
+    while !end.has_passed() {
+        // Other faults heal the network.
+        set_cut(true);
+        let state = world.state();
+        if is_awaited && (is_rebuilt(&state) || returns_early && is_rebuilding(&state)) {
+            (is_awaited, end) = (false, Deadline::after(stay));
+        }
+        sleep(POLL).await;
+    }
+    let state = world.state();
+    tracing::info!(node = %host.address, "a node returns");
+    world.count(if is_rebuilt(&state) {
+        "returns after a rebuild"
+    } else if is_rebuilding(&state) {
+        "returns during a rebuild"
+    } else {
+        "returns without a rebuild"
+    });
+    set_cut(false);
+    if let Some(machine) = machine {
+        host.start(machine);
+    }
+}
+
+/// What self-healing has yet to do, or may yet begin.
+pub(crate) fn unfinished(world: &World) -> Option<String> {
+    if !world.variant.is_healing {
+        return None;
+    }
+    if !world.all_serve() {
+        return Some("a node is down".to_owned());
+    }
+    world.serving().iter().find_map(|node| {
+        let state = node.published.load();
+        let (out, cache) = (&state.topology.healing.out, &*state.system_cache);
+        (!out.is_empty() || PurgeHold::any(cache) || RetainedRange::any(cache)).then(|| {
+            format!(
+                "{} has {out:?} out, {:?}, and {:?}",
+                state.local.listen_address,
+                PurgeHold::all(cache),
+                node.group0.reports().delivery.load()
+            )
+        })
+    })
+}
+
+/// Counts what the running nodes have done with their retained rows.
+pub(crate) fn count_deliveries(world: &World) {
+    for node in world.serving() {
+        let status = node.group0.reports().delivery.load();
+        if status.delivered_rows > 0 {
+            world.count("deliveries of retained rows");
+        }
+        if !status.too_old_rows.is_empty() {
+            world.count("retained rows that were too old");
+        }
+    }
+}
