@@ -23,6 +23,7 @@ mod placement;
 mod plan;
 mod removal;
 mod replica_loss;
+mod shard_spread;
 mod stakes;
 mod step;
 mod tablet_load;
@@ -57,6 +58,7 @@ pub use removal::{
     unreachable_factors,
 };
 pub use replica_loss::{ReplicaLoss, ReplicaReport};
+pub use shard_spread::spread_over_shards;
 pub use stakes::{ReplicationStakes, removal_stakes, replication_stakes};
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_load::{

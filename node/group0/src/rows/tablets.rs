@@ -5,7 +5,7 @@ use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
     ClusterFeature, ClusterState, Measure, Tablet, TabletMap, TabletReplica, load_profiles,
 };
-use node_topology::{TABLET_BYTES, balance_shards, moves_between_shards};
+use node_topology::{TABLET_BYTES, balance_shards, moves_between_shards, spread_over_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
 use system_tables::{Change, Group0, system};
 
@@ -14,7 +14,7 @@ use crate::command::COMMAND_MAX;
 /// The most bytes that a table takes in a frame beside its tablets, as Raft entry and as rows.
 const TABLE_BYTES: usize = 1_024;
 
-/// A node that starts spreads each table over its shards only in a cluster of so many nodes.
+/// A node that starts splits each table for its shards only in a cluster of so many nodes.
 const BALANCED_NODES_MAX: usize = 8;
 
 /// A number of tablets or of a shard, as tables keep it.
@@ -97,23 +97,23 @@ pub(crate) fn balanced_tablet_rows(
     frame_max: usize,
     at: WriteTime,
 ) -> Change<Group0> {
-    // In a larger cluster, a small table is not meant to reach every shard, and the balancer evens
-    // out the others. A tablet whose shard is gone is kept by another one without a command.
+    let (host, shards) = (state.local.host_id, state.local.shards);
+    let profiles = load_profiles(&state.system_cache);
+    // The balancer has placed the tablets of a busy table by their load, not by their count.
+    let is_busy = |id: TableId| {
+        !state.topology.is_balancing_disabled && profiles.contains_key(&(id, Measure::Requests))
+    };
     if state.feature_enabled(ClusterFeature::TabletMigration)
         && state.topology.present().nth(BALANCED_NODES_MAX).is_some()
     {
-        return Change::new();
+        let moved = spread_over_shards(&state.tablets, (host, shards), |id, map| {
+            !is_busy(id) && moves_between_shards(state, map)
+        });
+        return spread_rows(&moved, (frame_max / 2).min(COMMAND_MAX), at);
     }
-    let (host, shards) = (state.local.host_id, state.local.shards);
     let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
     let mut rows = Change::new();
-    let profiles = load_profiles(&state.system_cache);
-    for (id, map) in state.tablets.iter() {
-        // The balancer has placed the tablets of a busy table by their load, not by their count.
-        if !state.topology.is_balancing_disabled && profiles.contains_key(&(id, Measure::Requests))
-        {
-            continue;
-        }
+    for (id, map) in state.tablets.iter().filter(|(id, _)| !is_busy(*id)) {
         // The tablets of system tables are balanced at every start, and are not replicated.
         let (Some(table), Some(balanced)) = (
             state.schema.table_by_id(id),
@@ -129,6 +129,23 @@ pub(crate) fn balanced_tablet_rows(
         rows.add(tablet_rows(table, &balanced, at));
     }
     rows
+}
+
+/// The rows of as many of these tablets as fit into so many bytes.
+fn spread_rows(moved: &[(TableId, Tablet)], bytes_max: usize, at: WriteTime) -> Change<Group0> {
+    let (mut rows, mut bytes, mut previous) = (Vec::new(), 0, None);
+    for (table, tablet) in moved {
+        if previous.replace(*table) != Some(*table) {
+            bytes += TABLE_BYTES;
+        }
+        bytes += tablet.replicas.len() * TABLET_BYTES;
+        if bytes > bytes_max {
+            break;
+        }
+        let key = system::tablets::Key { table_id: table.0 };
+        rows.push(replica_rows(&key, tablet, at));
+    }
+    rows.into_iter().collect()
 }
 
 /// The rows of the tablets that a move changes.
