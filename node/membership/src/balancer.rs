@@ -141,7 +141,7 @@ pub async fn run(node: BalancerContext) {
                 let (is_settled, begun) =
                     balance_once(&node, &rollbacks, &mut merges, failed).await;
                 settled = is_settled.then_some(inputs);
-                let size = Size::of(&node.published.load());
+                let size = size.after(begun, Size::of(&node.published.load()));
                 pace = Some(Pace::after_plan(urgent, begun, size));
             }
         } else {

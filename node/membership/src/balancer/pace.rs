@@ -95,6 +95,16 @@ impl Size {
             transitions: state.tablets.transition_count(),
         }
     }
+
+    /// What the next plan is paced by, if this was the size before the last one. A plan that has
+    /// begun nothing may wait for transitions that have ended while it was made.
+    pub(super) fn after(self, begun: Begun, now: Self) -> Self {
+        let transitions = match begun {
+            Begun::Nothing => self.transitions.max(now.transitions),
+            Begun::Transitions | Begun::More => now.transitions,
+        };
+        Self { transitions, ..now }
+    }
 }
 
 /// What makes the plan after the last one due.
@@ -148,6 +158,16 @@ mod tests {
 
     const fn size(cost: usize, transitions: usize) -> Size {
         Size { cost, transitions }
+    }
+
+    #[test]
+    fn the_end_of_the_last_transition_during_a_plan_calls_for_another() {
+        run(async {
+            let now = size(100_000, 0);
+            let paced = size(100_000, 1).after(Begun::Nothing, now);
+            let pace = Pace::after_plan(urgent(1, &[]), Begun::Nothing, paced);
+            assert!(pace.is_due(&urgent(2, &[]), now));
+        });
     }
 
     #[test]
