@@ -337,9 +337,16 @@ fn engine_problem(health: Health) -> Option<String> {
 /// How many tablets of user tables each shard of this node owns.
 fn tablets_by_shard(state: &ClusterState) -> BTreeMap<ShardId, usize> {
     let (local, mut counts) = (&state.local, BTreeMap::new());
-    let tablets = state.user_tablets().flat_map(|(_, map)| map.tablets());
-    for shard in tablets.filter_map(|tablet| tablet.shard_on(local.host_id, local.shards)) {
-        *counts.entry(shard).or_default() += 1;
+    for (shard, count) in state.tablets.counts_on(local.host_id) {
+        *counts.entry(ShardId(shard.0 % local.shards)).or_default() += count;
+    }
+    // A transition names a node in some stages in which that does not store the tablet.
+    for (_, _, tablet, _) in state.tablets.transitions_on(local.host_id) {
+        let mut replicas = tablet.all_replicas();
+        let own = replicas.find(|replica| replica.host == local.host_id);
+        if let Some(own) = own.filter(|_| tablet.storage_on(local.host_id).is_none()) {
+            *counts.entry(own.shard_of(local.shards)).or_default() -= 1;
+        }
     }
     counts
 }

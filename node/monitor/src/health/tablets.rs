@@ -2,16 +2,16 @@
 //!
 //! # Cost
 //! A table's tablets are looked at only when they, its replication or the outages have changed. While tablets only move, levels
-//! are counted again only for those that have changed or lack something.
+//! are counted again only for those that have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::{Replication, Table};
+use cql_schema::{PersistentMap, Replication, Table};
 use cql_types::{HostId, TableId, Token};
 use node_api::Lack;
-use node_cluster::{ClusterState, ReplicationChange, TabletMap};
+use node_cluster::{ClusterNode, ClusterState, NodeMap, ReplicationChange, Tablet, TabletMap};
 use node_coordinator::Levels;
 
 use super::outages::Outages;
@@ -35,8 +35,8 @@ pub(super) struct TableGaps {
     map: TabletMap,
     replication: (Replication, Option<ReplicationChange>),
     pub(super) gaps: BTreeMap<Need, Gap>,
-    /// The last tokens of the tablets that lack something.
-    incomplete: Vec<Token>,
+    nodes: NodeMap<ClusterNode>,
+    tally: Tally,
 }
 
 impl TableGaps {
@@ -51,14 +51,6 @@ impl TableGaps {
     fn has_levels(&self, levels: &Levels<'_>) -> bool {
         let (replication, change) = &self.replication;
         replication == levels.replication && change.as_ref() == levels.change
-    }
-
-    /// The last tokens of the tablets that may lack something in a later map.
-    fn suspects(&self, map: &TabletMap) -> BTreeSet<Token> {
-        let changed = map.changes_since(&self.map).map(|change| change.last);
-        let tokens = changed.chain(self.incomplete.iter().copied());
-        let tablets = tokens.filter_map(|token| map.tablet(token));
-        tablets.map(|tablet| tablet.last_token).collect()
     }
 }
 
@@ -80,7 +72,10 @@ impl Survey {
             if let Some(old) = alike.filter(|old| old.map.is(map)) {
                 return Some((id, Arc::clone(old)));
             }
-            let (mut gaps, incomplete) = gaps(map, &levels, &outages, alike.map(Arc::as_ref));
+            let earlier = alike.filter(|old| old.nodes.is(&state.topology.nodes));
+            let earlier = earlier.map(|old| (&old.map, &old.tally));
+            let tally = Tally::of(map, earlier, |one| Lacking::of(one, &levels, &outages));
+            let mut gaps = tally.gaps();
             for (need, gap) in &mut gaps {
                 let before = old.and_then(|old| old.gaps.get(need));
                 gap.since = before.map_or(now, |before| before.since);
@@ -90,7 +85,8 @@ impl Survey {
                 map: map.clone(),
                 replication: (levels.replication.clone(), levels.change.cloned()),
                 gaps,
-                incomplete,
+                nodes: state.topology.nodes.clone(),
+                tally,
             };
             Some((id, Arc::new(new)))
         });
@@ -101,29 +97,20 @@ impl Survey {
     }
 }
 
-/// Also tells which tablets lack something. `alike` is the table before, if its levels and the
-/// outages were the same.
-fn gaps(
-    map: &TabletMap,
-    levels: &Levels<'_>,
-    outages: &Outages,
-    alike: Option<&TableGaps>,
-) -> (BTreeMap<Need, Gap>, Vec<Token>) {
-    let mut gaps = BTreeMap::<Need, Gap>::new();
-    let mut incomplete = Vec::new();
-    let tablets = match alike {
-        Some(old) => {
-            let suspects = old.suspects(map).into_iter();
-            Vec::from_iter(suspects.filter_map(|token| map.tablet(token)))
-        }
-        None => Vec::from_iter(map.tablets()),
-    };
-    for tablet in tablets {
+/// What one tablet lacks.
+struct Lacking {
+    needs: Vec<Need>,
+    /// Its nodes that do not serve it.
+    hosts: BTreeSet<HostId>,
+}
+
+impl Lacking {
+    /// `None` if it lacks nothing.
+    fn of(tablet: &Tablet, levels: &Levels<'_>, outages: &Outages) -> Option<Self> {
         let writes = levels.shortfall(tablet, |host| outages.serves_writes(host, tablet));
         if !writes.lacks_replica {
-            continue;
+            return None;
         }
-        incomplete.push(tablet.last_token);
         let reads = levels.shortfall(tablet, |host| outages.serves_reads(host, tablet));
         let lacks = [
             (Lack::EveryReplica, reads.lacks_every_replica),
@@ -136,11 +123,119 @@ fn gaps(
         let needs = lacks
             .map(|(lack, _)| (lack, None))
             .chain(local.map(|name| (Lack::LocalQuorum, Some(name))));
-        for need in needs {
-            let gap = gaps.entry(need).or_default();
-            gap.tablets += 1;
-            gap.hosts.extend(outages.of_tablet(tablet));
+        Some(Self {
+            needs: needs.collect(),
+            hosts: outages.of_tablet(tablet).collect(),
+        })
+    }
+}
+
+/// What the tablets of one table lack. A clone shares all but the sums.
+#[derive(Clone, Default)]
+struct Tally {
+    /// By last token.
+    tablets: PersistentMap<Token, Lacking>,
+    /// How many tablets have each need, and how many of those each node does not serve.
+    sums: BTreeMap<Need, (u64, BTreeMap<HostId, u64>)>,
+}
+
+impl Tally {
+    /// That of a map. With the tally of an earlier one, only the tablets that differ are judged.
+    fn of(
+        map: &TabletMap,
+        earlier: Option<(&TabletMap, &Self)>,
+        judge: impl Fn(&Tablet) -> Option<Lacking>,
+    ) -> Self {
+        let mut tally = earlier.map_or_else(Self::default, |(_, tally)| tally.clone());
+        if let Some((before, _)) = earlier {
+            for change in map.changes_since(before) {
+                tally.set(change.last, change.added().and_then(&judge));
+            }
+        } else {
+            for tablet in map.tablets() {
+                tally.set(tablet.last_token, judge(tablet));
+            }
+        }
+        tally
+    }
+
+    fn set(&mut self, last_token: Token, new: Option<Lacking>) {
+        if let Some(old) = self.tablets.get(last_token).cloned() {
+            self.count(&old, -1);
+            self.tablets.remove(last_token);
+        }
+        if let Some(new) = new {
+            self.count(&new, 1);
+            self.tablets.insert(last_token, Arc::new(new));
         }
     }
-    (gaps, incomplete)
+
+    fn count(&mut self, lacking: &Lacking, change: i64) {
+        for need in &lacking.needs {
+            let (tablets, hosts) = self.sums.entry(need.clone()).or_default();
+            *tablets = tablets.strict_add_signed(change);
+            for host in &lacking.hosts {
+                let count = hosts.entry(*host).or_default();
+                *count = count.strict_add_signed(change);
+                if *count == 0 {
+                    hosts.remove(host);
+                }
+            }
+            if *tablets == 0 {
+                self.sums.remove(need);
+            }
+        }
+    }
+
+    fn gaps(&self) -> BTreeMap<Need, Gap> {
+        let gaps = self.sums.iter().map(|(need, (tablets, hosts))| {
+            let gap = Gap {
+                tablets: *tablets,
+                since: Duration::ZERO,
+                hosts: hosts.keys().copied().collect(),
+            };
+            (need.clone(), gap)
+        });
+        gaps.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use cql_types::Uuid;
+    use node_cluster::RepairTimes;
+
+    use super::*;
+
+    #[test]
+    fn a_rebuilt_tablet_costs_no_look_at_the_others_that_lack_a_replica() {
+        let [down, up] = [1, 2].map(|number| HostId(Uuid::from_u128(number)));
+        let judged = Cell::new(0);
+        let judge = |tablet: &Tablet| {
+            judged.set(judged.get() + 1);
+            (tablet.replicas[0].host == down).then(|| Lacking {
+                needs: vec![(Lack::Replica, None)],
+                hosts: BTreeSet::from([down]),
+            })
+        };
+        let mut map = TabletMap::even(down, 1, 256);
+        let mut tally = Tally::of(&map, None, judge);
+        // Each step rebuilds a tablet, and merges the one below it away.
+        for (step, pair) in (1..=128_u64).zip(map.tablets().to_vec().chunks(2)) {
+            let mut rebuilt = pair[1].clone();
+            rebuilt.replicas[0].host = up;
+            let rows = [(rebuilt, RepairTimes::default())];
+            let next = map.with_rows(&[pair[0].last_token], rows).unwrap();
+            judged.set(0);
+            tally = Tally::of(&next, Some((&map, &tally)), judge);
+            map = next;
+            assert_eq!(judged.get(), 1);
+            let gaps = tally.gaps().into_values();
+            let gaps = Vec::from_iter(gaps.map(|gap| (gap.tablets, gap.hosts)));
+            let left = (step < 128).then(|| (256 - 2 * step, BTreeSet::from([down])));
+            assert_eq!(gaps, Vec::from_iter(left));
+        }
+    }
 }
