@@ -4,6 +4,9 @@ use std::collections::VecDeque;
 
 use crate::options::LogRetention;
 
+/// However large a snapshot is, no more bytes stay behind it: the entries are kept in memory.
+const TRAILING_BYTES_MAX: usize = 32 << 20;
+
 /// The sizes of the entries that are retained.
 #[derive(Debug)]
 pub(crate) struct RetainedLog {
@@ -48,7 +51,11 @@ impl RetainedLog {
     }
 
     /// Takes a snapshot at `applied` if it is time for one; returns the last entry to discard.
-    pub(crate) fn compact_if_due(&mut self, applied: u64) -> Option<u64> {
+    ///
+    /// `offered_bytes` is about the size of the snapshot that a member behind the log would fetch
+    /// from this one. As many bytes may stay: one command of a large cluster can exceed the usual
+    /// limit, and then a single lost message would cost a snapshot.
+    pub(crate) fn compact_if_due(&mut self, applied: u64, offered_bytes: usize) -> Option<u64> {
         let is_applied = |(index, _): &&(u64, usize)| *index <= applied;
         let since = self.entries.iter().rev().filter(is_applied);
         let since = since.take_while(|(index, _)| *index > self.snapshot);
@@ -64,10 +71,11 @@ impl RetainedLog {
         }
         self.snapshot = applied;
         let mut end = applied.saturating_sub(self.retention.trailing_entries);
-        let mut bytes = 0;
+        let bytes_max = offered_bytes.min(TRAILING_BYTES_MAX);
+        let (mut bytes, bytes_max) = (0, bytes_max.max(self.retention.trailing_bytes));
         for (index, size) in self.entries.iter().rev().filter(is_applied) {
             bytes += size;
-            if bytes > self.retention.trailing_bytes {
+            if bytes > bytes_max {
                 end = end.max(*index);
                 break;
             }
@@ -99,20 +107,31 @@ mod tests {
 
     #[test]
     fn a_log_of_many_small_entries_is_cut_by_their_number() {
-        assert_eq!(log(&[1, 1, 1]).compact_if_due(13), None);
+        assert_eq!(log(&[1, 1, 1]).compact_if_due(13, 0), None);
         let mut long = log(&[1, 1, 1, 1]);
-        assert_eq!(long.compact_if_due(14), Some(12));
+        assert_eq!(long.compact_if_due(14, 0), Some(12));
         assert_eq!(long.entries, [(13, 1), (14, 1)]);
-        assert_eq!(long.compact_if_due(14), None);
+        assert_eq!(long.compact_if_due(14, 0), None);
     }
 
     #[test]
     fn a_log_of_few_large_entries_is_cut_by_their_bytes() {
-        assert_eq!(log(&[60, 30]).compact_if_due(12), None);
+        assert_eq!(log(&[60, 30]).compact_if_due(12, 0), None);
         let mut large = log(&[60, 45]);
-        assert_eq!(large.compact_if_due(12), Some(11));
+        assert_eq!(large.compact_if_due(12, 0), Some(11));
         assert_eq!(large.entries, [(12, 45)]);
         // One that is larger than all that may stay goes, too.
-        assert_eq!(log(&[120]).compact_if_due(11), Some(11));
+        assert_eq!(log(&[120]).compact_if_due(11, 0), Some(11));
+    }
+
+    #[test]
+    fn large_entries_stay_while_they_are_cheaper_than_a_snapshot() {
+        let mut large = log(&[120, 120]);
+        assert_eq!(large.compact_if_due(12, 300), Some(10));
+        assert_eq!(large.entries, [(11, 120), (12, 120)]);
+        large.push(13, 200);
+        assert_eq!(large.compact_if_due(13, 300), Some(12));
+        let mut huge = log(&[TRAILING_BYTES_MAX + 1]);
+        assert_eq!(huge.compact_if_due(11, usize::MAX), Some(11));
     }
 }

@@ -61,7 +61,7 @@ pub struct LogRetention {
     pub snapshot_bytes: usize,
     /// Entries that stay behind a snapshot, for members that lag, at most.
     pub trailing_entries: u64,
-    /// Their bytes, at most.
+    /// Their bytes, at most. A leader keeps more if a snapshot of its tablets is larger.
     pub trailing_bytes: usize,
 }
 

@@ -11,7 +11,7 @@ use node_raft::{
     MemberStep, Members, MembersChange, Payload, PeerMessage, RaftError, RequestId, Role, Snapshot,
     Wait,
 };
-use node_topology::member_id;
+use node_topology::{TABLET_BYTES, member_id};
 use system_tables::TableError;
 
 use crate::error::{FatalError, RaftTimeout};
@@ -352,7 +352,14 @@ impl RaftGroup {
         hosts: &Hosts,
         now: Now,
     ) -> Result<(), TableError> {
-        match self.log.compact_if_due(machine.applied()) {
+        // Only the leader sends entries, or offers a snapshot in their place.
+        let position = self.driver.position(self.id);
+        let offered_bytes = if position.is_some_and(|position| position.is_leader) {
+            machine.state().tablets.count() * TABLET_BYTES
+        } else {
+            0
+        };
+        match self.log.compact_if_due(machine.applied(), offered_bytes) {
             Some(end) => self.compact(end, machine, hosts, now),
             None => Ok(()),
         }
