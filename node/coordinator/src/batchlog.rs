@@ -33,8 +33,8 @@ mod write;
 
 use std::rc::Rc;
 
-pub use manager::BatchlogManager;
 pub(crate) use manager::EntryQueues;
+pub use manager::{BatchlogLock, BatchlogManager};
 
 impl BatchlogManager {
     /// Removes the entries of batches that are applied, and replays the others; never ends.

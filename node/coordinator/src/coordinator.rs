@@ -11,7 +11,7 @@ use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
     BackgroundBudget, Deadline, InjectedBugs, Injections, NodeClock, Published, Reader, Rng,
-    SeededRng, Setting,
+    SeededRng, Setting, injected_bug,
 };
 use node_replica::{
     LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
@@ -22,7 +22,7 @@ use node_strong::{StrongClient, StrongHandle};
 
 use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
-use crate::batchlog::{BatchlogManager, EntryQueues};
+use crate::batchlog::{BatchlogLock, BatchlogManager, EntryQueues};
 use crate::clock_check::{ClockOutvoted, check_clock};
 use crate::counter_write::CounterCoordinator;
 use crate::counters::CoordinatorCounters;
@@ -82,6 +82,8 @@ pub struct CoordinatorParts {
     pub virtual_tables: Box<dyn VirtualTables>,
     /// How far the hints of all shards are delivered.
     pub hint_backlog: HintBacklog,
+    /// The node's lock for scans of its batchlog.
+    pub batchlog_lock: BatchlogLock,
     /// The counters that all shards share.
     pub counters: Arc<CoordinatorCounters>,
     /// The node's budget for background work.
@@ -137,6 +139,7 @@ impl Coordinator {
             large,
             virtual_tables,
             hint_backlog,
+            batchlog_lock,
             counters,
             background,
             injections,
@@ -284,6 +287,11 @@ impl Coordinator {
             counters: Arc::clone(&counters),
             injections,
             queues: EntryQueues::default(),
+            scanning: if injected_bug!(bugs, FlushBesideBatchlogReplay) {
+                BatchlogLock::default()
+            } else {
+                batchlog_lock
+            },
         });
         let traces = Rc::new(TraceStore {
             local: Rc::clone(&local),

@@ -56,7 +56,7 @@ mod virtual_tables;
 mod write;
 
 pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
-pub use batchlog::BatchlogManager;
+pub use batchlog::{BatchlogLock, BatchlogManager};
 pub use clock_check::ClockOutvoted;
 pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counter_write::CounterCoordinator;

@@ -187,6 +187,8 @@ pub enum InjectedBug {
     ReplayAfterRepair,
     /// Tombstones are purged between a repair's read and its write.
     PurgeDuringRepair,
+    /// A repair flushes the batchlog while another shard replays it, and may miss the entries that move.
+    FlushBesideBatchlogReplay,
     /// A repair compares only changes although a replica has no mark of the same session.
     IgnoreMissingRepairMark,
     /// A replica keeps the repair marks of a range that it has lost.

@@ -213,6 +213,7 @@ pub(crate) async fn boot_with(
         peer_schemas,
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
+        batchlog_lock: node_coordinator::BatchlogLock::default(),
         coordinator_counters: Arc::default(),
         may_have_lost_writes: unsynced_file.awaits_checks() || lacks_writes,
         unsynced_file,

@@ -36,7 +36,13 @@ pub struct BatchlogManager {
     pub(crate) counters: Arc<CoordinatorCounters>,
     pub(crate) injections: Injections,
     pub(crate) queues: EntryQueues,
+    pub(crate) scanning: BatchlogLock,
 }
+
+/// Lets one shard of a node scan its batchlog at a time; a clone is the same. A replay moves entries to
+/// another stage, so a flush beside it could miss them.
+#[derive(Debug, Clone, Default)]
+pub struct BatchlogLock(pub(super) Arc<tokio::sync::Mutex<()>>);
 
 impl BatchlogManager {
     pub(super) async fn remove_applied(&self) {
@@ -66,8 +72,6 @@ pub(crate) struct EntryQueues {
     /// Entries of batches that are to be replayed.
     pub(super) failed: RefCell<Vec<Entry>>,
     pub(super) has_failed: Notify,
-    /// A replay moves entries to another stage, so a flush beside it could miss them.
-    pub(super) scanning: tokio::sync::Mutex<()>,
     /// There until the batches of earlier runs are replayed.
     pub(super) recovery: RefCell<Option<Recovery>>,
 }

@@ -60,7 +60,7 @@ impl BatchlogManager {
         for round in 1_u32.. {
             self.await_round().await;
             await_checked_clock(&self.clock).await;
-            let _alone = self.queues.scanning.lock().await;
+            let _alone = self.scanning.0.lock().await;
             is_migrated = is_migrated || version_1::migrate(self).await;
             if self.injections.pass(REPLAY_ROUND).await.is_err() {
                 continue;
@@ -126,7 +126,7 @@ impl BatchlogManager {
     /// # Cancel safety
     /// Safe.
     pub async fn flush(&self, table: TableId) -> Result<(), String> {
-        let _alone = self.queues.scanning.lock().await;
+        let _alone = self.scanning.0.lock().await;
         let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
             tables_of(mutations).any(|one| one == table)
                 && age(&self.clock, row.written_at)

@@ -237,6 +237,7 @@ impl ShardInit {
             options: Setting::from(&shared.coordinator),
             large: shared.large_responses.clone(),
             hint_backlog: shared.hint_backlog.clone(),
+            batchlog_lock: shared.batchlog_lock.clone(),
             counters: Arc::clone(&shared.coordinator_counters),
             background: env.background.clone(),
             bugs: env.bugs,

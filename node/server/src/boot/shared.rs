@@ -7,7 +7,9 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_cluster::ClusterState;
 use node_config::Config;
-use node_coordinator::{CoordinatorCounters, CoordinatorOptions, HintBacklog, LargeResponses};
+use node_coordinator::{
+    BatchlogLock, CoordinatorCounters, CoordinatorOptions, HintBacklog, LargeResponses,
+};
 use node_env::{Env, Published};
 use node_group0::Group0Handle;
 use node_liveness::{Heartbeat, Phase};
@@ -73,6 +75,8 @@ pub struct NodeShared {
     pub large_responses: LargeResponses,
     /// How far the hints of all shards are delivered.
     pub hint_backlog: HintBacklog,
+    /// Lets one shard scan the batchlog at a time.
+    pub batchlog_lock: BatchlogLock,
     /// Hints, repairs and replays of all shards.
     pub coordinator_counters: Arc<CoordinatorCounters>,
     /// The state kept for clients.

@@ -2,11 +2,12 @@
 
 use backend_memory::EngineKind;
 use cql_types::Consistency::One;
-use node_env::InjectedBugs;
+use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::sleep;
 
+use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, HOLD, SECOND, until};
-use super::TEXTS;
+use super::{TEXTS, whole};
 use crate::machine::run;
 
 #[test]
@@ -79,5 +80,29 @@ fn a_row_crosses_between_data_centers_once() {
             assert!((once..once * 7 / 4).contains(&bytes), "{bytes} for {once}");
         }
         assert_eq!(node.repair_all().await, 0);
+    });
+}
+
+/// A batch that the flush has missed would be given up, since the repair time claims to cover it.
+#[test]
+fn no_shard_flushes_the_batchlog_beside_its_replay() {
+    assert_needed(InjectedBug::FlushBesideBatchlogReplay, async |bugs| {
+        let mut cluster = Cluster::empty(bugs);
+        for number in [1, 3, 5] {
+            cluster.join(number).await;
+        }
+        let table = format!("{TEXTS} WITH tombstone_gc = {{'mode': 'repair'}}");
+        let cluster = Cluster::found_for_repair(cluster, 0, &table).await;
+        let node = cluster.node(1);
+        node.inject("skip_batch_replay", HOLD);
+        node.hit("skip_batch_replay").await;
+        // One repair for each of the two shards.
+        for _ in 0..2 {
+            drop(node.try_repair(whole()).await);
+        }
+        let has_waited = node.repair_times().iter().all(Option::is_none);
+        node.end_injections();
+        node.repair_all().await;
+        has_waited && node.repair_times().iter().all(Option::is_some)
     });
 }
