@@ -104,6 +104,9 @@ pub(crate) struct Opened {
     pub(crate) second: i64,
     pub(crate) ballot_floor: i64,
     pub(crate) process_id: u64,
+    /// The second at which that process began. Only incremental repairs need it.
+    #[serde(default)]
+    pub(crate) started: i64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

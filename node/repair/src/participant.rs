@@ -227,6 +227,7 @@ impl Participant {
                 .ballot_floor()
                 .0,
             process_id: self.node.coordinator.local_shards().replica().process_id(),
+            started: self.node.repairs.started.0,
         };
         let session = Rc::new(LocalSession::open(&self.node, id, table, open, from)?);
         self.sessions.borrow_mut().insert(id, session);

@@ -268,8 +268,17 @@ impl<'s> Session<'s> {
             && self.began().before(self.grace_s()) >= covered
     }
 
+    /// Whether a restart has ended counter totals that this session can fold, and that a full repair at that second could not.
+    fn has_totals_to_fold(&self, full_repair: i64) -> bool {
+        let delay_s = self.table.options.tombstone_gc.propagation_delay_s;
+        let foldable = Seconds(full_repair).before(delay_s).0..self.began().before(delay_s).0;
+        self.opened
+            .iter()
+            .any(|one| foldable.contains(&one.started))
+    }
+
     /// Has the replicas flush and take their snapshots, and decides which ranges need no full repair.
-    async fn flush(&mut self) -> Result<(), RepairError> {
+    async fn flush(&mut self, folds_counters: bool) -> Result<(), RepairError> {
         let full_interval_s = u64::from((self.node.options)().full_interval_s);
         let may_be_incremental = self.task.job.scope.is_incremental
             && !self.request.restores
@@ -298,6 +307,7 @@ impl<'s> Session<'s> {
                 && full_repair.abs_diff(self.began().0) < full_interval_s
                 && !self.is_time_ahead(tokens)
                 && !self.may_have_purged_changes(tokens)
+                && !(folds_counters && self.has_totals_to_fold(full_repair))
             {
                 incremental.insert(tokens, full_repair);
             }
@@ -327,16 +337,17 @@ impl<'s> Session<'s> {
             // One replica may have purged a delete that is still on its way to another.
             sleep(DELETE_DELAY).await;
         }
-        // All replicas hold their tombstones by now. So a delete is either in what the session
-        // reads, or still there to shadow the older rows that the session writes.
-        self.flush().await?;
         // A total would count twice if it came back after its tombstone was purged.
         // A strongly consistent counter has only one.
         let has_totals = self.table.is_counter() && !self.table.is_strongly_consistent;
         // A node that is out may yet deliver a total that is folded here, which would count twice.
         let is_held = PurgeHold::kept_since(&self.state.system_cache, self.table.id) < Seconds::MAX
             && !injected_bug!(self.node.env.bugs, FoldDuringHold);
-        let fold = (is_complete && has_totals && gc.awaits_repair() && !is_held).then(|| Fold {
+        let folds_counters = is_complete && has_totals && gc.awaits_repair() && !is_held;
+        // All replicas hold their tombstones by now. So a delete is either in what the session
+        // reads, or still there to shadow the older rows that the session writes.
+        self.flush(folds_counters).await?;
+        let fold = folds_counters.then(|| Fold {
             running: self.opened.iter().map(|one| one.process_id).collect(),
             before: self.began().before(gc.propagation_delay_s).0,
             now: self.node.env.clock.request_time().0,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use cql_schema::Table;
-use cql_types::{HostId, ShardId, TableId, Token};
+use cql_types::{HostId, Seconds, ShardId, TableId, Token};
 use node_cluster::{ClusterState, TokenRanges};
 use node_env::task_manager::{Abortable, QueueFull, Task, TaskLimits};
 use node_env::{Env, Rng as _, SeededRng, TaskManager};
@@ -157,6 +157,8 @@ pub struct Repairs {
     pub counters: RepairCounters,
     /// The pending repairs and the latest requested ones. An aborted one stops after its chunk.
     pub tasks: TaskManager<RepairJob>,
+    /// When this run of the node began, and so ended the counter totals of the last.
+    pub(crate) started: Seconds,
     session_ids: Mutex<SeededRng>,
     /// The node at which the last repair of each table has failed.
     pub(crate) failed_at: Mutex<BTreeMap<TableId, HostId>>,
@@ -178,6 +180,7 @@ impl Repairs {
         Self {
             counters: RepairCounters::default(),
             tasks: TaskManager::new(env, "repair tasks", LIMITS),
+            started: env.clock.expiry_seconds(),
             session_ids: Mutex::new(env.rng("repair")),
             failed_at: Mutex::default(),
             has_work: Notify::new(),

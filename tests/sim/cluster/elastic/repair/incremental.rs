@@ -289,3 +289,28 @@ fn a_repaired_row_does_not_travel_back() {
         written == 0 && read_bytes(node) == before
     });
 }
+
+#[test]
+fn the_first_repair_after_a_restart_folds_counters() {
+    run(1, async {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, n counter) WITH tombstone_gc = {'propagation_delay_in_seconds': 0}";
+        let mut cluster = exact(InjectedBugs::NONE, 3, table).await;
+        let mut written = Vec::new();
+        for _ in 0..2 {
+            let update = "UPDATE k.t SET n = n + 1 WHERE p = 0";
+            cluster.node(2).run(All, update).await;
+            repair_changes(cluster.node(1)).await;
+            // Until the marks are saved.
+            sleep(11 * SECOND).await;
+            let machine = cluster.kill(2).await;
+            cluster.start(2, machine).await;
+            sleep(3 * SECOND).await;
+            written.push(repair_changes(cluster.node(1)).await.rows_written);
+            assert_eq!(count_full(cluster.node(1)).await, 0);
+        }
+        // One total alone would get no shorter.
+        assert_eq!(written, [0, 3]);
+        let select = "SELECT CAST(n AS int) FROM k.t";
+        assert_eq!(cluster.node(3).run(One, select).await, [2]);
+    });
+}
