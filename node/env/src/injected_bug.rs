@@ -197,6 +197,14 @@ pub enum InjectedBug {
     RepairMarkAtEnd,
     /// A session marks the tablets that it has not finished.
     RepairMarkWithoutComparison,
+    /// A replica sets repair marks before it has flushed what the session wrote.
+    RepairMarkBeforeFlush,
+    /// A merged tablet has the repair mark of its first part.
+    RepairMarkOfOnePart,
+    /// A repair compares only changes although a delete that no repair has covered is past its grace.
+    IncrementalRepairAfterGrace,
+    /// A repair compares only changes although the tablet's repair time is ahead of the clocks.
+    IncrementalRepairWithTimeAhead,
     /// Where changes differ, a replica compares only the rows that it has changed itself, and so
     /// gets the others again at every repair.
     CompareOnlyOwnChanges,

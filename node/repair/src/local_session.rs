@@ -678,7 +678,8 @@ impl LocalSession {
         mut repaired: Vec<Tokens>,
         marked: Vec<(Tokens, i64)>,
     ) -> Result<Vec<Tokens>, NodeError> {
-        if self.has_written.get() && !(repaired.is_empty() && marked.is_empty()) {
+        let skips_flush = injected_bug!(self.node.env.bugs, RepairMarkBeforeFlush);
+        if self.has_written.get() && !(skips_flush || repaired.is_empty() && marked.is_empty()) {
             // The commit log may sync only periodically.
             self.flush().await?;
         }

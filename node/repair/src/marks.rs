@@ -32,6 +32,11 @@ impl SessionMarks {
         let sequence = self.sequence.get().or_else(|| storage.sequence());
         self.sequence.set(sequence);
         let mark_of = |stored: &[SpaceRange]| {
+            if injected_bug!(node.env.bugs, RepairMarkOfOnePart) {
+                let range = *stored.first()?;
+                let last = range.first;
+                return storage.mark(SpaceRange { last, ..range });
+            }
             let mut marks = stored.iter().map(|range| storage.mark(*range));
             let first = marks.next().flatten();
             first.filter(|_| marks.all(|other| other == first))

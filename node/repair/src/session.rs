@@ -294,7 +294,8 @@ impl<'s> Session<'s> {
             .client
             .call_all(&self.hosts, Step::FlushChanges)
             .await?;
-        let accepts_any = injected_bug!(self.node.env.bugs, IgnoreMissingRepairMark);
+        let bugs = self.node.env.bugs;
+        let accepts_any = injected_bug!(bugs, IgnoreMissingRepairMark);
         let mut incremental = BTreeMap::new();
         for (position, &tokens) in self.request.ranges.iter().enumerate() {
             let mut marks = by_replica
@@ -305,8 +306,10 @@ impl<'s> Session<'s> {
             let common = first.filter(|_| accepts_any || marks.all(|other| other == first));
             if let Some(Mark { full_repair, .. }) = common
                 && full_repair.abs_diff(self.began().0) < full_interval_s
-                && !self.is_time_ahead(tokens)
-                && !self.may_have_purged_changes(tokens)
+                && (!self.is_time_ahead(tokens)
+                    || injected_bug!(bugs, IncrementalRepairWithTimeAhead))
+                && (!self.may_have_purged_changes(tokens)
+                    || injected_bug!(bugs, IncrementalRepairAfterGrace))
                 && !(folds_counters && self.has_totals_to_fold(full_repair))
             {
                 incremental.insert(tokens, full_repair);

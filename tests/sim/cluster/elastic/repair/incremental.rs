@@ -4,17 +4,22 @@ use std::path::Path;
 
 use backend_memory::EngineKind;
 use cql_types::Consistency::{All, One};
-use cql_types::Space;
-use node_api::RepairRequest;
+use cql_types::{Space, Token};
+use messina_sim::tablets::{tablets, token};
+use node_api::{RepairRequest, RepairTablets};
+use node_cluster::{RepairRecord, RepairTimes, TokenRanges};
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use node_repair::{RepairProgress, full_repair_age_s};
+use node_topology::TabletChange;
 use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::super::Member;
+use super::super::super::node_identity::{Backup, force, rejection};
 use super::super::injected_bugs::assert_needed;
-use super::super::{Cluster, HOLD, SECOND, TABLE, all_keys, move_tablet};
+use super::super::strong_loss::restart_without_logs;
+use super::super::{Cluster, HOLD, SECOND, TABLE, all_keys, move_tablet, until};
 use super::{TEXTS, random_write, whole};
 use crate::machine::run;
 
@@ -209,11 +214,11 @@ fn a_moved_or_truncated_tablet_gets_a_full_repair() {
 
 #[test]
 fn a_delete_that_may_be_purged_before_its_repair_needs_a_full_one() {
-    run(1, async {
+    assert_needed(InjectedBug::IncrementalRepairAfterGrace, async |bugs| {
         let table = format!(
             "{TABLE} WITH gc_grace_seconds = 20 AND tombstone_gc = {{'mode': 'timeout', 'propagation_delay_in_seconds': 0}}"
         );
-        let cluster = exact(InjectedBugs::NONE, 3, &table).await;
+        let cluster = exact(bugs, 3, &table).await;
         let node = cluster.node(1);
         node.run(All, INSERT).await;
         repair_changes(node).await;
@@ -221,8 +226,9 @@ fn a_delete_that_may_be_purged_before_its_repair_needs_a_full_one() {
         node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
         sleep(25 * SECOND).await;
         cluster.purge_all().await;
-        assert_eq!(repair_changes(node).await.tablets_incremental, 0);
-        assert_eq!(node.keys("k.t").await, cluster.node(2).keys("k.t").await);
+        let incremental = repair_changes(node).await.tablets_incremental;
+        assert_eq!(incremental > 0, bugs.any());
+        node.keys("k.t").await == cluster.node(2).keys("k.t").await
     });
 }
 
@@ -313,4 +319,138 @@ fn the_first_repair_after_a_restart_folds_counters() {
         let select = "SELECT CAST(n AS int) FROM k.t";
         assert_eq!(cluster.node(3).run(One, select).await, [2]);
     });
+}
+
+#[test]
+fn a_repair_time_ahead_of_the_clocks_needs_a_full_repair() {
+    assert_needed(InjectedBug::IncrementalRepairWithTimeAhead, async |bugs| {
+        let table = format!(
+            "{TABLE} WITH gc_grace_seconds = 0 AND tombstone_gc = {{'propagation_delay_in_seconds': 0}}"
+        );
+        let cluster = exact(bugs, 3, &table).await;
+        let node = cluster.node(1);
+        node.run(All, INSERT).await;
+        repair_changes(node).await;
+        let (shared, state) = (&node.node.shared, node.state());
+        let id = state.schema.table("k", "t").unwrap().id;
+        let ahead = RepairRecord {
+            table: id,
+            truncation: state.truncation(id),
+            ranges: TokenRanges::from_iter([(Token::MIN, Token::MAX)]),
+            has_flushed_hints: false,
+            times: RepairTimes {
+                repaired: Some(shared.env.clock.expiry_seconds().after(30)),
+                paxos_settled_before: None,
+            },
+        };
+        shared.group0.record_repair(ahead).await.unwrap();
+        // That time lets the delete be purged before any repair has seen it.
+        node.run_alone(&["DELETE FROM k.t WHERE p = 0"]).await;
+        sleep(2 * SECOND).await;
+        cluster.purge_all().await;
+        repair_changes(node).await;
+        node.keys("k.t").await == cluster.node(2).keys("k.t").await
+    });
+}
+
+#[test]
+fn a_mark_is_saved_only_with_the_rows_of_its_session() {
+    assert_needed(InjectedBug::RepairMarkBeforeFlush, async |bugs| {
+        let mut cluster = exact(bugs, 3, TABLE).await;
+        cluster.node(1).run_alone(&[INSERT]).await;
+        repair_changes(cluster.node(1)).await;
+        // Until the marks are saved.
+        sleep(11 * SECOND).await;
+        restart_without_logs(&mut cluster, &[2, 3]).await;
+        sleep(5 * SECOND).await;
+        repair_changes(cluster.node(1)).await;
+        cluster.node(2).keys("k.t").await == [0]
+    });
+}
+
+/// Splits or merges, and waits until all nodes know.
+async fn resize(cluster: &Cluster, change: TabletChange) {
+    let leader = cluster.node(cluster.leader().await);
+    let state = leader.state();
+    let action = node_topology::Action {
+        table: state.schema.table("k", "t").unwrap().id,
+        change,
+        reason: "resize".into(),
+    };
+    let group0 = &leader.node.shared.group0;
+    group0.balance(vec![action]).await.unwrap();
+    let knows = |member: &Member| tablets(&member.state()).len() != tablets(&state).len();
+    until("the tablets are resized", || {
+        cluster.members.iter().all(knows)
+    })
+    .await;
+}
+
+#[test]
+fn a_split_keeps_the_mark_and_a_merge_only_one_that_both_halves_have() {
+    assert_needed(InjectedBug::RepairMarkOfOnePart, async |bugs| {
+        let cluster = exact(bugs, 3, TABLE).await;
+        let node = cluster.node(1);
+        // The row lies in the upper half.
+        let cut = vec![Token(token(&node.state(), 0).0 - 1)];
+        let split = || TabletChange::Split(cut.clone());
+        let merge = || TabletChange::Merge(cut.clone());
+        repair_changes(node).await;
+        for change in [split(), merge(), split()] {
+            resize(&cluster, change).await;
+            assert_eq!(count_full(node).await, 0);
+        }
+
+        node.run_alone(&[INSERT]).await;
+        node.node.purge().await.unwrap();
+        let lower_half = RepairRequest {
+            tablets: RepairTablets::Owning(cut.clone()),
+            ..incremental()
+        };
+        assert_eq!(node.try_repair(lower_half).await.unwrap().rows_written, 0);
+        resize(&cluster, merge()).await;
+        assert_eq!(count_full(node).await, u64::from(!bugs.any()));
+        cluster.node(2).keys("k.t").await == [0]
+    });
+}
+
+/// Starts node 2 from a copy that has marks and no rows. Returns how many tablets the next repair has
+/// compared in full, and whether the node has all rows then.
+async fn repair_older_copy(bugs: InjectedBugs, has_missed_repair: bool) -> (u64, bool) {
+    let mut cluster = exact(bugs, 3, TABLE).await;
+    repair_changes(cluster.node(1)).await;
+    // Until the marks are saved.
+    sleep(11 * SECOND).await;
+    let machine = cluster.kill(2).await;
+    let backup = Backup::of(&machine);
+    cluster.start(2, machine).await;
+    sleep(3 * SECOND).await;
+    cluster.fill(All).await;
+    if has_missed_repair {
+        repair_changes(cluster.node(1)).await;
+    }
+    sleep(SECOND).await;
+
+    let mut machine = cluster.kill(2).await;
+    backup.restore(&mut machine);
+    let why = rejection(&mut machine).await;
+    force(&mut machine, &why);
+    cluster.start(2, machine).await;
+    sleep(10 * SECOND).await;
+    assert_eq!(cluster.node(2).keys("k.t").await, [0; 0]);
+    let full = count_full(cluster.node(1)).await;
+    (full, cluster.node(2).keys("k.t").await == all_keys())
+}
+
+#[test]
+fn an_older_copy_that_has_missed_a_repair_gets_a_full_one() {
+    assert_needed(InjectedBug::IgnoreMissingRepairMark, async |bugs| {
+        repair_older_copy(bugs, true).await.1
+    });
+}
+
+#[test]
+fn an_older_copy_with_the_last_mark_gets_the_changes_of_the_others() {
+    let outcome = run(1, repair_older_copy(InjectedBugs::NONE, false));
+    assert_eq!(outcome, (0, true));
 }
