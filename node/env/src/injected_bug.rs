@@ -137,6 +137,8 @@ pub enum InjectedBug {
     RebuildFromOneSource,
     /// A source that has read less than the receiver has hashed goes on from the receiver's end.
     CompareToEndOfReceiver,
+    /// A chunk that begins within a partition lacks the deletions that lie before its cursor.
+    SkipPassedDeletions,
     /// A replica is dropped without streaming its data to those that stay.
     DropWithoutStreaming,
     /// A stream begins without a flush of its source.

@@ -20,6 +20,8 @@ pub struct Reports {
     pub obstacles: Published<Vec<String>>,
     /// Whether the decommission of this node is done. Its own state never says so: it is out of the Raft group by then.
     pub has_left: Published<bool>,
+    /// Published when an operator waits for dead ranges, which then do not wait for further moves.
+    pub cleanups: Published<()>,
     /// How many dead token ranges the engine has not been told of. It is never behind the published state.
     pub ranges_to_discard: Published<usize>,
     /// The nodes that relay the heartbeats of a large cluster; none while all nodes talk to each other.
@@ -60,6 +62,7 @@ impl Default for Reports {
             loads: Published::new(BTreeMap::new()),
             obstacles: Published::new(Vec::new()),
             has_left: Published::new(false),
+            cleanups: Published::new(()),
             ranges_to_discard: Published::new(0),
             relays: Published::new(BTreeSet::new()),
             healing: Published::new(HealingStatus::default()),

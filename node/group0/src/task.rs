@@ -172,6 +172,7 @@ pub struct Group0Task {
     reports: Reports,
     progress: Reader<LocalProgress>,
     load: Reader<NodeLoad>,
+    cleanups: Reader<()>,
     /// What the drain said last.
     oldest_version: i64,
     ticker: Interval,
@@ -210,6 +211,7 @@ impl Group0Task {
             reports: handle.reports().clone(),
             progress: handle.reports().progress.subscribe(),
             load: handle.reports().load.subscribe(),
+            cleanups: handle.reports().cleanups.subscribe(),
             oldest_version: 0,
             versions,
             waiter: None,
@@ -385,6 +387,10 @@ impl Group0Task {
             event = wait_for(&mut self.discarding) => event,
             _ = self.kept.spaces.changed() => {
                 self.kept.release(&*self.runner.retention, None, &mut self.runner.dead);
+                return true;
+            }
+            _ = self.cleanups.changed() => {
+                self.moving_until = None;
                 return true;
             }
             event = wait_for(&mut self.space) => event,

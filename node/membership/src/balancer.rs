@@ -14,7 +14,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::spawn::offload;
-use node_env::{Env, Published, Stopwatch};
+use node_env::{Deadline, Env, Published, Stopwatch};
 use node_group0::Group0Handle;
 use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
@@ -149,9 +149,11 @@ pub async fn run(node: BalancerContext) {
         }
         let is_idle = settled.is_some() && !is_deferred || !has_work;
         let changed = async {
-            // A burst of schema changes is planned for once.
+            // A burst of schema changes is planned for once, but it does not hold up the next moves.
             if Arc::ptr_eq(&states.changed().await.topology, &topology) {
-                sleep(INTERVAL).await;
+                let has_moved =
+                    async { while Arc::ptr_eq(&states.changed().await.topology, &topology) {} };
+                _ = Deadline::after(INTERVAL).run(has_moved).await;
             }
         };
         let is_alone = topology.present().nth(1).is_none();

@@ -29,8 +29,8 @@ use crate::replica_status::ranges_to_clean;
 /// Between two looks at what an operator waits for; some look at all tablets.
 const POLL_PERIOD: Duration = Duration::from_millis(200);
 
-/// The same for the progress of a cleanup, which is cheap to read and often takes under a second.
-const CLEANUP_POLL_PERIOD: Duration = Duration::from_millis(20);
+/// The same for the ends of moves and cleanups, which are cheap to read and often come within a second.
+const SHORT_POLL_PERIOD: Duration = Duration::from_millis(20);
 
 /// A cleanup that has freed nothing for so long compacts everything, which also reports why the engine cannot.
 const CLEANUP_STALL: Duration = Duration::from_secs(60);
@@ -179,7 +179,7 @@ pub async fn quiesce(node: &OperationContext) -> Result<(), AdminError> {
         |state: &ClusterState| !state.tablets.has_transitions() && pending_requests(state) == 0;
     read_barrier(node).await?;
     loop {
-        wait_until(&node.published, is_idle).await;
+        poll_until(&node.published, SHORT_POLL_PERIOD, is_idle).await;
         let version = node.published.load().topology.version;
         if let Some(plan) = node.balancer.plan().await
             && plan.actions.is_empty()
@@ -209,6 +209,7 @@ pub async fn cleanup(node: &OperationContext, is_global: bool) -> Result<(), Adm
     read_barrier(node).await?;
     wait_until(&node.published, |state| !state.tablets.has_transitions()).await;
     let version = node.published.load().topology.version;
+    node.group0.reports().cleanups.publish(());
     flush(&node.requests, &node.storage, &node.published).await?;
     let progress = || {
         (
@@ -225,7 +226,7 @@ pub async fn cleanup(node: &OperationContext, is_global: bool) -> Result<(), Adm
             })?;
             stall = Deadline::after(CLEANUP_STALL);
         }
-        tokio::time::sleep(CLEANUP_POLL_PERIOD).await;
+        tokio::time::sleep(SHORT_POLL_PERIOD).await;
         let now = progress();
         if now.0 < last.0 || now.1 < last.1 {
             stall = Deadline::after(CLEANUP_STALL);
@@ -302,8 +303,16 @@ pub async fn wait_until(
     published: &Published<ClusterState>,
     is_reached: impl Fn(&ClusterState) -> bool,
 ) {
+    poll_until(published, POLL_PERIOD, is_reached).await;
+}
+
+async fn poll_until(
+    published: &Published<ClusterState>,
+    period: Duration,
+    is_reached: impl Fn(&ClusterState) -> bool,
+) {
     let mut states = published.subscribe();
     while !is_reached(states.load()) {
-        tokio::join!(states.changed(), tokio::time::sleep(POLL_PERIOD));
+        tokio::join!(states.changed(), tokio::time::sleep(period));
     }
 }

@@ -21,7 +21,7 @@
 //! | `flush` | the flush workers, which write memtables to the engine (`flush/memtable.rs`) and run tombstone GC; their range locks |
 //! | `compaction`, `purge` | the compaction threads, and the rules for dropping tombstones and expired data |
 //! | `operands`, `properties` | rows that are flushed without a read, and the summaries of SSTables that make it safe |
-//! | `export`, `import`, `file_stream` | ranges that leave or arrive, as rows or as the engine's files |
+//! | `export`, `passed_deletions`, `import`, `file_stream` | ranges that leave or arrive, as rows or as the engine's files |
 //! | `range_options`, `tablets` | the table options and tablet boundaries that an engine follows |
 //! | `disk` | free space, the reserve, and which writes a full node refuses |
 //! | `cpu_priority` | how much of a busy CPU flushes and compactions take |
@@ -76,6 +76,7 @@ mod node;
 mod operands;
 mod options;
 mod panic_safe;
+mod passed_deletions;
 mod properties;
 mod purge;
 mod range_options;

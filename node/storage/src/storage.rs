@@ -8,7 +8,7 @@ use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
-use node_env::{Deadline, Env, Metric, metrics};
+use node_env::{Deadline, Env, Metric, injected_bug, metrics};
 
 use crate::commitlog::LogId;
 use crate::compaction_log::CompactionLog;
@@ -20,8 +20,10 @@ use crate::file_stream::FileStorage;
 use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
 use crate::large_data::record::{LargeRecord, LargeThresholds};
+use crate::layout::long_keys::Reader;
 use crate::node::Node;
 use crate::options::StorageOptions;
+use crate::passed_deletions::add_passed_deletions;
 use crate::purge::rules::{SpaceOptions, key_bounds};
 use crate::purge::watermark::PurgeWatermarks;
 use crate::repair::RepairStorage;
@@ -323,6 +325,26 @@ impl Storage {
         small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
         export(&*self.node.engine, table, range, from, bytes, small_rows)
+    }
+
+    /// Completes a chunk that was read from a cursor within a partition, with the deletions before
+    /// the cursor that can cover its rows. If those have more than about `bytes`, the next chunk
+    /// begins earlier. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged.
+    pub fn add_passed_deletions(
+        &self,
+        (table, space): (TableId, Space),
+        from: &ExportCursor,
+        bytes: usize,
+        chunk: &mut ExportChunk,
+    ) -> Result<(), StorageError> {
+        if injected_bug!(self.node.env.bugs, SkipPassedDeletions) {
+            return Ok(());
+        }
+        let reader = Reader::new(&*self.node.engine);
+        add_passed_deletions(&reader, (table, space), from, bytes, chunk)
     }
 
     /// What it takes to send and receive ranges as files.

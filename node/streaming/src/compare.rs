@@ -158,11 +158,14 @@ pub(crate) fn respond(
     if known.flush == Flush::Allowed && differing > bytes / FLUSH_DIVISOR {
         return Ok(vec![FLUSH_WANTED]);
     }
-    Ok(encode_chunk(ExportChunk {
+    let mut chunk = ExportChunk {
         mutations,
         next,
         ..ExportChunk::default()
-    }))
+    };
+    let table = TableId(Uuid::from_u128(request.table));
+    storage.add_passed_deletions((table, range.space), &from, bytes, &mut chunk)?;
+    Ok(encode_chunk(chunk))
 }
 
 /// Those of the source's hashes that the receiver lacks; `None` if its sketch does not tell.

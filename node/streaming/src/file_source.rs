@@ -14,6 +14,11 @@ pub(crate) const BAD_FILE: InjectionPoint = InjectionPoint::new(
     "a source sends a damaged chunk of files; with `value` `truncated` or `foreign`, such a one",
 );
 
+pub(crate) const BAD_OFFER: InjectionPoint = InjectionPoint::new(
+    "stream_bad_offer",
+    "a source sends a truncated description of its files",
+);
+
 /// A longer chunk has a value from before large rows were divided, which no response may take.
 const CHUNK_BYTES_MAX: usize = 8 << 20;
 
@@ -39,7 +44,12 @@ impl FileSource<'_> {
                 bytes,
             } => {
                 let last = Token(*until).clamp(range.first, range.last);
-                body::to_bytes(&self.open(format, SpaceRange { last, ..range }, *bytes))
+                let offer = self.open(format, SpaceRange { last, ..range }, *bytes);
+                let mut response = body::to_bytes(&offer);
+                if self.env.injections.enter(BAD_OFFER).is_some() {
+                    response.pop();
+                }
+                response
             }
             FileStep::Read(cursor) => self.read(cursor, chunk_bytes).unwrap_or_else(|error| {
                 self.note_failure(&error);

@@ -17,9 +17,9 @@ use node_storage::{ExportCursor, SmallRows, SpaceRange, Storage, StorageError, S
 
 use crate::compare;
 use crate::copy::TabletCopy;
-use crate::file_source::{BAD_FILE, FileSource};
+use crate::file_source::{BAD_FILE, BAD_OFFER, FileSource};
 use crate::job::StreamJob;
-use crate::message::{ChunkRequest, Flush, LOSS_PREFIX, encode_chunk, schema_time};
+use crate::message::{ChunkRequest, FileStep, Flush, LOSS_PREFIX, encode_chunk, schema_time};
 use crate::streams::Streams;
 
 /// The receiver may have applied the stage a moment earlier.
@@ -68,7 +68,7 @@ impl StreamSource {
     /// Adds its verb to the handlers of a shard.
     #[must_use]
     pub fn register_handlers(self, handlers: Handlers) -> Handlers {
-        self.env.injections.register(&[BAD_FILE]);
+        self.env.injections.register(&[BAD_FILE, BAD_OFFER]);
         let source = Rc::new(self);
         handlers.with(&verb::STREAM, move |Request { body, .. }| {
             let source = Rc::clone(&source);
@@ -88,9 +88,14 @@ impl StreamSource {
         if let Some(loss) = self.describe_loss(&job) {
             return Err(SourceError::Lost(loss));
         }
+        // An open export sees no later flush. A replica that stands in for the sources of two
+        // streams would otherwise flush for each chunk, since each flush forgets the other's session.
+        let step = request.files.as_ref().map(|files| &files.step);
+        let reads_open_export = matches!(step, Some(FileStep::Read(_)));
         // An export reads only the engine, so it would miss the writes that are still in memtables.
         // The Raft group of a strongly consistent tablet has flushed it already.
         if job.members.is_none()
+            && !reads_open_export
             && !self.streams.is_flushed(job.session)
             && !injected_bug!(self.env.bugs, ExportWithoutFlush)
         {
@@ -127,6 +132,7 @@ impl StreamSource {
                 return compare::respond((&env, &storage), (&request, known), range, bytes);
             }
             let mut chunk = storage.export(table, range, &cursor, bytes, small_rows)?;
+            storage.add_passed_deletions((table, range.space), &cursor, bytes, &mut chunk)?;
             // A tablet that was merged lies in several spaces.
             let next_range = range.last.next().filter(|token| *token <= last);
             chunk.next = chunk.next.or(next_range.map(ExportCursor::before));

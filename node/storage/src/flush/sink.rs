@@ -58,6 +58,8 @@ pub(super) struct Sink {
     scratch: Vec<u8>,
     /// Rows that lost something to a deletion or a purge.
     trimmed: u64,
+    /// The install also removes this node's earlier entries, which `reader` does not see.
+    replaces_range: bool,
 }
 
 /// Counts of a merge; added to the node's only when it is installed.
@@ -122,6 +124,7 @@ impl Sink {
             bypassing: Some(reader.clone()),
             writer: Some(Writer::new(ingest, reader.clone())),
             changed,
+            replaces_range: true,
             ..Self::with_reader(context, reader, false)
         }
     }
@@ -156,6 +159,7 @@ impl Sink {
             slice: TimeSlice::new(&context.cpu_priority, Urgency::NONE),
             scratch: Vec::new(),
             trimmed: 0,
+            replaces_range: false,
         }
     }
 
@@ -339,6 +343,10 @@ impl Sink {
         newer: Option<&[u8]>,
     ) -> Result<(), StorageError> {
         if older == newer {
+            // A cached row that a deletion in the files shadows would return once that is purged.
+            if self.replaces_range {
+                self.row_cache.note(&mut self.changed, key);
+            }
             return Ok(());
         }
         if newer.is_none_or(|newer| newer.len() <= VALUE_MAX) {

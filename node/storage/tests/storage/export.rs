@@ -87,7 +87,7 @@ fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
             let mut copied = 0;
             while let Some(cursor) = next {
                 let bytes = [1, 100, 3_000][rng.index(3)];
-                let chunk = source
+                let mut chunk = source
                     .storage
                     .export(
                         source.table.id,
@@ -97,6 +97,9 @@ fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
                         small_rows,
                     )
                     .unwrap();
+                let (storage, place) = (&source.storage, (source.table.id, SPACE));
+                let added = storage.add_passed_deletions(place, &cursor, bytes, &mut chunk);
+                added.unwrap();
                 assert!(
                     chunk.next.as_ref().is_none_or(|next| *next > cursor),
                     "seed {seed}"
@@ -121,6 +124,52 @@ fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
             assert_eq!(target.scan().await.unwrap(), rows, "seed {seed}");
         });
     }
+}
+
+#[test]
+fn range_deletions_that_the_cursor_has_passed_come_in_chunks_of_bounded_size() {
+    const COUNT: i32 = 3_000;
+    run(async {
+        let mut worlds = [World::new(1), World::new(2)];
+        for world in &mut worlds {
+            world.gc_grace_s = 86_400;
+        }
+        let [source, target] = &mut worlds;
+        let (source, target) = (source.boot(1).await.unwrap(), target.boot(1).await.unwrap());
+        let batch = |time: i32, write| Batch {
+            time: time.into(),
+            writes: vec![(0, write)],
+        };
+        let inserts = (0..COUNT).map(|ck| {
+            let cells = vec![(Col::V, Some("old".to_owned()))];
+            batch(1, Write::Insert { ck, cells })
+        });
+        write(&[&source, &target], &Vec::from_iter(inserts)).await;
+        let (storage, table) = (&source.storage, source.table.id);
+        let export = |cursor: &ExportCursor| {
+            let range = SpaceRange::whole(SPACE);
+            let chunk = storage.export(table, range, cursor, 100, SmallRows::Decoded);
+            let mut chunk = chunk.unwrap();
+            let added = storage.add_passed_deletions((table, SPACE), cursor, 100, &mut chunk);
+            added.unwrap();
+            chunk
+        };
+        let mut next = export(&ExportCursor::before(Token::MIN)).next;
+        let deletes = (10..COUNT).map(|ck| batch(ck, Write::DeleteRange { from: ck, to: ck }));
+        write(&[&source], &Vec::from_iter(deletes)).await;
+        while let Some(cursor) = next {
+            let chunk = export(&cursor);
+            assert!(chunk.next.as_ref().is_none_or(|next| *next > cursor));
+            let mut import = target.storage.import_batch();
+            for mutation in chunk.mutations {
+                assert!(mutation.update.tombstones.len() < 1_500);
+                import.add(SPACE, mutation);
+            }
+            target.storage.install(import).await.unwrap();
+            next = chunk.next;
+        }
+        assert_eq!(target.scan().await.unwrap(), source.scan().await.unwrap());
+    });
 }
 
 also_on_sstable!(

@@ -140,6 +140,31 @@ fn a_cached_row_gets_the_cells_of_the_files() {
     });
 }
 
+#[test]
+fn a_cached_row_that_the_files_delete_does_not_come_back() {
+    run(async {
+        let (mut of_source, mut of_target) = (world(1), world(2));
+        of_target.gc_grace_s = 100;
+        let (source, target) = (boot(&mut of_source, 1).await, boot(&mut of_target, 1).await);
+        write(&[&source], &[one(5, 1, Write::DeletePartition)]).await;
+        write(&[&target], &[insert(1, 1, Col::V, "own")]).await;
+        let command = row_command(&target.table, 1, &clustering(1));
+        let rows = async || target.read(0, &command).await.unwrap().result.row_count();
+        for _ in 0..5 {
+            assert_eq!(rows().await, 1);
+        }
+        // With a static row, the install reads the header and does not write the row again.
+        let value = Some("static".to_owned());
+        write(&[&target], &[one(2, 1, Write::Static { value })]).await;
+        assert_eq!(target.storage.cached_rows(), 1);
+        receive_all(&source, &target).install().await.unwrap();
+        assert_eq!(target.storage.cached_rows(), 0);
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        let purged = target.storage.counters().tombstones_purged.get();
+        assert_eq!((purged, rows().await), (1, 0));
+    });
+}
+
 #[rstest]
 #[case(Write::DeletePartition)]
 #[case(Write::DeleteRange { from: 5, to: 6 })]

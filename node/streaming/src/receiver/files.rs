@@ -122,7 +122,8 @@ impl Stream<'_> {
         };
         let stands_in = injected_bug!(receiver.env.bugs, SkipSourceOfRefusedFiles);
         let mut first = job.first;
-        for (index, source) in self.file_sources().into_iter().enumerate() {
+        let sources = self.file_sources();
+        for (index, &source) in sources.iter().enumerate() {
             let mut reopens = 0;
             loop {
                 let outcome = match self.pull_part(source, first, &format).await {
@@ -142,6 +143,8 @@ impl Stream<'_> {
                         copied.has_other_replica = true;
                         last
                     }
+                    // It may have another engine, and only the source sends rows.
+                    Outcome::Skipped(_) if index > 0 && index + 1 < sources.len() => break,
                     Outcome::Skipped(last) => last,
                     Outcome::Gone if reopens < REOPENS_MAX => {
                         reopens += 1;
@@ -191,7 +194,10 @@ impl Stream<'_> {
         };
         let response = self.fetch_files(part, open).await?;
         self.note_progress(part, response.len(), 0.0);
-        let offer = decode_offer(&response, first, stored.last)?;
+        let offer = match decode_offer(&response, first, stored.last) {
+            Ok(offer) => offer,
+            Err(error) => return Ok(Outcome::Refused(error.to_string())),
+        };
         part.range.last = Token(offer.last);
         let Some(bytes) = offer.bytes else {
             return Ok(Outcome::Skipped(part.range.last));

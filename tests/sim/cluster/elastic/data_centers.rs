@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use cql_types::Consistency::{self, All, LocalQuorum, One, Quorum};
-use node_env::injection::Action;
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use rstest::rstest;
 use system_tables::types::TabletStage;
@@ -12,7 +12,8 @@ use tokio::time::sleep;
 use super::super::{Member, isolate};
 use super::injected_bugs::assert_needed;
 use super::strong::strong_with;
-use super::{Cluster, SECOND, all_keys, replication};
+use super::strong_loss::flush_shards;
+use super::{Cluster, HOLD, SECOND, all_keys, begin_move, end_move, replication, until};
 use crate::machine::run;
 
 const WIDE_TABLE: &str = "CREATE TABLE k.t (p int, c int, v int, text text, PRIMARY KEY (p, c))";
@@ -163,6 +164,68 @@ fn a_further_source_sends_all_rows_and_deletions_that_the_nearest_lacks() {
         cluster.settle(3).await;
         let rows = cluster.node(3).run(One, "SELECT c FROM k.t").await;
         rows == Vec::from_iter((0..40).chain([106]))
+    });
+}
+
+#[rstest]
+#[case::partition("p = 0", 0..40)]
+#[case::range("p = 0 AND c >= 4 AND c < 30", 4..30)]
+fn a_move_applies_a_deletion_that_only_its_source_gets_to_all_rows(
+    #[case] deleted: &str,
+    #[case] gone: Range<i32>,
+) {
+    assert_needed(InjectedBug::SkipPassedDeletions, async |bugs| {
+        let cluster = Cluster::with_bugs(bugs, 2, 1, WIDE_TABLE).await;
+        cluster.stop_balancer().await;
+        cluster.stop_hints();
+        load(cluster.node(1), All, 0..40, 40).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        let (injections, point) = (&to.node.shared.env.injections, "stream_before_fetch");
+        // The Paxos state and the first rows pass.
+        injections
+            .enable(point, HOLD, Times::Once { skip: 2 }, Parameters::new())
+            .unwrap();
+        begin_move(0, from, to).await;
+        until("the third fetch", || {
+            injections.state(point).unwrap().hits == 3
+        })
+        .await;
+        // The deletion fails for its client, but the source has it.
+        from.inject("rpc_send_write", Action::Fail);
+        let delete = format!("DELETE FROM k.t WHERE {deleted}");
+        drop(from.request(One, &delete).await);
+        flush_shards(&cluster).await;
+        to.end_injections();
+        end_move(0, to).await;
+        let rows = to.run(One, "SELECT c FROM k.t WHERE p = 0").await;
+        rows == Vec::from_iter((0..40).filter(|row| !gone.contains(row)))
+    });
+}
+
+#[test]
+fn a_comparison_sends_a_deletion_that_only_its_source_gets_meanwhile() {
+    assert_needed(InjectedBug::SkipPassedDeletions, async |bugs| {
+        let mut cluster = Cluster::with_bugs(bugs, 1, 1, WIDE_TABLE).await;
+        cluster.stop_balancer().await;
+        join_at(&mut cluster, 2, "datacenter1", "rack2").await;
+        cluster.node(2).run(One, &raise(2)).await;
+        join_at(&mut cluster, 3, "datacenter1", "rack1").await;
+        let (further, new) = (cluster.node(2), cluster.node(3));
+        cluster.stop_hints();
+        further.inject("rpc_send_write", Action::Fail);
+        load(further, One, 0..40, 40).await;
+        new.inject("stream_before_fetch", Action::Delay(SECOND / 5));
+        let (statement, before) = (raise(3), streamed_by(further));
+        tokio::join!(cluster.node(1).run(One, &statement), async {
+            let has_begun = || streamed_by(further) > before + ROW_BYTES;
+            until("the first rows are sent", has_begun).await;
+            further.run(One, "DELETE FROM k.t WHERE p = 0").await;
+            flush_shards(&cluster).await;
+        });
+        cluster.settle(3).await;
+        let rows = new.run(One, "SELECT c FROM k.t WHERE p = 0").await;
+        rows.is_empty()
     });
 }
 

@@ -193,6 +193,39 @@ fn a_bad_file_is_refused_and_the_tablet_comes_from_another_replica_or_as_rows(
 }
 
 #[test]
+fn another_replica_sends_the_files_after_a_damaged_offer() {
+    run(1, async {
+        let cluster = filled(InjectedBugs::NONE, 3, 2).await;
+        let (from, to) = ends(&cluster);
+        from.inject("stream_bad_offer", Action::Fail);
+        move_tablet(0, from, to).await;
+        let counts = ["refused_files_total", "failed_total"].map(|name| streamed(to, name));
+        assert_eq!((counts, file_bytes(to) > 0), ([1, 0], true));
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[rstest]
+fn a_replica_with_another_engine_is_passed_over(#[values(1, 2, 3, 4)] other: u8) {
+    run(1, async {
+        let change = |number: u8, machine: &mut Machine| {
+            if number == other {
+                machine.engine = EngineKind::Memory;
+            }
+        };
+        let cluster = start(InjectedBugs::NONE, (4, 3), change).await;
+        fill(&cluster).await;
+        let (old, others) = cluster.replicas(0);
+        let from = old.into_iter().rfind(|member| member.number != other);
+        let (from, to) = (from.unwrap(), others[0]);
+        send_bad_files(from, "damaged");
+        move_tablet(0, from, to).await;
+        assert_eq!(file_bytes(to) > 0, to.number != other);
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
 fn a_write_that_only_the_source_of_refused_files_has_arrives() {
     assert_needed(InjectedBug::SkipSourceOfRefusedFiles, async |bugs| {
         let cluster = filled(bugs, 3, 2).await;
