@@ -301,13 +301,15 @@ impl Group0 {
             .send(to, &self.relays, &self.machine, report, &mut self.out);
     }
 
+    /// The leader that Raft knows of, which may be down.
+    fn raft_leader(&self) -> Option<HostId> {
+        self.peers.host(self.raft.leader()?)
+    }
+
     fn choose_relays(&mut self) {
         let voters = self.raft.members.all_voters().into_iter();
         let raft = Leadership {
-            leader: self
-                .raft
-                .leader()
-                .and_then(|member| self.peers.host(member)),
+            leader: self.raft_leader(),
             is_leader_up: self.leader().is_some(),
             voters: voters
                 .filter_map(|member| self.peers.host(member))
@@ -355,6 +357,9 @@ impl Group0 {
                 let (coordinator, _, mut cx) = self.split();
                 coordinator.publish_obstacles(&mut cx);
             }
+        } else if self.relays.is_outdated(self.raft_leader(), tick) {
+            self.choose_relays();
+            self.send_status(None);
         }
         self.raft.tick(tick);
         self.with_changes(PendingChanges::on_tick);

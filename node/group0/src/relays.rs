@@ -103,9 +103,6 @@ impl Relays {
         if raft.voters.contains(&local) {
             self.direct.extend(raft.voters);
         }
-        let has_summary = self
-            .summary_tick
-            .is_some_and(|at| tick < at + SUMMARY_TICKS);
         self.role = if !is_large {
             Role::Direct
         } else if self.hosts.contains(&local) {
@@ -121,11 +118,23 @@ impl Relays {
                     .cloned()
                     .collect(),
             })
-        } else if has_summary && !self.hosts.is_empty() {
+        } else if self.has_summary(tick) && !self.hosts.is_empty() {
             Role::Relayed(self.wanted_loads(state, peers, tick))
         } else {
             Role::Asking
         };
+    }
+
+    fn has_summary(&self, tick: u64) -> bool {
+        self.summary_tick
+            .is_some_and(|at| tick < at + SUMMARY_TICKS)
+    }
+
+    /// Whether the choice cannot wait for the next periodic status. Reads of global indexes wait
+    /// for a new leader to relay, and without summaries all nodes are down half a second later.
+    pub(crate) fn is_outdated(&self, leader: Option<HostId>, tick: u64) -> bool {
+        let lacks_summary = matches!(self.role, Role::Relayed(_)) && !self.has_summary(tick);
+        !self.hosts.is_empty() && (leader != self.leader || lacks_summary)
     }
 
     /// The loads that this node lacks, and the oldest one that is due. So their traffic is constant.
@@ -240,4 +249,27 @@ fn spread(topology: &Topology, voters: &BTreeSet<HostId>) -> Vec<HostId> {
     }
     hosts.sort_unstable();
     hosts.into_iter().map(|(.., host)| host).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peers::DOWN_TICKS;
+    use crate::status::STATUS_TICKS;
+
+    #[test]
+    fn a_new_leader_and_missing_summaries_do_not_wait_for_the_next_status() {
+        let [old, new] = [1, 2].map(|id| HostId(Uuid::from_u128(id)));
+        assert!(!Relays::default().is_outdated(Some(new), 100));
+        let relays = Relays {
+            hosts: BTreeSet::from([old]),
+            role: Role::Relayed(Vec::new()),
+            leader: Some(old),
+            summary_tick: Some(100),
+            ..Relays::default()
+        };
+        assert!(!relays.is_outdated(Some(old), 100 + 2 * STATUS_TICKS));
+        assert!(relays.is_outdated(Some(new), 100));
+        assert!(relays.is_outdated(Some(old), 100 + DOWN_TICKS - STATUS_TICKS));
+    }
 }

@@ -78,6 +78,8 @@ pub struct LivenessView {
     pub clients: ClientView,
     /// The nodes for which the relays do not suffice.
     pub recipients: BTreeMap<HostId, Recipient>,
+    /// When another node must be asked, unless an update comes first.
+    pub next_ask: Option<Duration>,
 }
 
 impl HeartbeatMonitor {
@@ -235,8 +237,12 @@ impl HeartbeatMonitor {
         let updated = link.exchanged.max(relayed.map(|(of, _)| of.arrived));
         if !is_trusted || !is_within(updated, now, RELAY_TIMEOUT) {
             view.recipients.insert(host, Recipient::Asked);
-        } else if is_within(link.asked, now, TIMEOUT) {
-            view.recipients.insert(host, Recipient::Asking);
+        } else {
+            let ask = updated.map(|at| at + RELAY_TIMEOUT);
+            view.next_ask = view.next_ask.into_iter().chain(ask).min();
+            if is_within(link.asked, now, TIMEOUT) {
+                view.recipients.insert(host, Recipient::Asking);
+            }
         }
         last
     }

@@ -93,13 +93,15 @@ impl Liveness {
 
     /// Publishes which nodes are down, and notifies clients of changes; never ends.
     async fn monitor_heartbeats(&self) {
-        let mut old = self.publish();
+        let (mut old, mut next_ask) = self.publish();
         loop {
-            let _is_time =
-                timeout(HEARTBEAT_INTERVAL, self.heartbeats.has_changed.notified()).await;
-            let new = self.publish();
+            // When all relays are lost, the nodes need what is left of the timeout to dial each other.
+            let left = next_ask.map(|at| at.saturating_sub(self.clock.monotonic()));
+            let wait = left.map_or(HEARTBEAT_INTERVAL, |left| left.min(HEARTBEAT_INTERVAL));
+            let _is_time = timeout(wait, self.heartbeats.has_changed.notified()).await;
+            let (new, ask) = self.publish();
             self.notify_clients(&new.events_since(&old).into());
-            old = new;
+            (old, next_ask) = (new, ask);
             if self.heartbeats.has_relays() {
                 sleep(JUDGMENT_GAP).await;
             }
@@ -135,7 +137,8 @@ impl Liveness {
         }
     }
 
-    fn publish(&self) -> ClientView {
+    /// Returns what clients are told, and when another node must be asked for its heartbeats.
+    fn publish(&self) -> (ClientView, Option<Duration>) {
         let (state, now) = (self.published.load(), self.clock.monotonic());
         let (topology, local) = (&state.topology, state.local.host_id);
         let view = self
@@ -162,7 +165,7 @@ impl Liveness {
         self.reports.publish(view.heartbeats);
         self.last_heard.publish(view.last_heard);
         self.set_recipients(view.recipients);
-        view.clients
+        (view.clients, view.next_ask)
     }
 
     fn notify_clients(&self, events: &Events) {

@@ -201,6 +201,15 @@ fn without_updates_all_nodes_are_asked_before_they_are_down() {
 }
 
 #[test]
+fn a_view_says_when_the_nodes_must_be_asked() {
+    let mut rounds = Rounds::new(5);
+    let due = rounds.now + RELAY_TIMEOUT;
+    assert_eq!(rounds.run(1).next_ask, Some(due));
+    let view = rounds.monitor.evaluate(&rounds.topology, LOCAL, due);
+    assert_eq!((view.recipients.len(), view.next_ask), (4, None));
+}
+
+#[test]
 fn a_suspected_node_is_down_until_its_link_works_both_ways() {
     let mut rounds = Rounds::new(5);
     assert!(rounds.monitor.suspect(PEER, rounds.now));

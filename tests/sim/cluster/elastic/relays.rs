@@ -174,6 +174,20 @@ fn only_the_dead_are_down_and_as_soon_as_without_relays() {
 }
 
 #[test]
+fn the_successor_of_all_relays_relays_at_once() {
+    run(1, async {
+        let mut cluster = relayed(InjectedBugs::NONE).await;
+        let relays = cluster.members.iter().filter(|member| member.is_relay());
+        for number in Vec::from_iter(relays.map(|member| member.number)) {
+            cluster.kill(number).await;
+        }
+        let leader = cluster.node(cluster.leader().await);
+        sleep(SECOND / 5).await;
+        assert!(leader.is_relay());
+    });
+}
+
+#[test]
 fn a_replica_that_only_its_coordinator_cannot_reach_is_down_for_that() {
     assert_needed(InjectedBug::TrustRelaysOverLinks, async |bugs| {
         let cluster = relayed(bugs).await;
