@@ -183,6 +183,20 @@ fn content(files: &SimFiles, path: &str) -> Option<Vec<u8>> {
     Some(read_all(&*file, 1 << 20).unwrap())
 }
 
+#[test]
+fn a_write_only_file_has_a_length_and_no_content() {
+    let (files, other) = disk(0);
+    files.set_write_only("log");
+    let log = files.create(Path::new("/data/b.log"), 0, WHY).unwrap();
+    for file in [&log, &other] {
+        file.write_at(0, b"abc").unwrap();
+        file.write_at(1, b"x").unwrap();
+        assert_eq!(file.len().unwrap(), 3);
+    }
+    assert_eq!(content(&files, "/data/a").unwrap(), b"axc");
+    assert_eq!(kind_of(log.read_at(0, &mut [0; 3])), FileErrorKind::Device);
+}
+
 /// A process makes a directory and is killed before the name is durable; the next one finds it, and power is cut.
 #[test]
 fn a_directory_that_was_found_stays() {

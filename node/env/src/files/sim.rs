@@ -49,6 +49,8 @@ struct Machine {
     epoch: u64,
     locks: BTreeMap<PathBuf, u64>,
     quota: Option<u64>,
+    /// Files with this extension keep their length, and not their bytes.
+    write_only: Option<&'static str>,
 }
 
 impl Default for SimFiles {
@@ -76,6 +78,7 @@ impl SimFiles {
             epoch: 0,
             locks: BTreeMap::new(),
             quota: None,
+            write_only: None,
         };
         Self {
             machine: Arc::new(Mutex::new(machine)),
@@ -135,6 +138,12 @@ impl SimFiles {
     /// Bytes that all files together may hold; `None` is as good as endless.
     pub fn set_quota(&self, bytes: Option<u64>) {
         self.lock_machine().quota = bytes;
+    }
+
+    /// Files with this extension no longer keep what is written, and their reads fail. That saves
+    /// memory and time on the logs of a machine that never starts again.
+    pub fn set_write_only(&self, extension: &'static str) {
+        self.lock_machine().write_only = Some(extension);
     }
 
     /// Bytes in all files.
@@ -198,6 +207,11 @@ impl Machine {
             return Err(down(operation, path));
         }
         Ok(())
+    }
+
+    fn is_write_only(&self, path: &Path) -> bool {
+        self.write_only
+            .is_some_and(|wanted| path.extension().is_some_and(|found| found == wanted))
     }
 
     /// Refuses what would exceed the quota.
@@ -284,9 +298,16 @@ impl File for SimFile {
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), FileError> {
         let mut machine = self.writable(FileOperation::Write)?;
-        machine
-            .faults
-            .record("write", &self.path, offset, bytes.len() as u64, None, bytes);
+        let is_kept = !machine.is_write_only(&self.path);
+        let hashed: &[u8] = if is_kept { bytes } else { &[] };
+        machine.faults.record(
+            "write",
+            &self.path,
+            offset,
+            bytes.len() as u64,
+            None,
+            hashed,
+        );
         match machine.faults.write_verdict(&self.path) {
             None => {}
             Some(WriteFault::Fail) => return Err(device(FileOperation::Write, &self.path)),
@@ -299,13 +320,17 @@ impl File for SimFile {
         let end = offset.saturating_add(bytes.len() as u64);
         let more = end.saturating_sub(machine.disk.len(self.inode));
         machine.check_quota(FileOperation::Write, &self.path, more)?;
-        machine.disk.write(self.inode, offset, bytes);
+        if is_kept {
+            machine.disk.write(self.inode, offset, bytes);
+        } else if more > 0 {
+            machine.disk.resize(self.inode, end);
+        }
         Ok(())
     }
 
     fn read_at(&self, offset: u64, out: &mut [u8]) -> Result<usize, FileError> {
         let mut machine = self.machine(FileOperation::Read)?;
-        if machine.faults.read_fails(&self.path) {
+        if machine.faults.read_fails(&self.path) || machine.is_write_only(&self.path) {
             return Err(device(FileOperation::Read, &self.path));
         }
         Ok(machine.disk.read(self.inode, offset, out))

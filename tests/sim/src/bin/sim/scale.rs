@@ -23,8 +23,8 @@ pub(crate) const NAME: &str = "scale";
 /// The default, which gives 200 nodes 100,000 tablets.
 const TABLETS_PER_NODE: usize = 500;
 
-/// Within this time, unused connections are closed, and every node reports its load.
-const IDLE_PERIOD: Duration = Duration::from_secs(91);
+/// Every node reports its load once in this time. Unused connections take a little longer to close.
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 pub(crate) fn command() -> Command {
     Command::new(NAME).about("Form a large cluster, lose a rack, heal and grow by a tenth; print what each phase costs").args([
@@ -67,11 +67,12 @@ fn run(shape: Shape, idle_period: Duration, memory_max: u64) -> Result<Counts, S
         let mut costs = Costs::begin(&cluster);
         cluster.add_nodes(shape.nodes).await;
         costs.end_phase("join", &cluster);
+        // Each node has dialed all others. Those connections close before the tablets take memory.
+        sleep(idle_period + idle_period / 4).await;
+        costs.end_phase("settle", &cluster);
         cluster.create_tablets().await;
         cluster.write_rows().await;
         costs.end_phase("create tablets", &cluster);
-        sleep(idle_period).await;
-        costs.end_phase("settle", &cluster);
         sleep(idle_period).await;
         costs.end_phase("idle", &cluster);
         cluster.lose_rack().await;

@@ -78,6 +78,8 @@ fn all_tablets(state: &ClusterState) -> impl Iterator<Item = &Tablet> {
 }
 
 async fn boot(mut machine: Machine) -> (Machine, Node) {
+    // No node starts twice, so none reads its commit logs.
+    machine.sim.files.set_write_only("log");
     // Files of the real size compress the many rows of tablets, and need few compactions.
     let engine = SimulatedSstableFactory::with_sizes(machine.disk.clone(), Sizes::default());
     let node = machine.boot_on(1, &engine).await.unwrap();
