@@ -75,7 +75,7 @@ pub(super) fn heal<'v>(planner: &mut Planner<'_>, tables: &'v [TableView<'v>]) {
     for (view, from) in tablets {
         if planner.can_begin()
             && planner.is_free(view)
-            && let Ok(to) = receiver(planner, view, from)
+            && let Ok(to) = receiver(planner, view, from, usize::MAX)
         {
             planner.claim(view);
             planner.begin(view, Some(from), Some(to), |planner| {
@@ -87,7 +87,13 @@ pub(super) fn heal<'v>(planner: &mut Planner<'_>, tables: &'v [TableView<'v>]) {
 }
 
 /// The node that gets the replica: in a rack of its own if there is one, and the least utilised.
-fn receiver(planner: &Planner<'_>, view: TabletView<'_>, from: HostId) -> Result<HostId, Blocker> {
+/// Only the first `choices` nodes that can take it are compared.
+fn receiver(
+    planner: &Planner<'_>,
+    view: TabletView<'_>,
+    from: HostId,
+    choices: usize,
+) -> Result<HostId, Blocker> {
     let (topology, bugs) = (planner.topology, planner.input.state.local.bugs);
     let replicas = view.replicas();
     if !view.tablet.keeps_quorums(replicas, topology) && !injected_bug!(bugs, HealWithoutMajority) {
@@ -105,16 +111,17 @@ fn receiver(planner: &Planner<'_>, view: TabletView<'_>, from: HostId) -> Result
     };
     let domain = view.rules().domain_of(from).ok_or(Blocker::NoFreeNode)?;
     let free = domain.free(replicas);
-    let live = free.filter(|(host, _)| !planner.is_down(*host));
-    let mut candidates = Vec::from_iter(live.map(|(host, node)| (is_rack_used(node), host)));
-    if candidates.is_empty() {
+    let mut live = free.filter(|(host, _)| !planner.is_down(*host)).peekable();
+    if live.peek().is_none() {
         return Err(Blocker::NoFreeNode);
     }
     let was_shared = topology.nodes.get(&from).is_some_and(is_rack_used);
-    if !was_shared && !injected_bug!(bugs, HealIntoUsedRack) {
-        candidates.retain(|(is_shared, _)| !is_shared);
-    }
-    if candidates.is_empty() {
+    let may_share = was_shared || injected_bug!(bugs, HealIntoUsedRack);
+    let mut candidates = live
+        .map(|(host, node)| (is_rack_used(node), host))
+        .filter(|(is_shared, _)| may_share || !*is_shared)
+        .peekable();
+    if candidates.peek().is_none() {
         return Err(Blocker::Racks);
     }
     let has_space = |host: HostId| {
@@ -124,10 +131,15 @@ fn receiver(planner: &Planner<'_>, view: TabletView<'_>, from: HostId) -> Result
         planner.usage.can_store(host, bytes)
     };
     let utilisation = |host| planner.usage.utilisation(host, view.bytes as f64);
-    let ready = candidates.into_iter().filter(|(_, host)| has_space(*host));
-    let best = ready.min_by(|a, b| {
+    // The tablets of a small table change no utilisation, so all would queue for the same node.
+    let streams = |host: HostId| -> u32 {
+        let node = planner.usage.node(host).filter(|_| view.table.is_small);
+        node.map_or(0, |node| node.shards.iter().map(|one| one.slots_in).sum())
+    };
+    let ready = candidates.filter(|(_, host)| has_space(*host));
+    let best = ready.take(choices).min_by(|a, b| {
         let by_load = utilisation(a.1).total_cmp(&utilisation(b.1));
-        a.0.cmp(&b.0).then(by_load)
+        (a.0, streams(a.1)).cmp(&(b.0, streams(b.1))).then(by_load)
     });
     best.map(|(_, host)| host).ok_or(Blocker::DiskSpace)
 }
@@ -140,7 +152,7 @@ pub fn unhealed_replicas(input: &BalancerInput<'_>) -> BTreeMap<(HostId, Option<
     let has_replicas = |host: HostId| state.user_tablets().any(|(_, map)| map.has_host(host));
     let out = state.topology.healing.out.keys().copied();
     let out =
-        Vec::from_iter(out.filter(|host| state.topology.is_out(*host) && has_replicas(*host)));
+        BTreeSet::from_iter(out.filter(|host| state.topology.is_out(*host) && has_replicas(*host)));
     if out.is_empty() {
         return counts;
     }
@@ -149,11 +161,13 @@ pub fn unhealed_replicas(input: &BalancerInput<'_>) -> BTreeMap<(HostId, Option<
     let (sizes, target_bytes) = (table_sizes(input), input.target_tablet_bytes);
     let tables = table_views(state, &keyspaces, &sizes, &profiles, target_bytes);
     let planner = Planner::new(*input, &tables);
-    for host in out {
-        for (view, _) in tablets_on(&tables, &BTreeSet::from([host])) {
+    for (view, _) in tablets_on(&tables, &out) {
+        let hosts = view.tablet.replicas.iter().map(|one| one.host);
+        for host in hosts.filter(|host| out.contains(host)) {
+            // Every node asks this of every lost replica, and any receiver answers it.
             let found = planner
                 .is_free(view)
-                .then(|| receiver(&planner, view, host));
+                .then(|| receiver(&planner, view, host, 1));
             *counts
                 .entry((host, found.and_then(Result::err)))
                 .or_insert(0) += 1;
@@ -169,7 +183,7 @@ mod tests {
     use super::*;
     use crate::balancer::model::{GIB, HOT_REQUESTS, Model, host, hosts};
     use crate::healing::Suspension;
-    use crate::plan::Action;
+    use crate::plan::{Action, TabletChange};
 
     /// A settled cluster with self-healing, and a table of 30 GiB.
     fn cluster(places: &str, factors: &str) -> (Model, TableId) {
@@ -222,6 +236,23 @@ mod tests {
         assert!(tablets.all(|tablet| hosts(&tablet.replicas).contains(&host(4))));
         lose(&mut model, 4);
         assert_eq!(blockers(&mut model), [Some(Blocker::Racks)].into());
+    }
+
+    #[test]
+    fn the_replicas_of_an_empty_table_are_rebuilt_on_many_nodes() {
+        let mut model = Model::new("a/1 a/2 a/3 a/4 a/5 a/6 a/7 a/8", 4);
+        model.topology().healing.is_enabled = true;
+        model.keyspace("k", "a=3", None);
+        model.table("k", "t", 0);
+        model.settle();
+        lose(&mut model, 1);
+        let mut receivers = BTreeSet::new();
+        for action in model.plan().actions {
+            if let TabletChange::Transition(change) = action.change {
+                receivers.extend(&hosts(&change.to) - &hosts(&change.from));
+            }
+        }
+        assert!(receivers.len() > 3, "{receivers:?}");
     }
 
     #[test]
