@@ -8,7 +8,9 @@ use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, AccessVersion, Login};
 use node_cluster::{ClusterState, Drain, ProfileChange, RepairRecord, TokenRanges};
 use node_env::{Deadline, Published};
-use node_topology::{Action, HealingChange, NodeOperation, TabletMove, TopologyStep};
+use node_topology::{
+    Action, HealingChange, NodeOperation, TabletMove, TopologyStep, describe_actions,
+};
 use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
@@ -448,8 +450,7 @@ impl Group0Handle {
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
     pub async fn balance(&self, actions: Vec<Action>) -> Result<(), Group0Error> {
-        let reason = actions.first().map_or("", |action| &action.reason);
-        let description = format!("{} tablet changes: {reason}", actions.len());
+        let description = describe_actions(&actions);
         let timeout = self.timeouts.load().change;
         self.request(ChangeKind::Balance(actions), &description, timeout)
             .await

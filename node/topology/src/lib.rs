@@ -52,7 +52,7 @@ pub use new_table::{
 };
 pub use operations::{Accepted, Force, NodeOperation, OperationError, check_operation, find_node};
 pub use placement::PlacementError;
-pub use plan::{Action, Plan, ReplicaChange, TabletChange};
+pub use plan::{Action, Plan, ReplicaChange, TabletChange, describe_actions};
 pub use removal::{
     RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
     unreachable_factors,

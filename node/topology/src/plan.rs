@@ -1,9 +1,13 @@
 //! What the balancer wants done. Each action names what it expects, and is skipped if the tablet has changed since.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_types::{HostId, TableId, Token};
 use node_cluster::TabletReplica;
+
+/// A description names no further reason once it has so many bytes; the history cuts it at 1 KB.
+const DESCRIPTION_BYTES: usize = 768;
 
 /// The result of one run of the balancer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,6 +29,25 @@ pub struct Action {
     pub change: TabletChange,
     /// Why, for the operator.
     pub reason: Arc<str>,
+}
+
+/// What the history of group 0 says of some actions: the first reason, and those of the moves
+/// between shards, which have no task that could show them.
+#[must_use]
+pub fn describe_actions(actions: &[Action]) -> String {
+    let first = actions.first().map_or("", |action| &action.reason);
+    let mut text = format!("{} tablet changes: {first}", actions.len());
+    let mut named = BTreeSet::from([first]);
+    for action in actions {
+        if matches!(action.change, TabletChange::Reassign(_)) && named.insert(&action.reason) {
+            if text.len() >= DESCRIPTION_BYTES {
+                return text + "; the leader's log has more";
+            }
+            text.push_str("; ");
+            text.push_str(&action.reason);
+        }
+    }
+    text
 }
 
 /// The kinds of actions.

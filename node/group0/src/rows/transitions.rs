@@ -2,7 +2,7 @@
 //!
 //! What was decided in an older state and no longer applies is skipped, and so is what does not fit in the command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
@@ -45,6 +45,8 @@ pub(crate) struct TabletRows<'s> {
     changed: BTreeSet<(TableId, Token)>,
     /// The tables that were split or merged.
     resized: BTreeSet<TableId>,
+    /// The last tokens of the tablets that move between shards, by table and reason.
+    shard_moves: BTreeMap<(TableId, String), Vec<Token>>,
     /// Whether a range of a vnode keyspace begins to move.
     moves_vnodes: bool,
     /// By how much the version of the topology rises. Each version has one new member ID.
@@ -81,6 +83,7 @@ impl<'s> TabletRows<'s> {
             rows: PendingRows::default(),
             changed: BTreeSet::new(),
             resized: BTreeSet::new(),
+            shard_moves: BTreeMap::new(),
             moves_vnodes: false,
             versions: 1,
             holds: NewHolds::default(),
@@ -93,6 +96,17 @@ impl<'s> TabletRows<'s> {
             return self.rows.merge();
         }
         self.rows.add(self.holds.rows(self.state, self.at));
+        // A plan can have a thousand of these, mostly for a few reasons.
+        for ((table, reason), tokens) in &self.shard_moves {
+            let table = self.state.schema.table_by_id(*table);
+            tracing::info!(
+                table = table.map(|table| format!("{}.{}", table.keyspace, table.name)),
+                tablets = tokens.len(),
+                last_token = tokens.first().map(|token| token.0),
+                reason = reason.as_str(),
+                "moving tablets between shards"
+            );
+        }
         if self.moves_vnodes && self.state.topology.session.is_none() {
             self.rows.add(topology::set_session(
                 &topology_key(),
@@ -250,7 +264,10 @@ impl<'s> TabletRows<'s> {
         let hosts = |replicas: &[TabletReplica]| {
             BTreeSet::from_iter(replicas.iter().map(|replica| replica.host))
         };
-        if hosts(&change.from) != hosts(&change.to) {
+        if hosts(&change.from) == hosts(&change.to) {
+            let moved = self.shard_moves.entry((table, reason.to_owned()));
+            moved.or_default().push(tablet.last_token);
+        } else {
             let is_lost = change
                 .from
                 .iter()
