@@ -35,6 +35,11 @@ const FINDINGS = {
     action: "Show the table",
     remedy: "More nodes do not help one partition. Spread it over several keys.",
   },
+  balancing_limit: {
+    page: "tablets",
+    action: "Show the tablets",
+    remedy: "Shards and disks can become uneven meanwhile. Set the option on all nodes.",
+  },
   tombstones: {
     page: "statements",
     action: "Show the query",

@@ -13,6 +13,7 @@ mod history;
 pub(crate) mod limits;
 pub(crate) mod notes;
 pub(crate) mod report;
+pub(crate) mod room;
 
 pub use history::LoadHistory;
 pub use limits::LoadLimits;

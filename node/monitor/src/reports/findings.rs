@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use node_api::reports::{ROWS_MAX, Selection};
-use node_topology::load_notes;
+use node_topology::{LoadNote, load_notes};
 use serde::Serialize;
 
 use super::context::ReportContext;
@@ -70,13 +70,16 @@ fn of_statements(node: &ReportContext, history: &StatementHistory) -> Vec<Findin
     findings
 }
 
-/// The partitions that the balancer has isolated, and can spread no further.
+/// The partitions that the balancer has isolated, and the limits that its load profiles have reached.
 fn of_balancer(node: &ReportContext) -> Vec<Finding> {
     let state = node.published.load();
-    let notes = load_notes(&state).into_iter();
-    let isolated = notes.filter(|note| note.is_isolated);
-    let cases = isolated.map(|note| (table_name(&state, note.table), note.text));
-    first_of_each("isolated_partition", "The table", cases)
+    let notes = load_notes(&state);
+    let case = |note: &LoadNote| (table_name(&state, note.table), note.text.clone());
+    let isolated = notes.iter().filter(|note| note.is_isolated).map(case);
+    let limited = notes.iter().filter(|note| note.is_at_limit).map(case);
+    let mut findings = first_of_each("isolated_partition", "The table", isolated);
+    findings.extend(first_of_each("balancing_limit", "The table", limited));
+    findings
 }
 
 /// The failures that may be a finding together with those of other nodes.

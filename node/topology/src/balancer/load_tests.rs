@@ -4,12 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_schema::Tablets;
-use cql_types::{HostId, TableId, Token, WriteTime};
-use node_cluster::{Measure, NodeLoad, RangeLoad, TabletMap, TabletReplica, load_profiles};
+use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
+use node_cluster::{
+    LoadProfile, Measure, NodeLoad, RangeLoad, TabletMap, TabletReplica, load_profiles,
+};
 use node_env::{Rng as _, SeededRng};
 
 use super::model::{GIB, HOT_REQUESTS, Model, VNODES, host, replication, table};
-use crate::plan::{Action, TabletChange};
+use crate::plan::{Action, TabletChange, describe_actions};
 use crate::tablet_load::report::{OUTLIERS_MAX, TableLoad};
 use crate::tablet_load::{LoadHistory, LoadLimits, LoadReport, load_notes, load_report};
 
@@ -159,16 +161,21 @@ impl World {
 
     /// Returns whether a profile has changed.
     fn record(&mut self, reports: &BTreeMap<HostId, LoadReport>) -> bool {
-        let state = &mut self.model.state;
+        let state = &self.model.state;
         let profiles = load_profiles(&state.system_cache);
         let changes = self.history.observe(state, &profiles, LIMITS, reports);
         for (key, profile) in &changes {
-            self.commands += 1;
-            let rows = profile.rows(*key, WriteTime(self.commands * 10));
-            let system_cache = state.system_cache.with(&rows.into_mutations().unwrap());
-            state.system_cache = system_cache.into();
+            self.store(*key, profile);
         }
         !changes.is_empty()
+    }
+
+    fn store(&mut self, key: (TableId, Measure), profile: &LoadProfile) {
+        self.commands += 1;
+        let rows = profile.rows(key, WriteTime(self.commands * 10));
+        let state = &mut self.model.state;
+        let system_cache = state.system_cache.with(&rows.into_mutations().unwrap());
+        state.system_cache = system_cache.into();
     }
 
     /// Runs rounds of reports, each with the plans that follow. Returns how many changed a profile.
@@ -308,6 +315,69 @@ fn a_huge_partition_is_isolated_and_its_node_relieved() {
     for number in 1..=4 {
         assert!(world.on_node(&world.sizes, host(number)) < 24 * GIB);
     }
+}
+
+#[test]
+fn the_history_names_the_reason_of_a_move_between_shards_wherever_it_is_in_a_plan() {
+    let mut world = with_hot_range(None);
+    world.run(5);
+    let is_of_shards = |one: &&Action| matches!(one.change, TabletChange::Reassign(_));
+    let moved = world.actions.iter().find(is_of_shards).unwrap();
+    assert_ne!(moved.reason, world.actions[0].reason);
+    assert!(describe_actions(&world.actions).contains(&*moved.reason));
+    let many = Vec::from_iter((0..1_000).map(|number| Action {
+        reason: format!("{} {number}", moved.reason).into(),
+        ..moved.clone()
+    }));
+    let text = describe_actions(&many);
+    assert!(text.len() < 1_000 && text.ends_with("has more"), "{text}");
+}
+
+#[test]
+fn at_the_limit_of_ranges_the_operator_is_told_and_growing_tablets_are_still_split() {
+    let mut world = World::new(FOUR_NODES, "1", None, 64 * GIB);
+    let (key, token) = (
+        (world.table, Measure::Bytes),
+        world.within_a_tablet(0).first,
+    );
+    let last = world.map().tablet(token).unwrap().last_token;
+    let (first, _) = (world.map().ranges().find(|(_, one)| one.last_token == last)).unwrap();
+    let range = |amount| RangeLoad {
+        first,
+        last,
+        amount,
+    };
+    let profile = |ranges| LoadProfile {
+        base: 64 * GIB,
+        ranges,
+    };
+    // The tablets of the range, and the notes about limits.
+    let settle = |world: &mut World| {
+        world.model.settle();
+        let notes = load_notes(&world.model.state).into_iter();
+        let texts = Vec::from_iter(notes.filter(|one| one.is_at_limit).map(|one| one.text));
+        (world.map().overlapping(first, last).count(), texts)
+    };
+    world.store(key, &profile(vec![range(36 * GIB)]));
+    assert_eq!(settle(&mut world), (1, Vec::new()));
+
+    for (other, count) in [(1, 1_024), (2, 1_023)] {
+        let ranges = (0..count).map(|at| partition(Token(at), GIB)).collect();
+        let other = TableId(Uuid::from_u128(other));
+        world.store((other, Measure::Bytes), &profile(ranges));
+    }
+    let (tablets, notes) = settle(&mut world);
+    assert_eq!((tablets, notes.len()), (4, 1));
+    assert!(notes[0].starts_with("has 1 of the 2048 token ranges whose sizes"));
+
+    world.sizes.push(range(60 * GIB));
+    let (reports, state) = (world.measure(), &world.model.state);
+    let (profiles, mut history) = (load_profiles(&state.system_cache), LoadHistory::default());
+    history.observe(state, &profiles, LIMITS, &reports);
+    let changes = BTreeMap::from_iter(history.observe(state, &profiles, LIMITS, &reports));
+    assert_eq!(changes[&key].ranges.len(), 1);
+    world.store(key, &changes[&key]);
+    assert_eq!(settle(&mut world).0, 8);
 }
 
 #[test]

@@ -84,7 +84,11 @@ pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
     let room = room.min(planner.tokens_left());
     let mut tokens = Vec::new();
     // Equal parts of its tokens would not divide the bytes of a tablet whose partitions are uneven.
-    let is_even = |view: &TabletView<'_>| !view.is_recorded(table.sizes);
+    // But they are all that is left once its profile is full, unless it has too few tokens.
+    let is_even = |view: &TabletView<'_>| {
+        let is_wide = view.last().unsigned() - view.first.unsigned() >= PARTS_MAX * PARTS_MAX;
+        !view.is_recorded(table.sizes) || (table.has_full_sizes && is_wide)
+    };
     let large = table.tablets().filter(|view| view.bytes > size_max);
     for view in large.filter(is_even) {
         let parts = view

@@ -15,6 +15,7 @@ use super::homes::{Homes, ring_cuts};
 use super::load::range_bytes;
 use super::rules::{Rules, goal_of};
 use super::small::{has_few_tablets, home_token};
+use crate::tablet_load::room::RangeCount;
 
 /// A table with fewer bytes on each node is small: moving it would even out nothing.
 const SMALL_TABLE_BYTES: u64 = 64 << 20;
@@ -55,6 +56,8 @@ pub(super) struct TableView<'a> {
     /// The profiles of its bytes and of its requests.
     pub(super) sizes: Option<&'a LoadProfile>,
     pub(super) rates: Option<&'a LoadProfile>,
+    /// Whether the profile of its bytes may have no room to divide a tablet.
+    pub(super) has_full_sizes: bool,
     pub(super) counts: Counts,
     /// If it has [few tablets](super::small) instead of the cuts of the ring, its equal parts.
     parts: Option<u32>,
@@ -227,7 +230,7 @@ pub(super) fn table_views<'a>(
     profiles: &'a LoadProfiles,
     target_bytes: u64,
 ) -> Vec<TableView<'a>> {
-    let mut views = Vec::new();
+    let (mut views, range_count) = (Vec::new(), RangeCount::of(profiles, Measure::Bytes));
     for keyspace in keyspaces {
         let nodes: usize = keyspace
             .rules
@@ -253,6 +256,7 @@ pub(super) fn table_views<'a>(
                 bytes,
                 is_small: bytes < small,
                 sizes: measured,
+                has_full_sizes: measured.is_some_and(|sizes| range_count.is_full(sizes)),
                 rates: profiles.get(&(table.id, Measure::Requests)),
             }
         }));

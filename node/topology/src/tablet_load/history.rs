@@ -14,13 +14,8 @@ use node_cluster::{
 use super::combine::{MeasuredTable, MeasuredTablet, combine};
 use super::divide::divide;
 use super::limits::{LoadLimits, hot_above};
-use super::report::{LoadReport, RECORDED_MAX, TABLES_MAX, TableLoad};
-
-/// The profiles of a measure. The other half of a report's tables is for those that have none.
-const PROFILES_MAX: usize = TABLES_MAX / 2;
-
-/// The ranges of one profile, which is one row.
-const RANGES_MAX: usize = RECORDED_MAX / 2;
+use super::report::{LoadReport, TABLES_MAX, TableLoad};
+use super::room::{PROFILES_MAX, RangeCount};
 
 /// How the reports differ from a profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,7 +46,7 @@ struct Streak {
     quantiles: Vec<Token>,
 }
 
-/// By the first and last token of a tablet, or `None` for the base.
+/// By the first and last token of a tablet or range, or `None` for the base.
 type Streaks = BTreeMap<(Option<(Token, Token)>, Trend), Streak>;
 
 /// What the leader remembers of the last rounds of reports.
@@ -75,7 +70,7 @@ impl LoadHistory {
             let reported = nodes.values().flat_map(BTreeMap::keys).copied();
             let recorded_tables = recorded.iter().map(|((table, _), _)| *table);
             let mut profile_count = recorded.len();
-            let mut range_count: usize = recorded.iter().map(|(_, one)| one.ranges.len()).sum();
+            let mut range_count = RangeCount::of(profiles, measure);
             let split_above = split_above(state, limits, measure, reports);
             for table in BTreeSet::from_iter(reported.chain(recorded_tables)) {
                 let key = (table, measure);
@@ -89,19 +84,18 @@ impl LoadHistory {
                 }
                 let loads = nodes.iter();
                 let loads = loads.map(|(host, tables)| (*host, tables.get(&table).copied()));
-                let others = range_count - old.ranges.len();
                 let mut round = Round {
                     limits,
                     measure,
                     split_above,
-                    ranges_max: RANGES_MAX.min(RECORDED_MAX.saturating_sub(others)),
+                    range_count,
                     old,
                     new: old.clone(),
                     before: before.remove(&key).unwrap_or_default(),
                     after: Streaks::new(),
                 };
                 round.run(combine(map, old, loads));
-                range_count = others + round.new.ranges.len();
+                range_count.0 = range_count.0 - old.ranges.len() + round.new.ranges.len();
                 if round.new != *old {
                     profile_count += usize::from(old.is_empty());
                     changes.push((key, round.new));
@@ -159,7 +153,7 @@ struct Round<'a> {
     limits: LoadLimits,
     measure: Measure,
     split_above: u64,
-    ranges_max: usize,
+    range_count: RangeCount,
     old: &'a LoadProfile,
     new: LoadProfile,
     /// The streaks up to the last round, and those that this one continues.
@@ -175,10 +169,45 @@ impl Round<'_> {
             self.follow_base(base);
         }
         let base = base.unwrap_or(0).max(self.old.base);
+        let loads = Vec::from_iter(table.tablets.iter().map(|tablet| tablet.load));
         // The largest get the ranges that are left.
         table.tablets.sort_by_key(|one| Reverse(one.load.amount));
         for tablet in &table.tablets {
             self.follow_tablet(tablet, base);
+        }
+        if self.measure == Measure::Bytes && self.range_count.is_full(self.old) {
+            let old = self.old;
+            for range in &old.ranges {
+                self.follow_range(*range, &loads);
+            }
+        }
+    }
+
+    /// A full profile has no room for the tablets into which the balancer splits a range evenly. The
+    /// range follows their sum, so that they are split again when they have grown. `loads` ascend.
+    fn follow_range(&mut self, range: RangeLoad, loads: &[RangeLoad]) {
+        let (first, last) = (range.first, range.last);
+        let (_, rest) = loads.split_at(loads.partition_point(|load| load.first < first));
+        let (within, _) = rest.split_at(rest.partition_point(|load| load.last <= last));
+        let widths = within
+            .iter()
+            .map(|one| RangeLoad::width(one.first, one.last));
+        let is_measured = within.len() > 1 && widths.sum::<u128>() == RangeLoad::width(first, last);
+        if !is_measured || self.new.overlapping(first, last) != [range] {
+            return;
+        }
+        let amounts = within.iter().map(|load| load.amount);
+        let measured = amounts.fold(0, u64::saturating_add);
+        let trend = if self.limits.exceeds(self.measure, measured, range.amount) {
+            Trend::Rise
+        } else if self.limits.exceeds(self.measure, range.amount, measured) {
+            Trend::Fall
+        } else {
+            return;
+        };
+        if let Some((amount, _)) = self.extend(Some(range), &[], trend, measured) {
+            let new = vec![RangeLoad { amount, ..range }];
+            self.new.replace(first, last, new);
         }
     }
 
@@ -195,16 +224,15 @@ impl Round<'_> {
     /// quantiles.
     fn extend(
         &mut self,
-        tablet: Option<&MeasuredTablet>,
+        tokens: Option<RangeLoad>,
+        quantiles: &[Token],
         trend: Trend,
         amount: u64,
     ) -> Option<(u64, Vec<Token>)> {
-        let key = (tablet.map(|one| (one.load.first, one.load.last)), trend);
+        let key = (tokens.map(|one| (one.first, one.last)), trend);
         let mut streak = self.before.remove(&key).unwrap_or_default();
         streak.amounts.push(amount);
-        if let Some(tablet) = tablet.filter(|_| trend == Trend::Split) {
-            streak.quantiles.extend(&tablet.quantiles);
-        }
+        streak.quantiles.extend(quantiles);
         let rounds = streak.amounts.len();
         if rounds < trend.rounds(self.measure) {
             self.after.insert(key, streak);
@@ -231,7 +259,7 @@ impl Round<'_> {
         } else {
             return;
         };
-        if let Some((amount, _)) = self.extend(None, trend, measured) {
+        if let Some((amount, _)) = self.extend(None, &[], trend, measured) {
             self.new.base = if is_nothing(amount) { 0 } else { amount };
         }
     }
@@ -247,10 +275,11 @@ impl Round<'_> {
         if load.amount > self.split_above
             && !load.is_partition()
             && self.old.cuts(first, last).is_empty()
-            && let Some((amount, quantiles)) = self.extend(Some(tablet), Trend::Split, load.amount)
+            && let Some((amount, quantiles)) =
+                self.extend(Some(load), &tablet.quantiles, Trend::Split, load.amount)
         {
             let parts = divide(RangeLoad { amount, ..load }, self.split_above, quantiles);
-            if !parts.is_empty() && self.replace(load, parts, self.ranges_max) {
+            if !parts.is_empty() && self.replace(load, parts, self.range_count.max(self.old)) {
                 return;
             }
         }
@@ -265,10 +294,10 @@ impl Round<'_> {
         } else {
             return;
         };
-        if let Some((amount, _)) = self.extend(Some(tablet), trend, load.amount) {
+        if let Some((amount, _)) = self.extend(Some(load), &[], trend, load.amount) {
             let range = (!is_usual(amount)).then_some(RangeLoad { amount, ..load });
-            // The last quarter of the ranges is left to splits.
-            self.replace(load, Vec::from_iter(range), self.ranges_max / 4 * 3);
+            let ranges_max = self.range_count.max_unless_split(self.old);
+            self.replace(load, Vec::from_iter(range), ranges_max);
         }
     }
 

@@ -1,7 +1,9 @@
 //! Tells operators which tables are uneven. Anybody may read that, so it names no token.
 
 use cql_types::{TableId, Token};
-use node_cluster::{ClusterState, LoadProfile, Measure, RangeLoad, load_profiles};
+use node_cluster::{ClusterState, LoadProfile, LoadProfiles, Measure, RangeLoad, load_profiles};
+
+use super::room::{PROFILES_MAX, RangeCount};
 
 const NOTES_MAX: usize = 20;
 
@@ -12,6 +14,8 @@ pub struct LoadNote {
     pub table: TableId,
     /// Whether it is about single partitions, which the balancer cannot spread.
     pub is_isolated: bool,
+    /// Whether it says that no further uneven tablets or tables are recorded.
+    pub is_at_limit: bool,
     /// It continues a sentence that begins with the table's name.
     pub text: String,
 }
@@ -27,11 +31,14 @@ pub(crate) fn describe(measure: Measure, amount: u64) -> String {
     }
 }
 
-/// The first notes of all tables; those about single partitions come first.
+/// The first notes of all tables; those about limits come first, and then those about single
+/// partitions.
 #[must_use]
 pub fn load_notes(state: &ClusterState) -> Vec<LoadNote> {
-    let mut notes = Vec::new();
-    for ((table, measure), profile) in load_profiles(&state.system_cache) {
+    let profiles = load_profiles(&state.system_cache);
+    let limits = Measure::ALL.map(|measure| limit_note(state, &profiles, measure));
+    let mut notes = Vec::from_iter(limits.into_iter().flatten());
+    for ((table, measure), profile) in profiles {
         let Some(map) = state.tablets.get(table) else {
             continue;
         };
@@ -48,14 +55,45 @@ pub fn load_notes(state: &ClusterState) -> Vec<LoadNote> {
                 notes.push(LoadNote {
                     table,
                     is_isolated,
+                    is_at_limit: false,
                     text: text(ranges.len(), is_isolated, &describe(measure, most)),
                 });
             }
         }
     }
-    notes.sort_by_key(|note| !note.is_isolated);
+    notes.sort_by_key(|note| (!note.is_at_limit, !note.is_isolated));
     notes.truncate(NOTES_MAX);
     notes
+}
+
+/// Names the table with the most ranges, if the profiles of a measure have reached a limit.
+fn limit_note(state: &ClusterState, profiles: &LoadProfiles, measure: Measure) -> Option<LoadNote> {
+    let all = profiles.iter().filter(|((_, of), _)| *of == measure);
+    let present = (all.clone()).filter(|((table, _), _)| state.tablets.get(*table).is_some());
+    let (&(table, _), largest) = present.max_by_key(|(_, profile)| profile.ranges.len())?;
+    let (range_count, ranges) = (RangeCount::of(profiles, measure), largest.ranges.len());
+    let (name, option) = match measure {
+        Measure::Requests => ("request rates", "hot_tablet_requests_per_second"),
+        Measure::Bytes => ("sizes", "target_tablet_size_in_bytes"),
+    };
+    let cause = if range_count.is_full(largest) || ranges >= range_count.max_unless_split(largest) {
+        format!(
+            "has {ranges} of the {} token ranges whose {name} are recorded, which is at the limit, so further uneven tablets may count as average ones",
+            range_count.0
+        )
+    } else if all.count() >= PROFILES_MAX {
+        format!(
+            "is one of {PROFILES_MAX} tables whose {name} are recorded, which is the limit, so those of further tables are not"
+        )
+    } else {
+        return None;
+    };
+    Some(LoadNote {
+        table,
+        is_isolated: false,
+        is_at_limit: true,
+        text: format!("{cause}; raise {option} to need fewer"),
+    })
 }
 
 fn above_base(profile: &LoadProfile) -> impl Iterator<Item = RangeLoad> {
