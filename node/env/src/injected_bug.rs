@@ -97,6 +97,10 @@ pub enum InjectedBug {
     IndexWithoutFlushWait,
     /// An index build moves its mark over a part that the offload threads have not read to its end.
     IndexSkipsUnreadPart,
+    /// A flush changes no postings ahead of the mark, where parallel slices may have written some.
+    IndexFlushStopsAtMark,
+    /// A mark passes rows that were built ahead of it, although a flush has left out their new postings.
+    IndexMarkPassesSkippedRows,
     /// The postings of a flush are ingested after its rows, not with them.
     PostingsInSecondIngest,
     /// The postings of equal elements of a collection share one key.

@@ -3,6 +3,7 @@
 //! The state is an immutable value, replaced whole; merges and compactions load it once and use it to their end.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,6 +13,7 @@ use cql_types::{Space, TableId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
+use super::built::BuiltKeys;
 use super::layout::IndexId;
 use super::mark::Mark;
 use super::vector::cache::VectorCache;
@@ -31,6 +33,8 @@ pub struct Indexes {
     /// The tables that have or had an index.
     tables: BTreeMap<Space, Arc<Table>>,
     marks: BTreeMap<IndexId, Mark>,
+    /// What parallel slices have built of the indexes that are being built.
+    built: BTreeMap<IndexId, BuiltKeys>,
     /// Their builds are to begin again.
     rebuilds: BTreeSet<IndexId>,
     /// A read has found them damaged. Each is rebuilt once, until the engine has isolated the damage.
@@ -81,6 +85,11 @@ impl Indexes {
     /// The marks that the engine holds.
     pub const fn marks(&self) -> &BTreeMap<IndexId, Mark> {
         &self.marks
+    }
+
+    /// The keys that parallel slices have built, whether or not the mark has passed them.
+    pub fn built_keys(&self, id: IndexId) -> BuiltKeys {
+        self.built.get(&id).cloned().unwrap_or_default()
     }
 
     /// The marks of the indexes of one space.
@@ -270,6 +279,24 @@ impl IndexCatalog {
         self.change(|indexes| indexes.damaged.retain(|id| !ids.contains(id)));
     }
 
+    /// An ingest has the postings of these keys.
+    pub(crate) fn add_built(&self, id: IndexId, keys: Range<Vec<u8>>) {
+        self.change(|indexes| {
+            if indexes.marks.get(&id).is_some_and(|mark| !mark.is_built()) {
+                indexes.built.entry(id).or_default().add(keys);
+            }
+        });
+    }
+
+    /// An ingest has changed entries from this key on, but not their postings.
+    pub(crate) fn forget_built(&self, id: IndexId, from: &[u8]) {
+        self.change(|indexes| {
+            if let Some(built) = indexes.built.get_mut(&id) {
+                built.forget_from(from);
+            }
+        });
+    }
+
     /// An ingest has replaced or removed marks, and begun some rebuilds.
     pub fn installed(&self, marks: BTreeMap<IndexId, Option<Mark>>, restarted: &[IndexId]) {
         if marks.is_empty() && restarted.is_empty() {
@@ -277,7 +304,11 @@ impl IndexCatalog {
         }
         self.change(|indexes| {
             indexes.rebuilds.retain(|id| !restarted.contains(id));
+            indexes.built.retain(|id, _| !restarted.contains(id));
             for (id, mark) in marks {
+                if mark.as_ref().is_none_or(Mark::is_built) {
+                    indexes.built.remove(&id);
+                }
                 if let Some(mark) = mark {
                     indexes.marks.insert(id, mark);
                 } else {

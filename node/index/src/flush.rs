@@ -5,14 +5,20 @@
 //!
 //! Memory is bounded. A merge without room for a put moves the mark back to that entry, and one without room for a delete
 //! asks for a sweep; an index build then does what was left out.
+//!
+//! A merge also changes the postings ahead of the mark, except those of a vector index. So a slice may build any keys
+//! at any time, and leaves no surplus postings if the node stops before the mark has passed them.
 
 mod host;
+#[cfg(test)]
+mod tests;
 mod vectors;
 
 pub use host::FlushHost;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use cql_mutation::{Posting, Postings, VECTOR_TERM};
@@ -157,6 +163,10 @@ pub struct PostingsBuffer {
     marks: BTreeMap<IndexId, Option<Mark>>,
     /// The requested rebuilds that begin with this merge.
     pub restarted: Vec<IndexId>,
+    /// For each index, the key from which it leaves the postings as they are.
+    skipped: BTreeMap<IndexId, Vec<u8>>,
+    /// The keys that it builds beside other slices.
+    built: Option<(IndexId, Range<Vec<u8>>)>,
     changes: BTreeMap<IndexId, Changes>,
     /// The space of the last entry, and its table if it has postings.
     space: (Space, Option<Arc<Table>>),
@@ -179,6 +189,8 @@ impl PostingsBuffer {
             catalog: Arc::clone(catalog),
             marks: BTreeMap::new(),
             restarted: Vec::new(),
+            skipped: BTreeMap::new(),
+            built: None,
             changes: BTreeMap::new(),
             space: (Space::STORE, None),
             put_bytes: 0,
@@ -208,8 +220,26 @@ impl PostingsBuffer {
 
     /// Stores that no entry of an index can be trusted. The merge must change nothing else of it.
     pub fn start_over(&mut self, id: IndexId) {
-        self.marks.insert(id, Some(Mark::stale()));
+        self.skip_from(id, &[]);
         self.changes.entry(id).or_default().drops_header = true;
+    }
+
+    /// Leaves the postings of the entries from this key on to a build and a sweep.
+    fn skip_from(&mut self, id: IndexId, key: &[u8]) {
+        let unbuilt = self.mark(id).and_then(|mark| mark.build_from.as_deref());
+        let mark = Mark::stale_from(unbuilt.map_or(key, |from| from.min(key)));
+        // Even a mark that stays as it is counts as changed, since a slice may move it meanwhile.
+        self.marks.insert(id, Some(mark));
+        self.skipped.insert(id, key.to_vec());
+    }
+
+    /// It has the postings of these keys, which may lie ahead of the mark. If it `moves_mark`, the
+    /// mark goes as far as this and the earlier slices have left no gap.
+    pub fn add_built(&mut self, id: IndexId, keys: Range<Vec<u8>>, moves_mark: bool) {
+        self.built = Some((id, keys));
+        if let Some(mark) = self.mark(id).filter(|_| moves_mark).cloned() {
+            self.marks.insert(id, Some(mark));
+        }
     }
 
     /// The memory that its postings take.
@@ -278,18 +308,31 @@ impl PostingsBuffer {
                     space,
                     number: index.number,
                 };
-                if !self.mark(id).is_some_and(|mark| mark.covers(key)) {
+                if !self.changes_postings(id, index, key) {
                     continue;
                 }
                 self.borrow_memory();
                 if self.put_bytes > self.bytes_max() {
-                    self.set_mark(id, Some(Mark::stale_from(key)));
+                    self.skip_from(id, key);
                 } else {
                     self.add(id, (&table, index), &row, older, newer);
                 }
             }
         }
         self.space.1 = Some(table);
+    }
+
+    fn changes_postings(&self, id: IndexId, index: &Index, key: &[u8]) -> bool {
+        let is_skipped = self
+            .skipped
+            .get(&id)
+            .is_some_and(|from| from.as_slice() <= key);
+        let stops_at_mark =
+            index.vector().is_some() || injected_bug!(self.bugs, IndexFlushStopsAtMark);
+        !is_skipped
+            && self
+                .mark(id)
+                .is_some_and(|mark| !stops_at_mark || mark.covers(key))
     }
 
     fn bytes_max(&self) -> usize {
@@ -323,14 +366,34 @@ impl PostingsBuffer {
             }
             true
         });
+        if injected_bug!(self.bugs, IndexMarkPassesSkippedRows) {
+            self.skipped.clear();
+        }
+        for (id, key) in &self.skipped {
+            if let Some(Some(mark)) = self.marks.get_mut(id)
+                && mark.covers(key)
+            {
+                mark.build_from = Some(key.clone());
+            }
+        }
+        if let Some((id, keys)) = &self.built
+            && let Some(Some(mark)) = self.marks.get_mut(id)
+            && let Some(from) = mark.build_from.take()
+        {
+            let mut built = now.built_keys(*id);
+            built.add(keys.clone());
+            mark.build_from = built.first_gap(id.space, &from).map(|gap| gap.start);
+        }
     }
 
     /// The merge comes to another space. An index whose postings it cannot compute must be built again.
     fn enter(&mut self, space: Space) {
         let indexes = Arc::clone(&self.indexes);
         for (&id, mark) in indexes.marks_of(space) {
-            if !mark.is_current() || indexes.definition(id).is_none() {
+            if indexes.is_dropped(id) {
                 self.set_mark(id, Some(Mark::stale()));
+            } else if !mark.is_current() || indexes.definition(id).is_none() {
+                self.skip_from(id, &[]);
             }
         }
         self.space = (
@@ -506,6 +569,16 @@ impl PostingsBuffer {
     /// What was written is in the engine.
     pub fn installed(self, context: &impl FlushHost) {
         context.count_postings(self.counts.0, self.counts.1);
+        self.publish();
+    }
+
+    fn publish(self) {
+        if let Some((id, keys)) = self.built {
+            self.catalog.add_built(id, keys);
+        }
+        for (id, from) in &self.skipped {
+            self.catalog.forget_built(*id, from);
+        }
         self.catalog.installed(self.marks, &self.restarted);
     }
 }

@@ -11,9 +11,11 @@
 //!
 //! # Invariants
 //! * Every live cell of an entry before its index's [mark] has a posting, in the same snapshot.
+//! * So has every one in its [built] keys. Merges change the postings ahead of the mark too, or else forget those keys.
 //! * A posting only proposes a row; the filter decides. So a surplus posting costs time, and only a missing one is a bug.
 //! * A read that cannot rely on the mark, or on the posting set of a memtable, scans.
 
+pub mod built;
 pub mod candidates;
 pub mod catalog;
 mod cursor;

@@ -87,6 +87,8 @@ counters! {
         index_build_rows: Counter = "messina_index_build_rows_total",
         /// Stored rows that offload threads have read for builds of attached indexes, beside the flush workers.
         index_build_offloaded_rows: Counter = "messina_index_build_offloaded_rows_total",
+        /// Stored rows that a flush worker has read and indexed while another one was building the same attached index.
+        index_build_parallel_rows: Counter = "messina_index_build_parallel_rows_total",
         /// Stored vectors left out of an index because they cannot be ranked: NaN, infinite, or zero under cosine.
         vectors_skipped: Counter = "messina_vector_skipped_total",
         /// Compaction steps.

@@ -3,11 +3,13 @@
 //! A *build* adds the postings of the entries from the mark on. A *sweep* follows it if postings may be surplus, and deletes
 //! those that their rows do not have. A slice is one ingest of postings and marks, so both resume after a crash.
 //!
-//! A slice locks the tokens that it moves the mark over. So it waits for the flushes that have passed their rows by, or that
-//! began before the index existed, and a later flush sees the new mark.
+//! A slice locks the tokens that it builds. So it waits for the flushes that have passed their rows by, or that
+//! began before the index existed, and a later flush changes their postings.
 //!
-//! The slices of a space follow each other, and the offload threads read each in [`parts`].
+//! With concurrent ingests, the slices of a large build run in [`parallel`]. Otherwise the slices of a space follow each
+//! other, and the offload threads read each in [`parts`].
 
+mod parallel;
 mod parts;
 mod slice;
 
@@ -20,6 +22,7 @@ use cql_types::{Space, Token};
 use node_env::{Spawn, Stopwatch, Throttle};
 use parking_lot::Mutex;
 
+use self::parallel::{ParallelSlices, ParallelTask};
 use self::parts::BuildThreads;
 use self::slice::Slice;
 use super::lost_postings::{has_lost_postings, has_lost_rows, restart_builds};
@@ -58,8 +61,9 @@ struct Schedule {
     /// The budget allows the next slice at this time. A slice cannot pause, since flushes wait for
     /// its lock.
     paused_until: Duration,
-    /// The spaces of the slices that workers have taken and not finished.
+    /// The spaces of the slices that workers have taken and not finished, but for the parallel ones.
     claimed: BTreeSet<Space>,
+    parallel: ParallelSlices,
     /// The last look has passed over claimed spaces, so the end of a slice must lead to another look.
     has_passed_over: bool,
     /// For indexes that take more than a slice: how many tokens the next one locks, so that most flushes go on beside it.
@@ -71,6 +75,21 @@ impl Schedule {
     fn due_by(&mut self, time: Duration) {
         self.due = Some(self.due.map_or(time, |due| due.min(time)));
     }
+
+    /// The next slice of a build that runs in parallel, if one may begin now.
+    fn begin_parallel(
+        &mut self,
+        indexes: &Indexes,
+        id: IndexId,
+        build_from: &[u8],
+        span: u64,
+    ) -> Option<ParallelTask> {
+        if let Some(retry) = self.parallel.retries.get(&id).copied() {
+            self.due_by(retry);
+            return None;
+        }
+        self.parallel.begin(indexes, id, build_from, span)
+    }
 }
 
 /// What one slice is to work on.
@@ -78,6 +97,8 @@ impl Schedule {
 pub(super) struct SlicePlan {
     /// The indexes to build or sweep, each with the tokens that it locks.
     tasks: BTreeMap<IndexId, SpaceRange>,
+    /// Its only task, if that runs beside others of its index.
+    parallel: Option<ParallelTask>,
     /// Dropped indexes, and whether their postings are still to be discarded.
     dropped: BTreeMap<IndexId, bool>,
     /// It restarts the builds of indexes with lost postings, which may be any.
@@ -97,9 +118,10 @@ impl SlicePlan {
         LockSet::of_ranges(self.tasks.values().copied().chain(discarded))
     }
 
+    /// The spaces that it claims.
     fn spaces(&self) -> impl Iterator<Item = Space> {
-        let ids = self.tasks.keys().chain(self.dropped.keys());
-        ids.map(|id| id.space)
+        let alone = self.tasks.keys().filter(|_| self.parallel.is_none());
+        alone.chain(self.dropped.keys()).map(|id| id.space)
     }
 }
 
@@ -120,10 +142,18 @@ fn first_token(mark: &Mark) -> Option<Token> {
 }
 
 impl IndexBuilder {
-    pub(super) fn new(spawn: &Arc<dyn Spawn>, shards: u32) -> Self {
+    pub(super) fn new(spawn: &Arc<dyn Spawn>, shards: u32, is_concurrent: bool) -> Self {
+        let (workers, readers) = if is_concurrent {
+            (shards, 1)
+        } else {
+            (1, shards)
+        };
         Self {
-            threads: Arc::new(BuildThreads::new(spawn, shards)),
-            schedule: Mutex::default(),
+            threads: Arc::new(BuildThreads::new(spawn, readers)),
+            schedule: Mutex::new(Schedule {
+                parallel: ParallelSlices::new(workers as usize),
+                ..Schedule::default()
+            }),
             discarded: Mutex::default(),
         }
     }
@@ -147,6 +177,7 @@ impl IndexBuilder {
         schedule.has_passed_over = !schedule.claimed.is_empty();
         context.indexes.take_change();
         schedule.due = None;
+        schedule.parallel.retries.retain(|_, retry| *retry > now);
         let mut plan = SlicePlan {
             has_losses,
             ..SlicePlan::default()
@@ -161,7 +192,7 @@ impl IndexBuilder {
             plan.dropped = free.map(|id| (*id, !discarded.contains(id))).collect();
         }
         Self::choose_tasks(schedule, &indexes, &mut plan, context);
-        if plan.spaces().next().is_none() && !has_losses {
+        if plan.tasks.is_empty() && plan.dropped.is_empty() && !has_losses {
             return Err(schedule.due.map(|due| due.saturating_sub(now)));
         }
         schedule.claimed.extend(plan.spaces());
@@ -185,8 +216,9 @@ impl IndexBuilder {
         schedule.spans.retain(|id, _| unfinished.contains_key(id));
         let mut unfinished = Vec::from_iter(unfinished);
         unfinished.retain(|(id, _)| !schedule.claimed.contains(&id.space));
-        // Reads wait for builds, and not for sweeps.
-        unfinished.sort_by_key(|(_, mark)| mark.is_built());
+        // Reads wait for builds, and not for sweeps. The builds of different spaces share the workers evenly.
+        unfinished
+            .sort_by_key(|(id, mark)| (mark.is_built(), schedule.parallel.running_in(id.space)));
         let (lost, mut is_full) = (context.engine.damage().lost, false);
         for (id, mark) in unfinished {
             let is_stored = indexes.marks().get(&id) == Some(&mark) && !indexes.must_rebuild(id);
@@ -201,6 +233,20 @@ impl IndexBuilder {
                 || plan.tasks.len() == INDEXES_PER_SLICE
             {
                 plan.leaves_work = true;
+                continue;
+            }
+            if let (Some(span), Some(from)) = (span, &mark.build_from)
+                && schedule.parallel.may_build(indexes, id)
+            {
+                let Some(task) = schedule.begin_parallel(indexes, id, from, span) else {
+                    continue;
+                };
+                plan.tasks.insert(id, task.locked);
+                (plan.parallel, plan.leaves_work) = (Some(task), true);
+                return;
+            }
+            // Its lock would hold up the parallel slices, so it waits for their end.
+            if is_stored && schedule.parallel.running_in(id.space) > 0 {
                 continue;
             }
             let mut range = SpaceRange::whole(id.space);
@@ -226,9 +272,16 @@ impl IndexBuilder {
             let Some(mark) = indexes.definition(id).and(unfinished_mark(&indexes, id)) else {
                 continue;
             };
-            let is_locked = range == SpaceRange::whole(id.space)
-                || !indexes.must_rebuild(id) && first_token(&mark) == Some(range.first);
-            if !is_locked {
+            let may_begin = if plan.parallel.is_some() {
+                // Only a stored mark makes later flushes change the postings.
+                indexes.marks().get(&id) == Some(&mark)
+                    && !mark.is_built()
+                    && !indexes.must_rebuild(id)
+            } else {
+                range == SpaceRange::whole(id.space)
+                    || !indexes.must_rebuild(id) && first_token(&mark) == Some(range.first)
+            };
+            if !may_begin {
                 continue;
             }
             context.format.lock().raise()?;
@@ -241,8 +294,8 @@ impl IndexBuilder {
         }
         tasks.sort_unstable();
         let tasks = tasks.into_iter().map(|(_, id, range)| (id, range));
-        let threads = Arc::clone(&self.threads);
-        Ok(Slice::new(sink, rules, tasks.collect(), threads))
+        let (threads, parallel) = (Arc::clone(&self.threads), plan.parallel.clone());
+        Ok(Slice::new(sink, rules, tasks.collect(), threads, parallel))
     }
 
     /// Discards the postings of dropped indexes and spaces. A mark goes last, so that a restart discards them again.
@@ -318,6 +371,11 @@ impl FlushJob for SliceJob {
             schedule.claimed.remove(&space);
         }
         let now = context.clock.monotonic();
+        if let Some(task) = &self.plan.parallel {
+            schedule.parallel.end(task);
+            let retry = ended.is_err().then(|| (task.id, now + RETRY));
+            schedule.parallel.retries.extend(retry);
+        }
         if let Err(error) = ended {
             if schedule.last_error.record(&error) {
                 tracing::warn!(%error, "index build failed, will retry");

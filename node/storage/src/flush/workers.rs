@@ -156,7 +156,7 @@ impl FlushWorkers {
                 thread: OnceLock::new(),
             })
         };
-        let index_builder = Arc::new(IndexBuilder::new(spawn, shards));
+        let index_builder = Arc::new(IndexBuilder::new(spawn, shards, context.is_concurrent));
         let (shards, priority) = if context.is_concurrent {
             (shards as usize, Arc::default())
         } else {

@@ -254,6 +254,46 @@ fn a_build_beside_flushes_and_imports_ends_with_the_right_postings(#[values(1, 2
     });
 }
 
+/// Builds an index on four workers while imports change a few rows all over the ring, with a power
+/// cut after the import `cut_after`. Returns whether it has the postings of a build at rest.
+fn parallel_build_follows_imports(seed: u64, cut_after: Option<u64>, bugs: InjectedBugs) -> bool {
+    const ROWS: u64 = 3_000;
+    run(async {
+        let mut world = World::on(EngineKind::Sstable, seed);
+        (world.table, world.bugs) = (Arc::new(plain_table()), bugs);
+        let mut instance = world.boot(4).await.unwrap();
+        let rows = indexed_rows(&instance, 0..ROWS, 1).mutations;
+        instance.storage.import(rows).await.unwrap();
+        create_index(&mut world, &mut instance);
+        for time in 2..40 {
+            let rows = indexed_rows(&instance, (time..ROWS).step_by(150), time).mutations;
+            instance.storage.import(rows).await.unwrap();
+            if cut_after == Some(time) {
+                world.cut_power(Some(instance));
+                instance = world.boot(4).await.unwrap();
+            }
+        }
+        await_builds(&instance).await;
+        assert!(instance.storage.counters().index_build_parallel_rows.get() > 0);
+        let beside_imports = postings(&instance, 0);
+        create_index(&mut world, &mut instance);
+        await_builds(&instance).await;
+        beside_imports == postings(&instance, 1)
+    })
+}
+
+#[test]
+fn postings_ahead_of_the_mark_follow_their_rows_also_over_a_power_cut() {
+    for (seed, cut_after) in [(1, None), (2, Some(3)), (3, Some(5))] {
+        assert!(
+            parallel_build_follows_imports(seed, cut_after, InjectedBugs::NONE),
+            "{seed}"
+        );
+    }
+    let bugs = InjectedBugs::only(InjectedBug::IndexFlushStopsAtMark);
+    assert!((1..10).any(|seed| !parallel_build_follows_imports(seed, None, bugs)));
+}
+
 /// Both run out of memory for postings. The one that ends last has the higher tokens, and must not move the mark forward.
 #[test]
 fn of_two_imports_that_move_a_mark_back_the_lower_position_counts() {

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use backend_memory::EngineKind;
 use cql_mutation::{
     Comparison, Mutation, Operator, PageLimit, PartitionUpdate, Partitions, Predicate, ReadCommand,
     ReadResult, RowBuilder,
@@ -206,8 +207,13 @@ fn a_build_resumes_after_a_crash_and_reads_scan_until_it_ends() {
 
 /// Builds both indexes on four shards, whose offload threads begin a job after `delay`. Returns
 /// whether they have the postings of a build on one shard, the rows read, and those among them that
-/// offload threads have read.
-fn build_on_four_shards(partitions: u64, delay: Duration, bugs: InjectedBugs) -> (bool, u64, u64) {
+/// offload threads have read, or with `sstable` further flush workers.
+fn build_on_four_shards(
+    engine: EngineKind,
+    partitions: u64,
+    delay: Duration,
+    bugs: InjectedBugs,
+) -> (bool, u64, u64) {
     let both = |instance: &Instance| [0, 1].map(|number| postings(instance, number));
     let expected = run(async {
         let (_world, instance) = indexed(partitions).await;
@@ -215,15 +221,19 @@ fn build_on_four_shards(partitions: u64, delay: Duration, bugs: InjectedBugs) ->
     });
     run(async {
         let mut world = World::with_compactions_in(1, delay..2 * delay);
-        world.bugs = bugs;
+        (world.engine, world.bugs) = (engine, bugs);
         let (mut world, mut instance) = filled_in(world, 4, partitions).await;
         create_indexes(&mut world, &mut instance);
         await_builds(&instance).await;
         let counters = instance.storage.counters();
+        let by_others = match engine {
+            EngineKind::Memory => counters.index_build_offloaded_rows.get(),
+            EngineKind::Sstable => counters.index_build_parallel_rows.get(),
+        };
         (
             both(&instance) == expected,
             counters.index_build_rows.get(),
-            counters.index_build_offloaded_rows.get(),
+            by_others,
         )
     })
 }
@@ -231,16 +241,35 @@ fn build_on_four_shards(partitions: u64, delay: Duration, bugs: InjectedBugs) ->
 #[test]
 fn offload_threads_share_a_build_and_give_the_same_postings() {
     for partitions in [7, ROWS] {
-        let (is_same, rows, offloaded) =
-            build_on_four_shards(partitions, Duration::from_micros(1), InjectedBugs::NONE);
+        let (is_same, rows, offloaded) = build_on_four_shards(
+            EngineKind::Memory,
+            partitions,
+            Duration::from_micros(1),
+            InjectedBugs::NONE,
+        );
         assert_eq!((is_same, rows), (true, 2 * ROWS), "{partitions}");
         assert!(partitions < ROWS || offloaded > rows / 3, "{offloaded}");
     }
 }
 
 #[test]
+fn flush_workers_share_a_build_and_give_the_same_postings() {
+    for partitions in [1, 7, ROWS] {
+        let (is_same, rows, parallel) = build_on_four_shards(
+            EngineKind::Sstable,
+            partitions,
+            Duration::from_micros(1),
+            InjectedBugs::NONE,
+        );
+        assert_eq!((is_same, rows), (true, 2 * ROWS), "{partitions}");
+        assert!(partitions < ROWS || parallel > rows / 3, "{parallel}");
+    }
+}
+
+#[test]
 fn the_flush_worker_reads_the_parts_that_no_offload_thread_has() {
-    let build = |bugs| build_on_four_shards(ROWS, Duration::from_millis(200), bugs);
+    let build =
+        |bugs| build_on_four_shards(EngineKind::Memory, ROWS, Duration::from_millis(200), bugs);
     assert_eq!(build(InjectedBugs::NONE), (true, 2 * ROWS, 0));
     let (is_same, ..) = build(InjectedBugs::only(InjectedBug::IndexSkipsUnreadPart));
     assert!(!is_same);
@@ -428,7 +457,6 @@ also_on_sstable!(
     a_range_that_most_rows_satisfy_is_scanned,
     a_search_ends_with_the_visits_of_its_page,
     a_build_resumes_after_a_crash_and_reads_scan_until_it_ends,
-    offload_threads_share_a_build_and_give_the_same_postings,
     a_memtable_that_is_older_than_an_index_is_flushed,
     an_index_that_missed_a_flush_is_built_again,
     a_damaged_posting_makes_a_read_scan_and_is_rebuilt,

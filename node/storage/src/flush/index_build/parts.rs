@@ -1,5 +1,7 @@
 //! Lets the offload threads read the rows of a slice and derive their postings, beside its flush worker.
 //!
+//! This serves the engines that take one ingest at a time.
+//!
 //! The tokens of the slice are divided into parts, which all read its snapshot. The worker goes
 //! through them in order, takes each as far as it has got, and does the rest itself. So it needs no
 //! other thread to end, and the slice is still one ingest, whose mark passes only rows that were read.

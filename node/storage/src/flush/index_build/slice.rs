@@ -11,12 +11,14 @@ use cql_schema::{Index, Table};
 use cql_types::Token;
 use node_env::injected_bug;
 
+use super::parallel::ParallelTask;
 use super::parts::{BuildThreads, Parts, Source, add_postings};
 use crate::error::StorageError;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
 use crate::index::catalog::Indexes;
 use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, StoredPosting};
+use crate::index::mark::Mark;
 use crate::layout::key::parse_space_token;
 use crate::layout::long_keys::KeyScan;
 use crate::purge::rules::{SpaceRules, key_bounds};
@@ -28,8 +30,8 @@ const SLICE: WorkBudget = WorkBudget {
     bytes: 64 << 20,
 };
 
-/// A slice that is read in parts should use so many thousandths of its limits. One that reaches them
-/// wastes the parts that follow.
+/// A slice that is read in parts, or beside others, should use so many thousandths of its limits. One
+/// that reaches them wastes the parts that follow, or leaves a gap.
 const DIVIDED_PERMILLE: u128 = 750;
 
 /// Reading a row by its key is as much work as scanning so many.
@@ -50,6 +52,8 @@ pub(super) struct Slice {
     threads: Arc<BuildThreads>,
     /// The tokens of the first task that follow those of `scan`.
     parts: Option<Parts>,
+    /// Its only task, if that runs beside others of its index.
+    parallel: Option<ParallelTask>,
     left: WorkBudget,
     postings: Postings,
     /// The index that it has not finished, and how many tokens its next slice should lock.
@@ -64,6 +68,7 @@ impl Slice {
         rules: Arc<SpaceRules>,
         tasks: VecDeque<(IndexId, SpaceRange)>,
         threads: Arc<BuildThreads>,
+        parallel: Option<ParallelTask>,
     ) -> Self {
         Self {
             indexes: Arc::clone(&sink.postings.indexes),
@@ -73,6 +78,7 @@ impl Slice {
             scan: None,
             threads,
             parts: None,
+            parallel,
             left: SLICE,
             postings: Postings::default(),
             span: None,
@@ -94,6 +100,9 @@ impl Slice {
             self.sink.finish(context)?;
             return Ok(Step::Finished);
         };
+        if let Some(task) = &self.parallel {
+            mark.build_from = Some(task.from.clone());
+        }
         let is_build = !mark.is_built();
         let (from, start) = match mark.build_from {
             Some(_) => (&mut mark.build_from, id.space.0.to_be_bytes().to_vec()),
@@ -103,6 +112,7 @@ impl Slice {
         let lock_end = (is_build && locked.last < Token::MAX).then(|| key_bounds(locked).1);
         // The time of a vector index goes into its lists, which one thread changes.
         let is_divided = is_build && self.threads.count > 0 && index.vector().is_none();
+        let is_fitted = is_divided || self.parallel.is_some();
         let mut scan = match self.scan.take() {
             Some(scan) => scan,
             None => {
@@ -124,7 +134,7 @@ impl Slice {
                 if self.scan.is_some() {
                     return Ok(Step::More);
                 }
-                if is_divided && lock_end.is_some() && self.left.rows < SLICE.rows {
+                if is_fitted && lock_end.is_some() && self.left.rows < SLICE.rows {
                     self.span = Some((id, self.next_span(locked.first, locked.last, true)));
                 } else if lock_end.is_some() {
                     // A gap between tablets must not take a slice for each doubling.
@@ -137,7 +147,7 @@ impl Slice {
             if self.left.is_spent() || self.sink.postings.is_half_full() {
                 let reached = parse_space_token(&key).filter(|_| is_build);
                 let reached = reached.map_or(Token::MAX, |(_, token)| token);
-                self.span = Some((id, self.next_span(locked.first, reached, is_divided)));
+                self.span = Some((id, self.next_span(locked.first, reached, is_fitted)));
                 *from = Some(key.to_vec());
                 self.tasks.clear();
                 break;
@@ -153,8 +163,24 @@ impl Slice {
             }
         }
         self.parts = None;
-        self.sink.postings.set_mark(id, Some(mark));
+        self.end_task(id, mark, context);
         Ok(Step::More)
+    }
+
+    /// Notes that a task has got as far as `mark` says.
+    fn end_task(&mut self, id: IndexId, mark: Mark, context: &FlushContext) {
+        let Some(task) = self.parallel.take() else {
+            self.sink.postings.set_mark(id, Some(mark));
+            return;
+        };
+        if !task.moves_mark {
+            let rows = SLICE.rows - self.left.rows;
+            context.counters.index_build_parallel_rows.add(rows as u64);
+        }
+        let end = mark.build_from.unwrap_or_else(|| key_bounds(task.locked).1);
+        self.sink
+            .postings
+            .add_built(id, task.from..end, task.moves_mark);
     }
 
     /// The scan of a task's keys, or of their first part if their tokens are to be `divided`.
@@ -205,9 +231,9 @@ impl Slice {
     }
 
     /// How many tokens the next slice should lock, after this one has got from `first` to `last`.
-    fn next_span(&self, first: Token, last: Token, is_divided: bool) -> u64 {
+    fn next_span(&self, first: Token, last: Token, is_fitted: bool) -> u64 {
         let tokens = last.0.abs_diff(first.0).max(1);
-        if !is_divided {
+        if !is_fitted {
             return tokens.saturating_mul(2);
         }
         let permille = |used: usize, limit: usize| 1_000 * used as u128 / limit as u128;
