@@ -68,6 +68,7 @@ export const LACKS = {
 
 /** The other problems of the cluster's data. @type {Partial<Record<string, {tone: Tone, label: string}>>} */
 const DATA_PROBLEMS = {
+  frozen: { tone: "bad", label: "Frozen for a merge" },
   replication_factor: { tone: "warn", label: "Too few nodes" },
   replication_change: { tone: "busy", label: "Replication changing" },
   restore_stopped: { tone: "bad", label: "Restore stopped" },

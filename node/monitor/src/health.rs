@@ -4,6 +4,7 @@ mod alarms;
 mod availability;
 mod cluster;
 mod context;
+mod freezes;
 mod outages;
 mod restores;
 mod stalls;
@@ -24,6 +25,7 @@ use parking_lot::Mutex;
 use crate::LOGGER;
 use alarms::{Alarms, Event};
 use availability::Assessment;
+use freezes::Freezes;
 use outages::Outages;
 use restores::{Restore, Restores};
 
@@ -43,6 +45,7 @@ pub struct HealthMonitor {
     is_election_overdue: Arc<AtomicBool>,
     assessment: Arc<Mutex<Arc<Assessment>>>,
     restores: Arc<Mutex<Restores>>,
+    freezes: Arc<Mutex<Freezes>>,
 }
 
 impl HealthMonitor {
@@ -54,6 +57,7 @@ impl HealthMonitor {
             is_election_overdue: Arc::default(),
             assessment: Arc::default(),
             restores: Arc::default(),
+            freezes: Arc::default(),
         }
     }
 
@@ -83,6 +87,7 @@ impl HealthMonitor {
         DataHealth {
             assessment: Arc::clone(&assessment),
             restores: restores.unfinished(&node.backups.restores, now),
+            frozen: self.freezes.lock().observe(&state, now),
             now,
             wall_millis,
         }

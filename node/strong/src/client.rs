@@ -338,7 +338,14 @@ impl StrongClient {
                     counters.retries.add(1)
                 }
                 Err(Refusal::Retry(_)) => {
-                    return Err(WriteError::Unreachable(WriteCause::NoLeader));
+                    let route = local.state().route(table.id);
+                    let is_frozen = !matches!(**operation, Operation::Barrier)
+                        && route.is_some_and(|route| route.tablet(token).merge().is_some());
+                    return Err(WriteError::Unreachable(if is_frozen {
+                        WriteCause::Frozen
+                    } else {
+                        WriteCause::NoLeader
+                    }));
                 }
             }
         }

@@ -176,6 +176,8 @@ impl Group {
 pub struct DataHealth {
     pub(super) assessment: Arc<Assessment>,
     pub(super) restores: Vec<Restore>,
+    /// The tablets whose merge does not end.
+    pub(super) frozen: Option<DataProblem>,
     /// On the monotonic clock.
     pub(super) now: Duration,
     /// The same in milliseconds since the epoch.
@@ -221,6 +223,7 @@ impl DataHealth {
         });
         let lacks = groups.iter().filter_map(|group| group.problem(self.now));
         lacks
+            .chain(self.frozen.clone())
             .chain(factors)
             .chain(changing)
             .chain(restore_problems(&self.restores))

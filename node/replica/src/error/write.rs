@@ -189,6 +189,11 @@ pub enum WriteCause {
         "the Raft group of the tablet has no reachable leader to take the write; try again later"
     )]
     NoLeader,
+    /// Its strongly consistent tablet has been frozen for a merge until the time was up.
+    #[error(
+        "the tablet is frozen for a merge, and takes no writes until that ends; try again later, and see `messina nodetool health`"
+    )]
+    Frozen,
     /// A leader had it when the time was up.
     #[error("its Raft group has not committed it in time")]
     NotCommitted,
@@ -351,7 +356,7 @@ impl WriteError {
     pub fn is_of_raft_group(&self) -> bool {
         matches!(
             self,
-            Self::Unreachable(WriteCause::NoLeader)
+            Self::Unreachable(WriteCause::NoLeader | WriteCause::Frozen)
                 | Self::Unknown(
                     WriteCause::NotCommitted | WriteCause::LeaderChanged | WriteCause::Call(..)
                 )

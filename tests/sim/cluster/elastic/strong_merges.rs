@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use cql_types::Consistency::{One, Quorum};
 use cql_types::{Token, WriteTime};
+use messina::health::HealthMonitor;
 use messina_sim::tablets::tablets;
+use node_cluster::ClusterState;
 use node_env::injection::Action;
 use node_env::{Clock as _, Deadline, InjectedBug, InjectedBugs};
 use node_strong::Origin;
@@ -15,7 +17,7 @@ use tokio::time::sleep;
 use super::super::Member;
 use super::injected_bugs::assert_needed;
 use super::recovery::{give_up, recover_tablets};
-use super::strong::{leader_and_followers, strong_with};
+use super::strong::{answer, leader_and_followers, strong_with};
 use super::strong_loss::{VALUES, all, flush_shards, heals, restart_without_logs, set_all};
 use super::{Cluster, HOLD, KEYS, SECOND, until};
 use crate::machine::run;
@@ -40,16 +42,21 @@ pub(super) async fn resize(member: &Member, change: TabletChange) {
     group0.balance(vec![action]).await.unwrap();
 }
 
+/// Does what a restore does before it stores rows up to a time in all tablets.
+pub(super) async fn cover_import(member: &Member, state: &ClusterState, time: WriteTime) {
+    let table = state.schema.table("k", "t").unwrap().id;
+    let ranges = BTreeSet::from([(Token::MIN, Token::MAX)]);
+    let strong = &member.node.shared.strong;
+    let covered = strong.cover(state, table, &ranges, (time, Origin::Import));
+    covered.await.unwrap();
+}
+
 /// Takes the write times of all tablets an hour ahead of the clocks, as a restore can, and writes
 /// the value 0. A group that then forgets its last write time acknowledges writes that never show.
 pub(super) async fn write_ahead_of_clocks(cluster: &Cluster) {
-    let (member, state) = (&cluster.members[0], cluster.members[0].state());
-    let table = state.schema.table("k", "t").unwrap().id;
+    let member = &cluster.members[0];
     let time = WriteTime(member.machine.sim.clock.wall_micros() + 3_600_000_000);
-    let ranges = BTreeSet::from([(Token::MIN, Token::MAX)]);
-    let strong = &member.node.shared.strong;
-    let covered = strong.cover(&state, table, &ranges, (time, Origin::Import));
-    covered.await.unwrap();
+    cover_import(member, &member.state(), time).await;
     set_all(cluster, 0).await;
 }
 
@@ -264,6 +271,53 @@ fn the_next_leader_thaws_what_a_dead_one_has_frozen() {
         assert_eq!(aborted.sum::<u64>(), 1);
         set_all(&cluster, 1).await;
         assert!(all_read(&cluster, VALUES, &all(1)).await);
+    });
+}
+
+#[test]
+fn health_and_failed_writes_name_a_merge_that_does_not_end() {
+    run(1, async {
+        let cluster = halves(InjectedBugs::NONE).await;
+        let (leader, other) = hold_merge(&cluster).await;
+        let monitor = HealthMonitor::new(cluster.node(other).node.shared.clone());
+        let problems = || monitor.data().problems().join("\n");
+        assert!(!problems().contains("frozen"), "a merge may take a moment");
+        sleep(6 * SECOND).await;
+        let (said, range) = (problems(), format!("to {} of k.t", Token::MAX.0));
+        assert!(said.contains("frozen") && said.contains(&range), "{said}");
+        let refused = cluster.node(other).request(One, UPDATE).await.unwrap_err();
+        assert!(refused.to_string().contains("frozen"), "{refused}");
+        release_merge(&cluster, leader).await;
+        assert!(!problems().contains("frozen"), "{}", problems());
+        cluster.node(other).run(One, UPDATE).await;
+    });
+}
+
+#[test]
+fn an_import_waits_for_a_merge_and_its_time_holds_afterwards() {
+    run(1, async {
+        let cluster = halves(InjectedBugs::NONE).await;
+        let (leader, other) = hold_merge(&cluster).await;
+        sleep(SECOND).await;
+        let (member, is_released) = (cluster.node(other), Cell::new(false));
+        let time = WriteTime(member.machine.sim.clock.wall_micros() + 3_600_000_000);
+        tokio::join!(
+            async {
+                cover_import(member, &member.state(), time).await;
+                assert!(is_released.get(), "the merge has been told an earlier time");
+            },
+            async {
+                sleep(2 * SECOND).await;
+                is_released.set(true);
+                release_merge(&cluster, leader).await;
+            }
+        );
+        assert_eq!(count(member), 1);
+        member.run(One, UPDATE).await;
+        let select = "SELECT WRITETIME(v) FROM k.t WHERE p = 0";
+        let rows = answer(member, select).await.unwrap();
+        let cell = rows.into_iter().flatten().flatten().next().unwrap();
+        assert!(i64::from_be_bytes(cell.try_into().unwrap()) > time.0);
     });
 }
 
