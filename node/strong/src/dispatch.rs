@@ -20,6 +20,13 @@ pub(crate) fn dispatch(request: Request, groups: &mut Groups, cx: &mut Context) 
         return request.responder.retry(None);
     };
     let id = id_of(recorded);
+    // An import repeats this with the state that it began with, which may name a former shard.
+    if matches!(*request.operation, Operation::Advance(_))
+        && let Some(Holder::Shard(shard)) = cx.holders.holder(id)
+        && shard != cx.replica.shard()
+    {
+        return cx.handle.pass_on(shard, request);
+    }
     // Clients are served only on the shard that reads the rows of the tablet.
     let is_here = !groups.leaving.contains_key(&id);
     match *request.operation {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use cql_types::Consistency::{One, Quorum};
-use cql_types::Token;
+use cql_types::{Token, WriteTime};
 use messina_sim::tablets::tablets;
 use node_env::injection::Action;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::{Clock as _, InjectedBug, InjectedBugs};
 use node_topology::TabletChange;
 use tokio::time::sleep;
 
@@ -15,7 +15,7 @@ use super::injected_bugs::assert_needed;
 use super::strong::{leader_and_followers, strong_with};
 use super::strong_loss::{VALUES, all, set_all};
 use super::strong_merges::{
-    MIDDLE, SELECT, TABLET_RAFT, UPDATE, resize, write_ahead_of_clocks, write_during,
+    MIDDLE, SELECT, TABLET_RAFT, UPDATE, cover_import, resize, write_ahead_of_clocks, write_during,
 };
 use super::{Cluster, HOLD, SECOND, until};
 use crate::machine::run;
@@ -125,6 +125,19 @@ fn a_tablet_that_is_split_and_moved_again_on_its_way_arrives() {
         until("the lower half has moved back", || moves(node) == 2).await;
         assert!(takes_writes(&cluster).await);
         assert_eq!(node.own_rows("raft_groups_snapshots").await, 2);
+    });
+}
+
+#[test]
+fn an_import_finds_the_leader_that_has_moved_since_it_began() {
+    run(1, async {
+        let cluster = one_tablet(InjectedBugs::NONE, 1).await;
+        let (node, before) = (cluster.node(1), cluster.node(1).state());
+        switch_shard(node, MIDDLE).await;
+        until("the group has followed", || moves(node) == 1).await;
+        let time = WriteTime(node.machine.sim.clock.wall_micros());
+        cover_import(node, &before, time).await;
+        assert!(takes_writes(&cluster).await);
     });
 }
 
