@@ -9,7 +9,7 @@ use node_topology::{
     Cancellation, NodeOperation, TopologyStep, cancellation, node_request_step, replication_reached,
 };
 use system_tables::system::{topology, topology_requests};
-use system_tables::system_schema::keyspaces;
+use system_tables::system_schema::{keyspaces, scylla_keyspaces};
 use system_tables::types::{GlobalRequest, NodeRequest, NodeState};
 use system_tables::{Change, Group0, TableError};
 
@@ -304,7 +304,19 @@ pub(super) fn completed_replication_rows(
     let key = keyspaces::Key {
         keyspace_name: keyspace.to_owned(),
     };
-    keyspaces::set_replication(&key, &change.goal.to_map(), at).and(close_replication_change(
+    let goal = change.goal.to_map();
+    let mut rows = keyspaces::set_replication(&key, &goal, at);
+    // The change that would have added the leaders' data center was cancelled, or a statement has
+    // named one that this change drops.
+    let stored = state.schema.keyspace(keyspace);
+    let preferred = stored.and_then(|one| one.leader_data_center.as_deref());
+    if preferred.is_some_and(|name| !goal.contains_key(name)) {
+        let key = scylla_keyspaces::Key {
+            keyspace_name: keyspace.to_owned(),
+        };
+        rows.add(scylla_keyspaces::clear_leader_data_center(&key, at));
+    }
+    rows.and(close_replication_change(
         &state.topology,
         keyspace,
         None,

@@ -2,9 +2,11 @@
 
 use cql_types::Consistency::{One, Quorum};
 use messina_sim::tablets::tablets;
-use tokio::time::sleep;
+use node_env::InjectedBugs;
+use node_group0::NodeOperation;
+use tokio::time::{sleep, timeout};
 
-use super::strong::answer;
+use super::strong::{answer, strong_with};
 use super::strong_loss::{VALUES, all, set_all};
 use super::{Cluster, SECOND, TABLE, replication, until};
 use crate::machine::run;
@@ -114,5 +116,36 @@ fn leadership_falls_back_and_returns_once_the_data_center_stays_up() {
         cluster.start(5, fifth).await;
         until_led_by(&cluster, &WEST).await;
         assert_eq!(cluster.node(4).run(Quorum, VALUES).await, all(1));
+    });
+}
+
+#[test]
+fn the_option_goes_with_a_data_center_whose_addition_is_cancelled() {
+    run(1, async {
+        let mut cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
+        let mut machine = cluster.machine(4);
+        machine.options.identity.data_center = "west".to_owned();
+        cluster.start(4, machine).await;
+        sleep(5 * SECOND).await;
+        // The change waits for this node.
+        cluster.lose(4).await;
+        sleep(5 * SECOND).await;
+        let first = cluster.node(1);
+        let grow = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3, 'west': 1} \
+            AND leader_data_center = 'west'";
+        // It waits too, or warns that the change has not ended.
+        let waited = timeout(2 * SECOND, first.request(One, grow)).await;
+        assert!(!matches!(waited, Ok(Err(_))), "{waited:?}");
+        let has_option = || {
+            let state = first.state();
+            let keyspace = state.schema.keyspace("k").unwrap();
+            keyspace.leader_data_center.is_some()
+        };
+        assert!(has_option());
+        let request = first.state().topology.replication_changes["k"].request;
+        first.operate(NodeOperation::Cancel(request)).await.unwrap();
+        let has_ended = || first.state().topology.replication_changes.is_empty();
+        until("the change has ended", has_ended).await;
+        assert!(!has_option());
     });
 }
