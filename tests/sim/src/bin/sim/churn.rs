@@ -145,7 +145,8 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// Splits or merges strongly consistent tablets, and moves them between shards, beside whatever else happens.
+    /// Splits or merges strongly consistent tablets, moves them between shards, and sets or clears
+    /// the data center of their leaders, beside whatever else happens.
     async fn reshape(&self, mut rng: SeededRng) {
         if !self.world.variant.is_strong {
             return;
@@ -157,6 +158,11 @@ impl<'a> Operator<'a> {
             } else if let Some(node) = self.any_node(&mut rng) {
                 strong::move_between_shards(self.world, &node, &mut rng).await;
             }
+        }
+        if rng.one_in(2) {
+            let name = ["datacenter1", "datacenter1", ""][rng.index(3)];
+            let alter = format!("ALTER KEYSPACE k WITH leader_data_center = '{name}'");
+            assert!(self.alter(&alter, &mut rng).await, "{alter} was refused");
         }
     }
 

@@ -428,7 +428,7 @@ impl World {
         if !rng.one_in(8) {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
-        let (mut is_cut_short, mut shards_min) = (false, 1);
+        let mut is_cut_short = false;
         while self.has(host) {
             // Faults of the disk were meant for the run before.
             host.files.borrow().crash(Crash::Process);
@@ -436,10 +436,7 @@ impl World {
                 host.files.borrow().go_down_after(rng.below(50));
             }
             host.expects_crash.set(is_cut_short);
-            let shards = shards_min.max(1 + u32::from(rng.one_in(3)));
-            if self.variant.is_strong {
-                shards_min = shards;
-            }
+            let shards = 1 + u32::from(rng.one_in(3));
             tokio::select! {
                 biased;
                 () = host.killed.notified() => {}
