@@ -5,7 +5,7 @@ use messina_tests::node::Node;
 use messina_tests::program;
 
 use crate::cluster::recovery::{execute, until_voters};
-use crate::cluster::{OPTIONS, host_id, post, request, until_all_are_up};
+use crate::cluster::{OPTIONS, host_id, post, request, texts, until_all_are_up};
 
 const PAGE: &str = include_str!("../../docs/operations/data-centers.md");
 
@@ -14,8 +14,8 @@ const TABLES: [&str; 2] = ["shop.orders", "bank.accounts"];
 /// The rows of each table before the loss.
 const ROWS: usize = 20;
 
-/// The commands in the code blocks of a section. Of the statements, only those for a cluster with
-/// or without the data center `north` count.
+/// The commands in the code blocks of a section. Of the statements that set a replication, only
+/// those for a cluster with or without the data center `north` count.
 fn commands(heading: &str, has_north: bool) -> Vec<&'static str> {
     let (_, rest) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
     let section = rest.split("\n## ").next().unwrap();
@@ -23,8 +23,9 @@ fn commands(heading: &str, has_north: bool) -> Vec<&'static str> {
     // The first line of a block names its language.
     let lines = blocks.flat_map(|block| block.lines().skip(1).map(str::trim));
     let applies = |line: &&str| {
-        line.starts_with("messina ")
-            || !line.is_empty() && !line.starts_with("--") && line.contains("'north'") == has_north
+        !line.is_empty()
+            && !line.starts_with("--")
+            && (!line.contains("WITH replication") || line.contains("'north'") == has_north)
     };
     lines.filter(applies).collect()
 }
@@ -49,6 +50,16 @@ fn insert(table: &str, key: usize) -> String {
     format!("INSERT INTO {table} (p) VALUES ({key})")
 }
 
+/// The data center that `bank` prefers for its leaders.
+async fn leaders(node: &Node) -> Option<String> {
+    let described = texts(node, "DESCRIBE KEYSPACE bank")
+        .await
+        .concat()
+        .concat();
+    let (_, rest) = described.split_once("leader_data_center = '")?;
+    Some(rest.split_once('\'')?.0.to_owned())
+}
+
 /// Five nodes, which all vote. The first ones are in `east`, and the others as named.
 async fn five_nodes(others: &[&str], factors: &str) -> Vec<Node> {
     let shards = vec![1; 5 - others.len()];
@@ -61,11 +72,12 @@ async fn five_nodes(others: &[&str], factors: &str) -> Vec<Node> {
     }
     until_all_are_up(&nodes).await;
     until_voters(&nodes[4], 5).await;
-    for (table, consistency) in TABLES.into_iter().zip(["eventual", "global"]) {
+    let kinds = ["'eventual'", "'global' AND leader_data_center = 'east'"];
+    for (table, consistency) in TABLES.into_iter().zip(kinds) {
         let (keyspace, _) = table.split_once('.').unwrap();
         let keyspace = format!(
             "CREATE KEYSPACE {keyspace} WITH replication = {{'class': 'NetworkTopologyStrategy', {factors}}} \
-             AND tablets = {{'initial': 2}} AND consistency = '{consistency}'"
+             AND tablets = {{'initial': 2}} AND consistency = {consistency}"
         );
         let definition = format!("CREATE TABLE {table} (p int PRIMARY KEY)");
         execute(&nodes[4], &[&keyspace, &definition]).await;
@@ -95,8 +107,12 @@ async fn check_outage(survivor: &Node, has_north: bool) {
 /// Takes the steps that give up the nodes with these host IDs. It adds one row to `bank.accounts`.
 async fn give_up(survivor: &Node, lost: &[String], has_north: bool) {
     let steps = commands("Give up a lost data center", has_north);
-    assert_eq!(steps.len(), 5, "{steps:?}");
+    assert_eq!(steps.len(), 6, "{steps:?}");
+    assert_eq!(leaders(survivor).await.as_deref(), Some("east"));
     for step in steps {
+        if step.contains("leader_data_center") {
+            assert_eq!(leaders(survivor).await, None);
+        }
         let command = step.replace("LOST_NODES", &lost.join(","));
         let outcome = run(survivor, &command).await;
         if step.contains("--confirm-dead") {
@@ -111,6 +127,7 @@ async fn give_up(survivor: &Node, lost: &[String], has_north: bool) {
             assert!(names_all || !step.contains("--dry-run"), "{said}");
         }
     }
+    assert_eq!(leaders(survivor).await.as_deref(), Some("west"));
     let status = survivor.nodetool(&["status"]).await.unwrap();
     assert!(!status.contains("east"), "{status}");
 }
@@ -118,7 +135,7 @@ async fn give_up(survivor: &Node, lost: &[String], has_north: bool) {
 /// Starts two nodes at the addresses of lost ones, and gives them replicas.
 async fn bring_up(nodes: &mut Vec<Node>, has_north: bool) {
     let steps = commands("Bring up a new data center", has_north);
-    assert_eq!(steps.len(), 4, "{steps:?}");
+    assert_eq!(steps.len(), 5, "{steps:?}");
     let flags = Vec::from_iter(steps[0].split(' ').skip(1));
     for number in [1, 2] {
         let mut node = nodes[0].new_peer(number, &options(&flags));
@@ -129,6 +146,7 @@ async fn bring_up(nodes: &mut Vec<Node>, has_north: bool) {
     for step in &steps[1..] {
         run(&nodes[0], step).await.unwrap();
     }
+    assert_eq!(leaders(&nodes[0]).await.as_deref(), Some("east"));
 }
 
 async fn lose_east(others: &[&str], factors: &str) {
