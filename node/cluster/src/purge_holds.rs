@@ -18,6 +18,10 @@ use crate::system_cache::SystemTableCache;
 /// Another replica purges by its own clock, which may be ahead by so many seconds.
 const CLOCK_SKEW_S: u32 = 60;
 
+/// The least time for which a hold lasts. A table that waits for repair may have a short grace or
+/// none, and would lose no write of a node that is down without self-healing.
+const HOLD_MIN_S: u32 = 3 * 86_400;
+
 /// The tombstones of a table that are kept for a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeHold {
@@ -116,7 +120,7 @@ impl PurgeHold {
         if gc.mode == TombstoneGcMode::Disabled {
             Seconds::MAX
         } else if gc.awaits_repair() {
-            self.held_at.seconds().after(grace_s)
+            self.held_at.seconds().after(grace_s.max(HOLD_MIN_S))
         } else {
             let equal_at = self.since.max(empty_at(state, table));
             equal_at.after(gc.grace_s(grace_s)).before(CLOCK_SKEW_S)

@@ -106,7 +106,7 @@ impl Assessment {
             }
         }
         notices.extend(names(&healed).map(|nodes| {
-            format!("Self-healing has rebuilt all replicas of {nodes}; start or remove each such node, since tombstones are kept for it for up to gc_grace_seconds, and no upgrade can finish without it")
+            format!("Self-healing has rebuilt all replicas of {nodes}; start or remove each such node, since tombstones are kept for it for days, and no upgrade can finish without it")
         }));
         Self {
             is_suspended: suspension.is_some(),

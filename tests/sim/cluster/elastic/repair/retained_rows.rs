@@ -15,6 +15,9 @@ use crate::machine::{Machine, run};
 
 const RACKS: &str = "1111";
 
+/// Longer than the purge hold of a table without a grace lasts.
+const FOUR_DAYS_MICROS: i64 = 4 * 86_400_000_000;
+
 /// Starts a node that was healed, which cannot deliver until its injections end.
 async fn start_without_delivery(cluster: &mut Cluster, number: u8, machine: Machine) {
     let injections = &machine.injections;
@@ -49,6 +52,19 @@ fn a_write_that_only_the_healed_node_had_is_delivered() {
         cluster.start(number, machine).await;
         await_delivered(&cluster).await;
         cluster.node(1).run(All, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_table_without_a_grace_waits_for_the_delivery_too() {
+    run(1, async {
+        let table = format!("{TABLE} WITH gc_grace_seconds = 0");
+        let mut cluster = cluster(InjectedBugs::NONE, RACKS, 3, &table).await;
+        let (number, machine) = lone_write(&mut cluster).await;
+        sleep(15 * SECOND).await;
+        cluster.start(number, machine).await;
+        await_delivered(&cluster).await;
+        assert_eq!(cluster.node(1).run(All, SELECT).await, [7]);
     });
 }
 
@@ -123,6 +139,11 @@ fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
         cluster.node(number).run_alone(&[&delete(1)]).await;
         let machine = heal(&mut cluster, number).await;
         cluster.node(1).run(All, &delete(2)).await;
+        machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
+        for member in &cluster.members {
+            member.machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
+            member.node.shared.env.clock.trust_wall();
+        }
         until("the hold is released", || {
             let holds = PurgeHold::all(&cluster.node(1).state().system_cache);
             holds.iter().all(|hold| hold.is_released)

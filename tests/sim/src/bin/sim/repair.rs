@@ -35,15 +35,6 @@ fn partition_of(row: i32) -> i32 {
 }
 
 impl Repairs {
-    /// Without a grace, the rows of a node that was healed are too old at once.
-    fn level(&self, world: &World) -> Consistency {
-        if self.has_hints.get() {
-            world.durable_level()
-        } else {
-            world.level_without_delivery()
-        }
-    }
-
     async fn insert(&self, world: &World, node: usize, count: i32) {
         let first = self.last.replace(self.last.get() + count);
         let inserts = String::from_iter((first..first + count).map(|row| {
@@ -59,7 +50,7 @@ impl Repairs {
             format!("BEGIN BATCH {inserts} APPLY BATCH")
         };
         let is_acknowledged = world
-            .request(node, self.level(world), &statement)
+            .request(node, world.durable_level(), &statement)
             .await
             .is_ok();
         if is_acknowledged {
@@ -166,7 +157,7 @@ impl Workload for Repairs {
         let rows = Vec::from_iter(row.into_iter().chain(second.flatten()));
         // Only a repair in mode `repair` delivers the hints before the check.
         let may_be_hinted = self.has_hints.get() && world.least_factor.get() > 1;
-        let level = match self.level(world) {
+        let level = match world.durable_level() {
             One if may_be_hinted && rng.one_in(2) => Any,
             level => level,
         };
