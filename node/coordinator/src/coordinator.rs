@@ -1,12 +1,13 @@
 //! One shard's coordinator: creates its components, and is the interface of the query layer to them.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::{HostId, Seconds, ShardId, TableId, Token};
+use cql_types::{Consistency, HostId, Seconds, ShardId, TableId, Token};
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
@@ -32,6 +33,7 @@ use crate::options::CoordinatorOptions;
 use crate::paxos::{Ballots, MajorityChoice, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
+use crate::raised_level::QuorumKeyspaces;
 use crate::read::{DroppedIndexGuard, PagedReader, ReplicatedReader};
 use crate::read_barrier::ReadBarrier;
 use crate::remote_replicas::RemoteReplicas;
@@ -66,6 +68,8 @@ pub struct CoordinatorParts {
     pub peer_schemas: PeerSchemas,
     /// The leader of group 0; nil while none is known.
     pub leader: Box<dyn Fn() -> HostId>,
+    /// The keyspaces in which requests need a quorum at every level.
+    pub quorum_keyspaces: Reader<BTreeSet<Arc<str>>>,
     /// For replays of old writes.
     pub read_barrier: ReadBarrier,
     /// The states of the cluster.
@@ -115,6 +119,7 @@ pub struct Coordinator {
     schema_agreement: SchemaAgreement,
     replica_service: Rc<ReplicaService>,
     ids: Rc<UniqueIds>,
+    quorum_keyspaces: QuorumKeyspaces,
 }
 
 impl Coordinator {
@@ -131,6 +136,7 @@ impl Coordinator {
             down,
             peer_schemas,
             leader,
+            quorum_keyspaces,
             read_barrier,
             states,
             clock,
@@ -333,6 +339,7 @@ impl Coordinator {
             schema_agreement,
             replica_service,
             ids,
+            quorum_keyspaces: QuorumKeyspaces(RefCell::new(quorum_keyspaces)),
         }
     }
 
@@ -547,6 +554,19 @@ impl Coordinator {
         tables: impl IntoIterator<Item = TableId>,
     ) -> Result<(), ClockOutvoted> {
         check_clock(&self.clock, tables)
+    }
+
+    /// The level at which a client's request to these tables runs. It is higher than the client's
+    /// only while this node is cut off, and self-healing may have rebuilt its replicas.
+    #[inline]
+    #[must_use]
+    pub fn raised_level(
+        &self,
+        state: &ClusterState,
+        tables: impl Iterator<Item = TableId>,
+        level: Consistency,
+    ) -> Consistency {
+        self.quorum_keyspaces.level(state, tables, level)
     }
 
     /// The nodes that keep some of these tokens, each with its shards that do. None keeps a table that is in memory only.

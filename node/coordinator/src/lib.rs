@@ -39,6 +39,7 @@ mod paxos;
 mod peer_schemas;
 mod placement;
 mod quorum;
+mod raised_level;
 mod read;
 mod read_barrier;
 mod recall;

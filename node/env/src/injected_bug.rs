@@ -309,6 +309,10 @@ pub enum InjectedBug {
     FoldDuringHold,
     /// It is decommissioned before it has delivered.
     LeaveWithRetainedRows,
+    /// A node that is cut off goes on answering alone, although it may have been marked out.
+    ServeAloneWhileCutOff,
+    /// A barrier bypasses a node that is marked out, although a quorum needs no other replica.
+    BypassWithoutQuorums,
     /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
     RepairTimeOfOtherTablet,
 }

@@ -30,6 +30,9 @@ pub struct Reports {
     pub healing: Published<HealingStatus>,
     /// How far this node is with the rows of the replicas that were rebuilt without it.
     pub delivery: Published<DeliveryStatus>,
+    /// The keyspaces in which this node's requests need a quorum at every level, because it is cut
+    /// off and self-healing may have rebuilt its replicas.
+    pub quorum_keyspaces: Published<BTreeSet<Arc<str>>>,
 }
 
 /// What self-healing does, as one node sees it.
@@ -67,6 +70,7 @@ impl Default for Reports {
             relays: Published::new(BTreeSet::new()),
             healing: Published::new(HealingStatus::default()),
             delivery: Published::new(DeliveryStatus::default()),
+            quorum_keyspaces: Published::new(BTreeSet::new()),
         }
     }
 }

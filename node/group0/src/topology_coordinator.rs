@@ -270,6 +270,7 @@ impl TopologyCoordinator {
             overdue_version: overdue.map(|(version, _)| *version).max().unwrap_or(0),
             skips_barriers: injected_bug!(cx.machine.bugs, SkipTabletBarrier),
             ignores_exclusions: injected_bug!(cx.machine.bugs, IgnoreExcludedReplicas),
+            bypasses_always: injected_bug!(cx.machine.bugs, BypassWithoutQuorums),
         }
     }
 

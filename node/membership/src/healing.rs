@@ -5,6 +5,7 @@
 //! returns.
 
 mod assessment;
+pub mod cut_off;
 pub mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -17,7 +17,7 @@ use node_env::injected_bug;
 const HOLDS_MAX: usize = 128;
 
 /// A tablet with fewer replicas has no majority without one of them.
-const REPLICAS_MIN: usize = 3;
+pub(crate) const REPLICAS_MIN: usize = 3;
 
 /// A change of the state of self-healing. Its text is the description in the group 0 history.
 #[derive(Debug, Clone, PartialEq, Eq)]

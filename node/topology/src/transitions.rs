@@ -54,6 +54,8 @@ pub struct TransitionView<'a> {
     pub skips_barriers: bool,
     /// For simulations only: a transition goes on although the replicas that it depends on are excluded.
     pub ignores_exclusions: bool,
+    /// For simulations only: no barrier waits for a node that is marked out.
+    pub bypasses_always: bool,
 }
 
 /// One tablet's next stage.
@@ -227,8 +229,10 @@ fn find_obstacle(
         view.reports.get(host).is_some_and(holds)
     };
     let or_majority = |obstacle| lacking_majority(tablet, topology, view).unwrap_or(obstacle);
-    let is_awaited =
-        |host: &HostId| !topology.is_excluded(*host) && !tablet.bypasses(*host, topology);
+    let is_bypassed = |host: HostId| {
+        tablet.bypasses(host, topology) || view.bypasses_always && topology.is_out(host)
+    };
+    let is_awaited = |host: &HostId| !topology.is_excluded(*host) && !is_bypassed(*host);
     if transition.stage == TabletStage::Streaming {
         let plan = tablet.stream_plan(topology);
         let is_done = |report: &NodeReport| report.progress.streamed.contains(&transition.id);
@@ -451,6 +455,7 @@ mod tests {
                 overdue_version,
                 skips_barriers: false,
                 ignores_exclusions: false,
+                bypasses_always: false,
             };
             match next_tablet_step(&state, &view)
                 .map(|step| step.changes.first().map(|change| change.to))

@@ -11,6 +11,11 @@ pub(super) fn notices(node: &StatusContext) -> Vec<String> {
     notices.extend(delivery.obstacle.iter().map(|why| {
         format!("This node cannot deliver the rows of replicas that were rebuilt without it: {why}")
     }));
+    if !node.group0_reports.quorum_keyspaces.load().is_empty() {
+        notices.push(
+            "This node is cut off from the Raft leader, and self-healing may have rebuilt its replicas, so its requests need a quorum at every consistency level; if the other nodes are dead, set self_healing_delay_in_s to 0 on this one".to_owned(),
+        );
+    }
     notices
 }
 

@@ -50,6 +50,8 @@ pub(super) fn fetch(
 ) -> Result<Outcome, ErrorBody> {
     let checked = coordinator.check_clock([command.table]);
     checked.map_err(failure::clock)?;
+    let tables = std::iter::once(command.table);
+    reply.terms.level = coordinator.raised_level(&state, tables, reply.terms.level);
     reply.limit_body(coordinator.read_memory().largest_row_bytes());
     let responder = reply.responder;
     if responder.wants_routing

@@ -210,6 +210,11 @@ impl WriteExecution {
         if self.reply.is_limited | self.limits.guards_write_levels {
             self.check_limits(mutations)?;
         }
+        let (tables, level) = (
+            mutations.iter().map(|one| one.table),
+            self.reply.terms.level,
+        );
+        self.reply.terms.level = self.coordinator.raised_level(&self.state, tables, level);
         Ok(())
     }
 

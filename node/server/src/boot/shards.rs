@@ -231,6 +231,7 @@ impl ShardInit {
             peer_schemas: shared.peer_schemas.clone(),
             read_barrier: read_barrier(shared.group0.clone()),
             leader: leader(shared.group0.clone()),
+            quorum_keyspaces: shared.group0.reports().quorum_keyspaces.subscribe(),
             states: Arc::clone(&shared.published),
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),

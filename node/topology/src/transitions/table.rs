@@ -113,6 +113,7 @@ impl Case {
             overdue_version: 0,
             skips_barriers: false,
             ignores_exclusions,
+            bypasses_always: false,
         };
         let state = self.state();
         let change = next_tablet_step(&state, &view).and_then(|mut step| step.changes.pop());

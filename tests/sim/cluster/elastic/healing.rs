@@ -11,12 +11,13 @@ use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use node_group0::HealingChange;
+use rstest::rstest;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
 
 use super::super::{Member, isolate};
 use super::injected_bugs::assert_needed;
-use super::{Cluster, HOLD, SECOND, TABLE, all_keys, replication, until};
+use super::{Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, replication, until};
 use crate::machine::{Machine, run};
 
 const DELAY_S: u32 = 2;
@@ -250,8 +251,8 @@ fn a_node_that_is_cut_off_forms_no_quorum_and_delivers_its_writes() {
         let cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
         let alone = cluster.node(victim(&cluster));
         isolate(&cluster.network, alone.number);
-        await_healed(&cluster, alone.host()).await;
         alone.run(One, UPDATE).await;
+        await_healed(&cluster, alone.host()).await;
         assert!(alone.request(Quorum, SELECT).await.is_err());
         assert_eq!(cluster.node(1).run(All, SELECT).await, [0; 0]);
         cluster.network.heal();
@@ -259,6 +260,79 @@ fn a_node_that_is_cut_off_forms_no_quorum_and_delivers_its_writes() {
         for member in &cluster.members {
             assert_eq!(member.run(One, SELECT).await, [7]);
         }
+    });
+}
+
+#[rstest]
+fn a_node_that_is_cut_off_does_not_answer_alone(#[values(false, true)] restarts: bool) {
+    assert_needed(InjectedBug::ServeAloneWhileCutOff, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let number = victim(&cluster);
+        isolate(&cluster.network, number);
+        await_healed(&cluster, cluster.node(number).host()).await;
+        cluster.node(1).run(All, "TRUNCATE k.t").await;
+        if restarts {
+            let machine = cluster.kill(number).await;
+            cluster.start(number, machine).await;
+        }
+        let alone = cluster.node(number);
+        let is_refusing =
+            alone.request(One, SELECT).await.is_err() && alone.request(One, UPDATE).await.is_err();
+        cluster.network.heal();
+        await_delivered(&cluster).await;
+        let required = &alone.node.shared.group0.reports().quorum_keyspaces;
+        until("one replica is enough again", || required.load().is_empty()).await;
+        assert_eq!(alone.run(One, SELECT).await, [0; 0]);
+        is_refusing
+    });
+}
+
+#[test]
+fn the_last_node_answers_alone_once_its_operator_turns_healing_off() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let (number, mut lost) = (victim(&cluster), Vec::new());
+        for other in (1..=4).filter(|other| *other != number) {
+            lost.push(cluster.kill(other).await);
+        }
+        sleep(HEALING_S * SECOND).await;
+        let last = cluster.node(number);
+        assert!(last.request(One, SELECT).await.is_err());
+        let balancing = &last.node.shared.balancing;
+        let mut options = *balancing.load();
+        options.healing_delay_s = Some(0);
+        balancing.publish(options);
+        sleep(SECOND).await;
+        assert_eq!(last.run(One, SELECT).await, [7]);
+    });
+}
+
+/// The one old replica is a quorum by itself, and no fence reaches it.
+#[test]
+fn a_barrier_waits_for_a_node_that_is_out_if_a_quorum_needs_no_other() {
+    assert_needed(InjectedBug::BypassWithoutQuorums, async |bugs| {
+        let cluster = cluster(bugs, "11111", 1, TABLE).await;
+        cluster.fill(One).await;
+        let leader = cluster.leader().await;
+        let key = (0..KEYS)
+            .find(|key| cluster.replicas(*key).0[0].number != leader)
+            .unwrap();
+        let (old, others) = cluster.replicas(key);
+        let (from, to) = (old[0], others[0]);
+        to.inject("stream_before_import", Action::Delay(SECOND));
+        begin_move(key, from, to).await;
+        from.reach(key, Some(TabletStage::Streaming)).await;
+        from.inject("rpc_receive_group0", Action::Fail);
+        to.reach(key, Some(TabletStage::WriteBothReadNew)).await;
+        isolate(&cluster.network, from.number);
+        sleep(HEALING_S * SECOND).await;
+        assert!(to.state().topology.is_out(from.host()));
+        let delete = format!("DELETE FROM k.t WHERE p = {key}");
+        let select = format!("SELECT p FROM k.t WHERE p = {key}");
+        to.request(All, &delete).await.is_err()
+            || from.request(One, &select).await.ok() != Some(vec![key])
     });
 }
 

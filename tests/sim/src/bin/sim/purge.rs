@@ -82,8 +82,6 @@ impl Workload for Purges {
                 }
             }
             4 | 5 => world.host(node).purge().await,
-            // A node that is cut off answers at ONE, and is no longer one of ALL once it is healed.
-            _ if world.variant.is_healing => {}
             _ => _ = self.read(world, node).await,
         }
     }

@@ -65,8 +65,7 @@ impl Workload for Truncations {
             if world
                 .request(
                     node,
-                    // A node that is cut off does not learn of a truncation.
-                    world.level_without_delivery(),
+                    world.durable_level(),
                     &format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3),
                 )
                 .await

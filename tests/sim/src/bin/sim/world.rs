@@ -410,15 +410,6 @@ impl World {
         }
     }
 
-    /// As [`World::durable_level`], where a node that was healed may not deliver what it alone has.
-    pub(crate) fn level_without_delivery(&self) -> Consistency {
-        if self.variant.is_healing && !self.variant.is_strong {
-            Consistency::Quorum
-        } else {
-            self.durable_level()
-        }
-    }
-
     async fn keep_running(&self, host: &Host, mut machine: Machine, mut rng: SeededRng) {
         let address = host.address;
         machine.options.storage.log.sync = self.variant.sync;
