@@ -32,7 +32,15 @@ pub fn cached_files_under(limit: u64) -> usize {
 #[derive(Debug)]
 pub struct DatabaseDirectory {
     path: PathBuf,
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for DatabaseDirectory {
+    fn drop(&mut self) {
+        // Closing is not enough: a child process that another thread is starting shares the lock
+        // until it executes its program. After an error, the lock ends with the last descriptor.
+        drop(self.lock.unlock());
+    }
 }
 
 impl DatabaseDirectory {
@@ -63,7 +71,7 @@ impl DatabaseDirectory {
             .open(path.join(LOCK_FILE))
             .map_err(|error| Error::io("open the lock of the database directory", error))?;
         match lock.try_lock() {
-            Ok(()) => Ok(Self { path, _lock: lock }),
+            Ok(()) => Ok(Self { path, lock }),
             Err(TryLockError::WouldBlock) => Err(Error::Locked { directory: path }),
             Err(TryLockError::Error(error)) => Err(Error::io("lock the database directory", error)),
         }
@@ -144,4 +152,20 @@ pub fn create_durably(path: &Path) -> io::Result<()> {
 /// The operating system's error if the directory cannot be opened or synced.
 pub fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_descriptor_that_a_child_process_has_inherited_keeps_no_lock() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = DatabaseDirectory::open(root.path()).unwrap();
+        let _inherited = directory.lock.try_clone().unwrap();
+        let second = DatabaseDirectory::open(root.path());
+        assert!(matches!(second, Err(Error::Locked { .. })), "{second:?}");
+        drop(directory);
+        DatabaseDirectory::open(root.path()).unwrap();
+    }
 }
