@@ -79,7 +79,7 @@ pub use shortfall::{Levels, Shortfall};
 pub use trace_store::{TraceStore, TracedRequest};
 pub use view_check::{
     CheckCursor, CheckPosition, CheckRange, CheckedTable, RequiredCheck, RequiredChecks, ViewCheck,
-    ViewCheckError, ViewCheckReport, prune_view, request_view_check,
+    ViewCheckError, ViewCheckReport, prune_view, request_view_check, require_nodes_up,
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables};

@@ -26,6 +26,6 @@ pub use check::ViewCheck;
 pub use cursor::{CheckCursor, CheckPosition, CheckRange, CheckedTable};
 pub use error::ViewCheckError;
 pub use prune::prune_view;
-pub use remote::request_view_check;
+pub use remote::{request_view_check, require_nodes_up};
 pub use report::ViewCheckReport;
 pub use store::{RequiredCheck, RequiredChecks};

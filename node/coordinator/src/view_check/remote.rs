@@ -5,7 +5,21 @@ use cql_types::HostId;
 use node_env::Deadline;
 use node_rpc::{CallError, verb};
 
+use super::error::ViewCheckError;
 use crate::coordinator::Coordinator;
+
+/// Checks that the nodes that are to share a view check are up.
+///
+/// # Errors
+/// [`ViewCheckError::Down`] with those that are not.
+pub fn require_nodes_up(
+    coordinator: &Coordinator,
+    hosts: impl Iterator<Item = HostId>,
+) -> Result<(), ViewCheckError> {
+    let down = hosts.filter(|host| coordinator.writer.remote.is_marked_down(*host));
+    let down = coordinator.state().topology.format_addresses(down);
+    down.map_or(Ok(()), |down| Err(ViewCheckError::Down(down)))
+}
 
 /// Sends the verb `view_check`, whose cluster feature must be enabled.
 ///

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_types::HostId;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_coordinator::{
-    CheckPosition, CheckRange, Coordinator, ViewCheckError, request_view_check,
+    CheckPosition, CheckRange, Coordinator, ViewCheckError, request_view_check, require_nodes_up,
 };
 use node_env::task_manager::Progress;
 use node_env::{Deadline, injected_bug};
@@ -57,6 +57,9 @@ async fn check_shares(
     mut on_checkpoint: impl AsyncFnMut(CheckPosition) -> Result<(), ViewCheckError>,
 ) -> Result<(), ViewCheckError> {
     let mut shares = Shares::new(&node.published.load(), task.job.view, from)?;
+    // Each of them is a replica, so the check would fail, but only after rounds on the others,
+    // during which its task would not say what it waits for.
+    require_nodes_up(coordinator, shares.hosts())?;
     let bugs = node.published.load().local.bugs;
     let mut rounds = FuturesUnordered::new();
     for host in shares.hosts() {
