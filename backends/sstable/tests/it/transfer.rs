@@ -15,7 +15,7 @@ use backend::{
 };
 use rstest::rstest;
 
-use crate::support::{Appending, Database, Map, Random, contents, copy_directory};
+use crate::support::{Appending, Database, Map, Random, append, contents, copy_directory};
 
 const ROWS: u32 = 4_000;
 
@@ -205,7 +205,8 @@ fn blocks_of_every_encoding_pass_through_two_imports(
     let operands = rows(300..900, 0, 1);
     first.merge(&operands);
     for (number, operand) in operands {
-        all.entry(number).or_default().extend(operand);
+        let row = all.entry(number).or_default();
+        *row = append(row, &operand);
     }
     second.copy(&first, &(111..1_777)).unwrap();
     second.check(&within(&all, 111..1_777));
