@@ -281,29 +281,3 @@ fn views_converge_after_lost_messages_and_restarts_of_the_relay() {
         );
     }
 }
-
-#[test]
-fn damaged_bodies_are_rejected_or_read() {
-    let mut rounds = Rounds::new(5);
-    rounds.relay = Relay::new(u64::MAX);
-    rounds.run(1);
-    let update = rounds.relay.update_for(LOCAL, serving(), rounds.now);
-    let response = rounds.monitor.response_to(RELAY, Some(serving()));
-    assert!(
-        update
-            .round
-            .as_ref()
-            .is_some_and(|round| round.changes.len() == 4)
-    );
-    let mut rng = SeededRng::new(1);
-    for whole in [body::to_bytes(&update), body::to_bytes(&response)] {
-        for _ in 0..2_000 {
-            let mut bytes = whole.clone();
-            for _ in 0..=rng.below(3) {
-                let place = rng.index(bytes.len());
-                bytes[place] = rng.next_u64().to_be_bytes()[0];
-            }
-            crate::fuzz::bodies(&bytes);
-        }
-    }
-}

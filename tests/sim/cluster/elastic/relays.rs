@@ -20,21 +20,19 @@ const NODES: u8 = 7;
 
 const HOUR_MICROS: i64 = 3_600_000_000;
 
-impl Member {
-    fn down(&self) -> BTreeSet<HostId> {
-        BTreeSet::clone(&self.node.shared.down.load())
-    }
+fn down(member: &Member) -> BTreeSet<HostId> {
+    BTreeSet::clone(&member.node.shared.down.load())
+}
 
-    fn is_relay(&self) -> bool {
-        let relays = self.node.shared.group0.reports().relays.load();
-        assert!(!relays.is_empty(), "node {} has no relays", self.number);
-        relays.contains(&self.host())
-    }
+fn is_relay(member: &Member) -> bool {
+    let relays = member.node.shared.group0.reports().relays.load();
+    assert!(!relays.is_empty(), "node {} has no relays", member.number);
+    relays.contains(&member.host())
+}
 
-    fn jump_clock(&self) {
-        self.machine.sim.clock.jump_wall_micros(HOUR_MICROS);
-        self.node.shared.env.clock.trust_wall();
-    }
+fn jump_clock(member: &Member) {
+    member.machine.sim.clock.jump_wall_micros(HOUR_MICROS);
+    member.node.shared.env.clock.trust_wall();
 }
 
 impl Cluster {
@@ -72,7 +70,7 @@ impl Cluster {
                 .any(|all| all.contains(&member.host()))
         };
         members
-            .rfind(|member| !votes(member) && !member.is_relay())
+            .rfind(|member| !votes(member) && !is_relay(member))
             .unwrap()
     }
 
@@ -80,7 +78,7 @@ impl Cluster {
     fn plain_beside(&self, one: &Member) -> &Member {
         let mut members = self.members.iter();
         members
-            .rfind(|member| member.number != one.number && !member.is_relay())
+            .rfind(|member| member.number != one.number && !is_relay(member))
             .unwrap()
     }
 }
@@ -148,7 +146,7 @@ fn a_small_cluster_has_no_relays() {
 fn only_the_dead_are_down_and_as_soon_as_without_relays() {
     run(1, async {
         let mut cluster = relayed(InjectedBugs::NONE).await;
-        let relays = cluster.members.iter().filter(|member| member.is_relay());
+        let relays = cluster.members.iter().filter(|member| is_relay(member));
         let relays = Vec::from_iter(relays.map(|member| member.number));
         let mut dead = BTreeSet::new();
         for victims in [vec![cluster.learner().number], relays] {
@@ -157,8 +155,8 @@ fn only_the_dead_are_down_and_as_soon_as_without_relays() {
                 cluster.kill(number).await;
             }
             let members = || cluster.members.iter();
-            assert!(lasts(3, || members().all(|one| one.down().is_subset(&dead))).await);
-            assert!(lasts(12, || members().all(|one| one.down() == dead)).await);
+            assert!(lasts(3, || members().all(|one| down(one).is_subset(&dead))).await);
+            assert!(lasts(12, || members().all(|one| down(one) == dead)).await);
         }
         let stopping = cluster.plain_beside(cluster.node(cluster.leader().await));
         stopping.node.shared.phase.publish(Phase::Stopping);
@@ -168,7 +166,7 @@ fn only_the_dead_are_down_and_as_soon_as_without_relays() {
             .iter()
             .filter(|one| one.number != stopping.number)
         {
-            assert!(member.down().contains(&stopping.host()));
+            assert!(down(member).contains(&stopping.host()));
         }
     });
 }
@@ -177,13 +175,13 @@ fn only_the_dead_are_down_and_as_soon_as_without_relays() {
 fn the_successor_of_all_relays_relays_at_once() {
     run(1, async {
         let mut cluster = relayed(InjectedBugs::NONE).await;
-        let relays = cluster.members.iter().filter(|member| member.is_relay());
+        let relays = cluster.members.iter().filter(|member| is_relay(member));
         for number in Vec::from_iter(relays.map(|member| member.number)) {
             cluster.kill(number).await;
         }
         let leader = cluster.node(cluster.leader().await);
         sleep(SECOND / 5).await;
-        assert!(leader.is_relay());
+        assert!(is_relay(leader));
     });
 }
 
@@ -198,7 +196,7 @@ fn a_replica_that_only_its_coordinator_cannot_reach_is_down_for_that() {
         cluster.network.set_cut(ends.0, ends.1, true);
         coordinator.insert(Quorum, "k.t", 2).await.unwrap();
         sleep(7 * SECOND / 2).await;
-        if coordinator.down() != BTreeSet::from([replica.host()]) {
+        if down(coordinator) != BTreeSet::from([replica.host()]) {
             return false;
         }
         let error = coordinator.insert(All, "k.t", 3).await.unwrap_err();
@@ -206,14 +204,14 @@ fn a_replica_that_only_its_coordinator_cannot_reach_is_down_for_that() {
         // The relay tells the replica, which has sent nothing.
         let missed = BTreeSet::from([coordinator.host()]);
         until("the replica misses the coordinator", || {
-            replica.down() == missed
+            down(replica) == missed
         })
         .await;
-        let missing = cluster.members.iter().filter(|one| !one.down().is_empty());
+        let missing = cluster.members.iter().filter(|one| !down(one).is_empty());
         assert_eq!(missing.count(), 2);
         cluster.network.heal();
         until("all are up", || {
-            cluster.members.iter().all(|one| one.down().is_empty())
+            cluster.members.iter().all(|one| down(one).is_empty())
         })
         .await;
         true
@@ -225,8 +223,8 @@ fn the_wrong_clock_of_a_relay_outvotes_nobody() {
     assert_needed(InjectedBug::TakeRelayClockForAll, async |bugs| {
         let cluster = relayed(bugs).await;
         let (relays, others): (Vec<_>, Vec<_>) =
-            cluster.members.iter().partition(|one| one.is_relay());
-        relays.iter().for_each(|relay| relay.jump_clock());
+            cluster.members.iter().partition(|one| is_relay(one));
+        relays.iter().for_each(|relay| jump_clock(relay));
         let is_outvoted = |one: &&Member| one.node.shared.env.clock.is_outvoted();
         lasts(5, || !others.iter().any(is_outvoted)).await && relays.iter().all(is_outvoted)
     });
@@ -237,7 +235,7 @@ fn every_node_learns_of_a_wrong_clock() {
     run(1, async {
         let cluster = relayed(InjectedBugs::NONE).await;
         let wrong = cluster.learner();
-        wrong.jump_clock();
+        jump_clock(wrong);
         sleep(4 * SECOND).await;
         assert!(wrong.node.shared.env.clock.is_outvoted());
         for member in cluster
