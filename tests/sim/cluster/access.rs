@@ -574,7 +574,8 @@ fn who_uses_up_the_memory_for_definitions_blocks_no_change_of_roles() {
     }
     run(1, async {
         let mut machine = Machine::new(1).with_logins();
-        machine.options.group0.schema_max = 96 << 10;
+        // The definitions of the system tables take about 100 kB of it.
+        machine.options.group0.schema_max = 128 << 10;
         let member = Member::start(1, machine).await;
         sleep(HEAL_TIMEOUT).await;
         for statement in [

@@ -116,7 +116,9 @@ fn a_change_that_has_deleted_replicas_is_taken_back_without_an_outage(
     #[values(false, true)] is_cancelled: bool,
 ) {
     run(1, async {
-        let cluster = Cluster::new(3, 3, TABLE).await;
+        // Two tablets could end on the same node, and so at the same time.
+        let table = format!("{TABLE} WITH tablets = {{'min_tablet_count': 8}}");
+        let cluster = Cluster::new(3, 3, &table).await;
         cluster.fill(All).await;
         let first = cluster.node(1);
         // The tablets come down to one replica at different times.
@@ -136,6 +138,10 @@ fn a_change_that_has_deleted_replicas_is_taken_back_without_an_outage(
             () = until("a tablet has one replica", || fewest() == Some(1)) => {}
             _ = first.run(One, &lower) => panic!("the change has ended"),
         }
+        let is_behind = tablets(&first.state())
+            .iter()
+            .any(|one| one.replicas.len() > 1);
+        assert!(is_behind, "fast streams have waited for slow ones");
         let request = first.state().topology.replication_changes["k"].request;
         for member in &cluster.members {
             member.inject("stream_before_fetch", HOLD);

@@ -151,7 +151,15 @@ fn a_full_repair_finds_nothing_after_an_incremental_one(
 fn a_long_key_is_repaired_with_its_token() {
     run(1, async {
         let table = "CREATE TABLE k.t (p int, c text, PRIMARY KEY (p, c))";
-        let cluster = exact(InjectedBugs::NONE, 3, table).await;
+        let mut cluster = Cluster::empty(InjectedBugs::NONE);
+        for number in 1..=3 {
+            let mut machine = cluster.machine(number);
+            machine.engine = EngineKind::Memory;
+            // A write may take half a segment.
+            machine.options.storage.log.segment_bytes = 256 << 10;
+            cluster.start(number, machine).await;
+        }
+        let cluster = Cluster::found_for_repair(cluster, 0, table).await;
         let insert = |end: u8| {
             let key = "x".repeat(33_000);
             format!("INSERT INTO k.t (p, c) VALUES (0, '{key}{end}')")
