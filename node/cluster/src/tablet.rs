@@ -112,8 +112,17 @@ impl TabletEntry {
 }
 
 /// The tablets of a table, ascending. It is read like a slice, but an index costs a search.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default)]
 pub struct TabletList(PersistentMap<Token, TabletEntry>);
+
+/// A repair changes no tablet, so its times count only in the equality of [`TabletMap`].
+impl PartialEq for TabletList {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl Eq for TabletList {}
 
 /// Tablets of a table, ascending.
 #[derive(Clone)]
@@ -228,7 +237,7 @@ pub struct TabletMap {
 
 impl PartialEq for TabletMap {
     fn eq(&self, other: &Self) -> bool {
-        self.tablets == other.tablets
+        self.tablets.0 == other.tablets.0
             && self.ballot_floor == other.ballot_floor
             && self.hosts == other.hosts
             && self.transitions == other.transitions
@@ -721,6 +730,22 @@ mod tests {
             before.with_rows(&[Token::MAX], []),
             Err(TabletMapError::Incomplete)
         );
+    }
+
+    #[test]
+    fn a_repair_changes_the_map_but_not_its_tablets() {
+        let before = TabletMap::even(HOST, 1, 4);
+        let mut tablet = before.tablets()[1].clone();
+        let times = RepairTimes {
+            repaired: Some(Seconds(1)),
+            ..RepairTimes::default()
+        };
+        let repaired = before.with_rows(&[], [(tablet.clone(), times)]).unwrap();
+        assert_eq!(repaired.tablets(), before.tablets());
+        assert_ne!(repaired, before);
+        tablet.replicas[0].shard = ShardId(1);
+        let moved = repaired.with_rows(&[], [(tablet, times)]).unwrap();
+        assert_ne!(moved.tablets(), repaired.tablets());
     }
 
     #[test]
