@@ -175,8 +175,12 @@ fn fail_if_any(obstacles: &[String]) -> Result<(), AdminError> {
 
 /// Waits until no tablet moves, no request is pending, and the balancer plans nothing.
 pub async fn quiesce(node: &OperationContext) -> Result<(), AdminError> {
-    let is_idle =
-        |state: &ClusterState| !state.tablets.has_transitions() && pending_requests(state) == 0;
+    // The session of vnode moves is closed by a command of its own, after the last of them.
+    let is_idle = |state: &ClusterState| {
+        !state.tablets.has_transitions()
+            && pending_requests(state) == 0
+            && !state.has_idle_session()
+    };
     read_barrier(node).await?;
     loop {
         poll_until(&node.published, SHORT_POLL_PERIOD, is_idle).await;
