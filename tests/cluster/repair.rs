@@ -126,6 +126,10 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     for node in &nodes {
         post(node, "/storage_service/flush").await;
     }
+    // Or the restore would copy their tombstones, and each replica would purge them at another time.
+    for node in &nodes[..2] {
+        node.nodetool(&["compact"]).await.unwrap();
+    }
     if engine == "fjall" {
         // Or the newest file might be the unfinished output of its worker.
         nodes[2].nodetool(&["compact"]).await.unwrap();
@@ -182,7 +186,8 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     post(&nodes[2], "/v2/config/auto_repair_enabled?value=true").await;
     until(async || metric(&nodes[2], "messina_repair_restored_ranges_total").await > 0).await;
     until(async || nodes[2].nodetool(&["verify"]).await.is_ok()).await;
-    assert!(repair(&nodes).await.0.contains(" 0 rows written"));
+    let (output, _) = repair(&nodes).await;
+    assert!(output.contains(" 0 rows written"), "{output}");
     for node in &nodes {
         assert_eq!(request(node, One, SELECT).await, Ok(ROWS - deleted.len()));
     }
