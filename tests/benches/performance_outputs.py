@@ -84,6 +84,16 @@ PROGRAMS = {
 | 100 points         | sstable | 90.00          | 1.00                 |
 | 100 points         | lsm     | 90.00          | 1.00                 |
 """,
+    "jobs": """
+| job                | MB  | s    | CPU s/GB | serial share | busiest shard | bytes read |
+| ------------------ | --- | ---- | -------- | ------------ | ------------- | ---------- |
+| full repair        | 250 | 2.00 | 10.00    | 1.0 %        | 30.0 %        | 100.0 %    |
+| incremental repair | 250 | 0.50 | 1.00     | 20.0 %       | 30.0 %        | 1.5 %      |
+| streaming          | 60  | 1.00 | 5.00     | 4.0 %        | 40.0 %        |            |
+| view build         | 250 | 9.00 | 80.00    | 6.0 %        | 25.0 %        |            |
+| view check         | 250 | 5.00 | 40.00    | 2.0 %        | 25.0 %        |            |
+| index build        | 250 | 2.00 | 15.00    | 3.0 %        | 25.0 %        |            |
+""",
     "model": """{
   "nodes": [
     {"gib": 64, "shards": 32, "write_amplification": 9.00},

@@ -40,6 +40,8 @@ NAMES = [each.name for each in MEASUREMENTS]
         "| 0.07 % | 1 | 1.000 | 400 |",
         "| Client p99 during the worst change | 6.00 ms |",
         "| Requests that failed during the changes | 0 |",
+        "| Streaming to a fourth node | 5.00 | 4.00 | 40.0 |",
+        "The incremental repair reads 1.5 % of the bytes that the full one reads.",
     ],
 )
 def test_the_page_has_the_measured_figures(line: str) -> None:
@@ -68,6 +70,7 @@ def test_only_missed_goals_are_reported() -> None:
         "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
         "startup: ms to the first read is 30.0, and should be at most 20",
         "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
+        "jobs, view build: serial share is 6.00, and should be at most 5",
     ]
 
 
