@@ -365,7 +365,7 @@ impl<'s> TabletRows<'s> {
     fn merge(&mut self, table: TableId, map: &TabletMap, tokens: &[Token], reason: &str) {
         let (mut count, mut claimed) = (0, None);
         // The tablets that grow, with the earliest times of their parts.
-        let mut merged = std::collections::BTreeMap::new();
+        let mut merged = BTreeMap::new();
         // The last tokens of each run of neighbours that have Raft groups.
         let mut frozen = Vec::<Vec<Token>>::new();
         // A merge of Raft groups must later fit into one command, so its parts claim more now.
@@ -434,7 +434,7 @@ impl<'s> TabletRows<'s> {
     /// Completes the merges of strongly consistent tablets that still can be, and thaws the tablets of the others.
     pub(crate) fn add_merge_ends(&mut self, ends: &[MergeEnd]) {
         let (state, at) = (self.state, self.at);
-        let mut counts = std::collections::BTreeMap::new();
+        let mut counts = BTreeMap::new();
         for MergeEnd { merge, last_time } in ends {
             let table = merge.table;
             let (Some(map), Some((kept, others))) =
@@ -486,7 +486,7 @@ impl<'s> TabletRows<'s> {
     }
 
     pub(crate) fn add_step(&mut self, step: &TabletStep) {
-        let mut floors = std::collections::BTreeMap::new();
+        let mut floors = BTreeMap::new();
         for change in &step.changes {
             if self.advance(change) {
                 let floor = change
