@@ -98,9 +98,8 @@ impl<'s> TabletRows<'s> {
         self.rows.add(self.holds.rows(self.state, self.at));
         // A plan can have a thousand of these, mostly for a few reasons.
         for ((table, reason), tokens) in &self.shard_moves {
-            let table = self.state.schema.table_by_id(*table);
             tracing::info!(
-                table = table.map(|table| format!("{}.{}", table.keyspace, table.name)),
+                table = self.name(*table),
                 tablets = tokens.len(),
                 last_token = tokens.first().map(|token| token.0),
                 reason = reason.as_str(),
@@ -118,6 +117,12 @@ impl<'s> TabletRows<'s> {
         self.rows
             .add(topology::set_version(&topology_key(), version, self.at));
         self.rows.merge()
+    }
+
+    /// The name of a table, for the lines of the log that operators read.
+    fn name(&self, table: TableId) -> Option<String> {
+        let table = self.state.schema.table_by_id(table);
+        table.map(|table| format!("{}.{}", table.keyspace, table.name))
     }
 
     /// Claims a tablet and bytes of the command for it.
@@ -277,13 +282,8 @@ impl<'s> TabletRows<'s> {
                 "a tablet would change nodes without its data: {change:?}"
             );
             let first = map.first_token(tablet.last_token).0;
-            let name = self
-                .state
-                .schema
-                .table_by_id(table)
-                .map(|table| format!("{}.{}", table.keyspace, table.name));
             tracing::error!(
-                table = name,
+                table = self.name(table),
                 first_token = first,
                 last_token = tablet.last_token.0,
                 reason,
@@ -339,7 +339,12 @@ impl<'s> TabletRows<'s> {
             });
         }
         if !new.is_empty() {
-            tracing::info!(%table, tablets = new.len(), reason, "splitting tablets");
+            tracing::info!(
+                table = self.name(table),
+                tablets = new.len(),
+                reason,
+                "splitting tablets"
+            );
             let key = tablets::Key { table_id: table.0 };
             self.rows.add(rows_of_tablets(&key, &new, self.at));
             self.rows.add(rows_for_each(&new, &|tablet| {
@@ -408,7 +413,12 @@ impl<'s> TabletRows<'s> {
             self.rows.add(tablets::delete_row(&key, &row, self.at));
         }
         for parts in frozen {
-            tracing::info!(%table, tablets = parts.len(), reason, "freezing strongly consistent tablets for a merge");
+            tracing::info!(
+                table = self.name(table),
+                tablets = parts.len(),
+                reason,
+                "freezing strongly consistent tablets for a merge"
+            );
             self.rows.add(freezing_rows(table, &parts, self.state_id));
         }
         for (token, times) in merged {
@@ -421,7 +431,12 @@ impl<'s> TabletRows<'s> {
             ));
         }
         if count > 0 {
-            tracing::info!(%table, tablets = count, reason, "merging tablets");
+            tracing::info!(
+                table = self.name(table),
+                tablets = count,
+                reason,
+                "merging tablets"
+            );
             let key = tablets::Key { table_id: table.0 };
             self.rows.add(tablets::set_tablet_count(
                 &key,
@@ -478,7 +493,11 @@ impl<'s> TabletRows<'s> {
             *counts.entry(table).or_insert(map.tablets().len()) -= others.len();
         }
         for (table, count) in counts {
-            tracing::info!(%table, tablets = count, "merged strongly consistent tablets");
+            tracing::info!(
+                table = self.name(table),
+                tablets = count,
+                "merged strongly consistent tablets"
+            );
             let key = tablets::Key { table_id: table.0 };
             self.rows
                 .add(tablets::set_tablet_count(&key, int(count), at));
