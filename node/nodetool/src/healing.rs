@@ -29,7 +29,7 @@ pub(crate) fn commands() -> [Command; 2] {
     ]
 }
 
-/// Changes the maintenance of a node, and prints the status with that.
+/// Changes the maintenance of a node, and prints the status with that, without its notices.
 pub(crate) async fn maintenance(node: &Client<'_>, given: &ArgMatches) -> Result<Output, String> {
     let name = Some(text(given, "node")).filter(|name| !name.is_empty());
     let name = name.map(|name| format!("node={}", escaped(name)));
@@ -44,7 +44,10 @@ pub(crate) async fn maintenance(node: &Client<'_>, given: &ArgMatches) -> Result
     };
     let path = format!("/messina/self_healing/maintenance{separator}{query}");
     node.wait(method, &path).await?;
-    status(node).await
+    let mut found: SelfHealing = node.get("/messina/self_healing").await?;
+    // The node renews its notices in the background, so they may still contradict the change.
+    found.notices.clear();
+    Ok(Output::new(lines(&found), found))
 }
 
 pub(crate) async fn status(node: &Client<'_>) -> Result<Output, String> {

@@ -71,6 +71,11 @@ pub async fn set_maintenance(
     let change = match seconds {
         None => HealingChange::EndMaintenance(host),
         Some(seconds @ 1..=MAINTENANCE_MAX_S) => HealingChange::BeginMaintenance(host, seconds),
+        Some(0) => {
+            return Err(rejected(format!(
+                "a maintenance lasts from 1 to {MAINTENANCE_MAX_S} seconds, not 0; `messina nodetool maintenance --end NODE` ends one"
+            )));
+        }
         Some(seconds) => {
             return Err(rejected(format!(
                 "a maintenance lasts from 1 to {MAINTENANCE_MAX_S} seconds, not {seconds}; announce it again to extend it"
