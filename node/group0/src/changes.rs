@@ -230,7 +230,8 @@ impl PendingChanges {
         if let ChangeKind::Join(host, join, down) = &change.request.kind
             && let JoinStatus::Rejected(rejection) =
                 check_join(join, *host, cx.machine.state(), down, change.request.at)
-            && rejection.is_unknown_node()
+            && rejection.needs_barrier()
+            && !rejection.is_temporary(&cx.machine.state().topology)
         {
             cx.out.send(*host, Body::rejected(&rejection));
         }

@@ -375,12 +375,12 @@ pub(crate) fn handle_join_request(
         JoinStatus::Pending => return Some("its request is recorded, and waits for the leader"),
         JoinStatus::Admitted => cx.out.send(host, Body::Admitted),
         JoinStatus::Rejected(rejection)
-            if !rejection.is_unknown_node()
+            if !rejection.needs_barrier()
                 || injected_bug!(cx.machine.bugs, RejectReplacementBeforeBarrier) =>
         {
             cx.out.send(host, Body::rejected(&rejection));
         }
-        // This member may be behind, so an unknown node is looked up again after the barrier of the change.
+        // This member may be behind, so such a request is checked again after the barrier of the change.
         JoinStatus::New | JoinStatus::Rejected(_) => {
             let is_queued = changes
                 .contains(|kind| matches!(kind, ChangeKind::Join(known, ..) if *known == host));

@@ -221,10 +221,21 @@ impl JoinRequest {
 }
 
 impl JoinRejection {
-    /// Whether it names a dead node that is not in the topology.
+    /// Whether its cause may be that the member is behind, or is still founding the cluster.
     #[must_use]
-    pub const fn is_unknown_node(&self) -> bool {
-        matches!(self, Self::Replace(OperationError::UnknownNode(_)))
+    pub const fn needs_barrier(&self) -> bool {
+        matches!(
+            self,
+            Self::Replace(OperationError::UnknownNode(_)) | Self::MigrationDisabled
+        )
+    }
+
+    /// Whether its cause ends by itself: no node lacks the feature, so it is about to be enabled.
+    #[must_use]
+    pub fn is_temporary(&self, topology: &Topology) -> bool {
+        let mut nodes = topology.present();
+        *self == Self::MigrationDisabled
+            && nodes.all(|(_, node)| node.supports(ClusterFeature::TabletMigration))
     }
 }
 

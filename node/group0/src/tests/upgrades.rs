@@ -17,6 +17,7 @@ use crate::rows::history;
 
 const OLD: &[&str] = &["one"];
 const NEW: &[&str] = &["added_fields", ClusterFeature::CommandFormat2.name(), "one"];
+const MIGRATING: &[&str] = &[ClusterFeature::TabletMigration.name(), "one"];
 
 /// Long enough for an election, and for a snapshot.
 const SETTLE: u64 = 500;
@@ -76,6 +77,32 @@ fn a_new_version_joins_through_nodes_that_lack_a_table() {
     let world = cluster(&[OLD, NEW, NEW]);
     assert!(state(&world, 3).schema.keyspace("k").is_some());
     assert!(!state(&world, 3).feature_enabled(ClusterFeature::AddedFields));
+}
+
+/// Starts a node whose request needs the feature `tablet_migration`.
+fn join_with_token(world: &mut World, id: u64) {
+    world.features.insert(id, MIGRATING);
+    world.join.initial_token = Some("7".to_owned());
+    world.add(id, 0);
+    world.run(2 * SETTLE);
+}
+
+#[test]
+fn a_join_that_needs_a_feature_waits_for_the_cluster_to_be_founded() {
+    let mut world = World::new(1);
+    world.features.insert(1, MIGRATING);
+    world.add(1, 0);
+    world.postpone(1, SETTLE / 5);
+    join_with_token(&mut world, 2);
+    assert!(world.ended.is_empty(), "{:?}", world.ended);
+    assert!(world.agree());
+}
+
+#[test]
+fn a_join_that_needs_a_feature_is_rejected_while_a_node_lacks_it() {
+    let mut world = cluster(&[OLD, MIGRATING]);
+    join_with_token(&mut world, 3);
+    assert!(world.ended[&3].contains("upgrade them first"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterState, LocalNode, SystemTableCache};
+use node_cluster::{ClusterState, JoinOptions, LocalNode, SystemTableCache};
 use node_env::{InjectedBugs, Rng, SeededRng};
 use node_local::LocalFrame;
 use node_raft::Role;
@@ -98,6 +98,8 @@ pub(super) struct World {
     pub(super) bugs: InjectedBugs,
     /// The only node that joining ones ask, if not all.
     pub(super) seed_node: Option<u64>,
+    /// What the nodes that start from now on ask for when they join.
+    pub(super) join: JoinOptions,
     /// The features of nodes from their next start on, if they are not the usual ones.
     pub(super) features: BTreeMap<u64, &'static [&'static str]>,
     /// The digest of the group 0 tables in each state.
@@ -138,6 +140,7 @@ impl World {
             log_entries: 1_000,
             bugs: InjectedBugs::NONE,
             seed_node: None,
+            join: JoinOptions::default(),
             features: BTreeMap::new(),
             digests: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -201,7 +204,7 @@ impl World {
             system_cache: &disk.system_cache,
             local: Arc::new(LocalNode {
                 bugs: Default::default(),
-                join: Default::default(),
+                join: self.join.clone(),
                 host_id: host(id),
                 cluster_name: "test".to_owned(),
                 data_center: "dc1".to_owned(),
@@ -257,6 +260,13 @@ impl World {
             .unwrap()
             .coming
             .push((at, Event::Request(asked)));
+    }
+
+    /// Delays the requests and other events that a node expects. It still gets messages.
+    pub(super) fn postpone(&mut self, id: u64, steps: u64) {
+        for (at, _) in &mut self.nodes.get_mut(&id).unwrap().coming {
+            *at += steps;
+        }
     }
 
     /// Ends a node at once. What is on its way to the disk may be there, or not.
