@@ -45,12 +45,10 @@ impl Tiers {
     /// The positions of at least two runs to merge. `sizes` has the newest run first.
     pub(crate) fn choose(&self, sizes: &[u64]) -> Option<Range<usize>> {
         let fanout = self.fanout.clamp(2, FANOUT_MAX);
-        let (last_bytes, newer) = sizes.split_last().filter(|_| sizes.len() > 1)?;
-        let newer_bytes: u64 = newer.iter().sum();
-        if let Some(rule) = self.last_run
-            && u128::from(newer_bytes) * 100 >= u128::from(*last_bytes) * u128::from(rule.percent)
-            && (newer_bytes >= rule.eager_bytes || newer.len() >= fanout)
-        {
+        if sizes.len() < 2 {
+            return None;
+        }
+        if self.is_last_run_due(sizes) {
             return Some(0..sizes.len());
         }
         let tiers = self.tiers(sizes, fanout);
@@ -71,6 +69,16 @@ impl Tiers {
         Some(runs)
     }
 
+    /// Whether the other runs are to be merged into the last one.
+    fn is_last_run_due(&self, sizes: &[u64]) -> bool {
+        let Some((rule, (last_bytes, newer))) = self.last_run.zip(sizes.split_last()) else {
+            return false;
+        };
+        let newer_bytes: u64 = newer.iter().sum();
+        u128::from(newer_bytes) * 100 >= u128::from(*last_bytes) * u128::from(rule.percent)
+            && (newer_bytes >= rule.eager_bytes || newer.len() >= self.fanout.clamp(2, FANOUT_MAX))
+    }
+
     /// As [`Self::choose`], but it avoids merging the newest runs, of which there are `watched`, with
     /// older ones. The entries of those would look new afterwards (C44).
     pub(crate) fn choose_apart(
@@ -79,13 +87,20 @@ impl Tiers {
         watched: impl FnOnce() -> usize,
     ) -> Option<Range<usize>> {
         let (usual, watched) = (self.choose(sizes)?, watched());
-        let is_crowded = sizes.len() >= RUNS_MAX + self.fanout.min(FANOUT_MAX);
+        // Both sides together get no more runs than the highest fanout does.
+        let is_crowded = sizes.len() >= (RUNS_MAX + self.fanout).min(FANOUT_MAX);
         if watched <= usual.start || usual.end <= watched || is_crowded {
             return Some(usual);
         }
         let (newer, older) = sizes.split_at(watched);
         if usual.end == sizes.len() {
-            if newer.iter().sum::<u64>() >= sizes.iter().sum::<u64>() / WATCHED_SHARE {
+            let newer_bytes: u64 = newer.iter().sum();
+            // When space is short, the last run is due below that share. A merge without the
+            // watched runs must then take in at least half of what is waiting.
+            let between_bytes: u64 = older.iter().rev().skip(1).sum();
+            if newer_bytes >= sizes.iter().sum::<u64>() / WATCHED_SHARE
+                || (newer_bytes > between_bytes && self.is_last_run_due(sizes))
+            {
                 return Some(usual);
             }
             if older.len() > 1 {

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use rstest::rstest;
 
 use super::*;
-use crate::strategy::PERCENT;
+use crate::strategy::{FRUGAL_PERCENT, PERCENT};
 
 const MIB: u64 = 1 << 20;
 
@@ -30,6 +30,33 @@ fn flush(tiers: &Tiers, sizes: &mut Vec<u64>, bytes: u64) -> u64 {
         written += merged;
     }
     written
+}
+
+fn frugal(fanout: usize) -> Tiers {
+    Tiers {
+        last_run: Some(LastRun {
+            percent: FRUGAL_PERCENT,
+            eager_bytes: 0,
+        }),
+        ..tiers(fanout)
+    }
+}
+
+/// Adds a watched run, merges until nothing is due, and returns how many merges crossed the mark.
+fn flush_watched(tiers: &Tiers, sizes: &mut Vec<u64>, watched: &mut usize, bytes: u64) -> usize {
+    sizes.insert(0, bytes);
+    *watched += 1;
+    let mut crossings = 0;
+    while let Some(runs) = tiers.choose_apart(sizes, || *watched) {
+        assert!(runs.len() > 1, "a merge of {runs:?} would never end");
+        if runs.start < *watched {
+            crossings += usize::from(runs.end > *watched);
+            *watched = runs.start + 1 + watched.saturating_sub(runs.end);
+        }
+        let merged = sizes.drain(runs.clone()).sum();
+        sizes.insert(runs.start, merged);
+    }
+    crossings
 }
 
 /// The worst write amplification is taken over the last third of the flushes, since it peaks after
@@ -123,19 +150,53 @@ fn watched_runs_cost_few_runs_and_are_seldom_merged_with_older_ones() {
         if flush % 50 == 0 {
             watched = 0;
         }
-        sizes.insert(0, MIB);
-        watched += 1;
-        while let Some(runs) = tiers.choose_apart(&sizes, || watched) {
-            assert!(runs.len() > 1, "a merge of {runs:?} would never end");
-            if runs.start < watched {
-                crossings += usize::from(runs.end > watched);
-                watched = runs.start + 1 + watched.saturating_sub(runs.end);
-            }
-            let merged = sizes.drain(runs.clone()).sum();
-            sizes.insert(runs.start, merged);
-        }
+        crossings += flush_watched(&tiers, &mut sizes, &mut watched, MIB);
         assert!(sizes.len() < RUNS_MAX + 4, "{sizes:?}");
     }
     assert_eq!(crossings, 0);
     assert!(sizes[sizes.len() - 1] > 7_500 * MIB, "{sizes:?}");
+}
+
+#[rstest]
+#[case::only_watched_runs_wait(&[125, 999], 0..2)]
+#[case::most_is_watched(&[119, 2, 999], 0..3)]
+#[case::little_is_watched(&[2, 119, 999], 1..3)]
+fn a_mark_does_not_keep_space_that_is_short(
+    #[case] mebibytes: &[u64],
+    #[case] expected: Range<usize>,
+) {
+    let sizes = Vec::from_iter(mebibytes.iter().map(|size| size * MIB));
+    assert_eq!(frugal(4).choose_apart(&sizes, || 1), Some(expected));
+}
+
+#[test]
+fn a_high_fanout_does_not_fill_a_tier_on_each_side_of_a_mark() {
+    let (mut sizes, mut watched) = (vec![MIB; 30], 0);
+    sizes.push(5_000 * MIB);
+    for _ in 0..100 {
+        flush_watched(&tiers(FANOUT_MAX), &mut sizes, &mut watched, MIB);
+        assert!(sizes.len() < FANOUT_MAX, "{sizes:?}");
+    }
+}
+
+proptest! {
+    /// Repairs come at any times, and then stop.
+    #[test]
+    fn a_mark_neither_piles_up_runs_nor_delays_the_last_run(
+        fanout in 2..64_usize,
+        exponents in prop::collection::vec(0..40_u32, 1..200),
+        repairs in prop::collection::vec(0..100_usize, 0..8),
+        is_frugal: bool,
+    ) {
+        let tiers = if is_frugal { frugal(fanout) } else { tiers(fanout) };
+        let (mut sizes, mut watched) = (Vec::new(), 0);
+        for (flush, exponent) in exponents.into_iter().enumerate() {
+            if repairs.contains(&flush) {
+                watched = 0;
+            }
+            flush_watched(&tiers, &mut sizes, &mut watched, 1 << exponent);
+            prop_assert!(sizes.len() < FANOUT_MAX);
+            prop_assert!(!tiers.is_last_run_due(&sizes));
+        }
+    }
 }
