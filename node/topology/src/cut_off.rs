@@ -37,6 +37,8 @@ pub fn healable_keyspaces(
         !hears_quorum && (members.iter()).all(|(host, node)| hears(*host) || !is_near(node));
     let local = Vec::from_iter(members.iter().filter(|(_, node)| is_local(node)));
     let racks = BTreeSet::from_iter(local.iter().map(|(_, node)| &node.rack)).len();
+    // A replica is rebuilt only in its own data center.
+    let may_have_receiver = hears_quorum || local.iter().any(|(host, _)| !hears(*host));
     let is_healable = |replication: &Replication| match replication {
         Replication::Local | Replication::Everywhere => false,
         Replication::Simple { rf } => (REPLICAS_MIN..members.len()).contains(&(*rf as usize)),
@@ -46,6 +48,7 @@ pub fn healable_keyspaces(
             per_dc.values().sum::<u32>() as usize >= REPLICAS_MIN
                 && (2..local.len()).contains(&factor)
                 && has_free_rack
+                && may_have_receiver
         }
     };
     let all = state.schema.keyspaces();
@@ -61,7 +64,10 @@ mod tests {
     #[test]
     fn a_keyspace_is_left_out_only_if_the_others_cannot_heal_it() {
         let six = "a/1 a/1 a/2 a/2 a/3 a/3";
-        let cases: [(&str, &str, &[u8], bool, bool); 11] = [
+        let eight = "a/1 a/1 a/1 a/1 b/1 b/1 b/1 b/1";
+        let cases: [(&str, &str, &[u8], bool, bool); 13] = [
+            (eight, "a=3 b=3", &[1, 2, 3, 4], false, false),
+            (eight, "a=3 b=3", &[1, 2, 3], false, true),
             ("a/1 a/1 a/1 a/1", "a=3", &[1], false, true),
             ("a/1 a/1 a/1 a/1", "3", &[1, 2], false, true),
             ("a/1 a/1 a/1 a/1", "a=2", &[1], false, false),

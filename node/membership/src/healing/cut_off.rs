@@ -81,12 +81,15 @@ async fn follow(
     let (mut down, mut heartbeats) = (node.down.subscribe(), heartbeats.subscribe());
     let mut options = node.balancing.subscribe();
     let required = &node.group0.reports().quorum_keyspaces;
+    // A start assumes that the node hears nobody, which holds only until it knows better.
+    let mut is_assumed = !required.load().is_empty();
     loop {
         let is_on = {
             let state = node.published.load();
             let patience = patience(&node, &state);
             let view = (&**down.load(), &**heartbeats.load());
-            due = patience.and_then(|patience| look(&node, &state, view, (due, patience)));
+            due = patience
+                .and_then(|patience| look(&node, &state, view, (due, patience), is_assumed));
             patience.is_some()
         };
         if due.is_none()
@@ -96,6 +99,7 @@ async fn follow(
             tracing::info!(target: LOGGER, "this node serves all consistency levels as usual again");
             required.publish(BTreeSet::new());
         }
+        is_assumed &= due.is_some();
         let is_busy = due.is_some() || !down.seen().is_empty() || !required.load().is_empty();
         tokio::select! {
             biased;
@@ -108,11 +112,15 @@ async fn follow(
 }
 
 /// Returns when the patience of this node ends, if it is cut off, and acts once it has.
+///
+/// A node that has seen itself cut off keeps its quorums until it has caught up. With `is_assumed`
+/// it has started that way, and keeps only those that the nodes which it now hears call for.
 fn look(
     node: &BalancerContext,
     state: &ClusterState,
     (down, heartbeats): (&BTreeSet<HostId>, &BTreeMap<HostId, Heartbeat>),
     (due, patience): (Option<Deadline>, Duration),
+    is_assumed: bool,
 ) -> Option<Deadline> {
     let hears = |host: HostId| {
         !down.contains(&host) && !heartbeats.get(&host).is_some_and(|one| one.misses_receiver)
@@ -127,8 +135,16 @@ fn look(
         return None;
     }
     let due = due.unwrap_or_else(|| Deadline::after(patience));
-    if due.has_passed() || state.topology.is_out(state.local.host_id) {
-        require_quorums(node, state, healable_keyspaces(state, hears, hears_quorum));
+    let is_out = state.topology.is_out(state.local.host_id);
+    if due.has_passed() || is_out {
+        let names = healable_keyspaces(state, hears, hears_quorum);
+        let required = &node.group0.reports().quorum_keyspaces;
+        let known = required.load();
+        if is_assumed && !is_out && !known.is_subset(&names) {
+            tracing::info!(target: LOGGER, "this node reaches peers that rule out a rebuild of its replicas in some keyspaces, and serves all consistency levels there again");
+            required.publish(BTreeSet::from_iter(known.intersection(&names).cloned()));
+        }
+        require_quorums(node, state, names);
     }
     Some(due)
 }

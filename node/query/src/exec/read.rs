@@ -7,6 +7,7 @@ use cql_mutation::{IndexedCondition, Partitions, ReadCommand};
 use cql_plan::PlanError;
 use cql_protocol::{ErrorBody, RateLimitedOperation};
 use cql_schema::Table;
+use cql_types::Consistency;
 use node_coordinator::{Coordinator, ReadError, ReadOutcome, ReadPage, ShardView};
 
 use crate::exec::aggregate::Aggregation;
@@ -50,8 +51,11 @@ pub(super) fn fetch(
 ) -> Result<Outcome, ErrorBody> {
     let checked = coordinator.check_clock([command.table]);
     checked.map_err(failure::clock)?;
-    let tables = std::iter::once(command.table);
-    reply.terms.level = coordinator.raised_level(&state, tables, reply.terms.level);
+    // A read at ANY is invalid, and must stay so.
+    if reply.terms.level != Consistency::Any {
+        let tables = std::iter::once(command.table);
+        reply.terms.level = coordinator.raised_level(&state, tables, reply.terms.level);
+    }
     reply.limit_body(coordinator.read_memory().largest_row_bytes());
     let responder = reply.responder;
     if responder.wants_routing

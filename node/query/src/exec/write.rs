@@ -14,6 +14,7 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
 use cql_plan::{BoundConditional, ListUpdates, ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
+use cql_types::Consistency;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
     Coordinator, LogPosition, ReadError, RequestOptions, ShardView, WriteCause, WriteError,
@@ -214,7 +215,10 @@ impl WriteExecution {
             mutations.iter().map(|one| one.table),
             self.reply.terms.level,
         );
-        self.reply.terms.level = self.coordinator.raised_level(&self.state, tables, level);
+        // A counter update at ANY is invalid, and must stay so.
+        if level != Consistency::Any || !self.reply.is_counter {
+            self.reply.terms.level = self.coordinator.raised_level(&self.state, tables, level);
+        }
         Ok(())
     }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cql_types::Consistency::{All, One, Quorum};
+use cql_types::Consistency::{All, Any, One, Quorum};
 use cql_types::HostId;
 use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
 use node_env::injection::{Action, Parameters, Times};
@@ -300,12 +300,35 @@ fn the_last_node_answers_alone_once_its_operator_turns_healing_off() {
         sleep(HEALING_S * SECOND).await;
         let last = cluster.node(number);
         assert!(last.request(One, SELECT).await.is_err());
+        let invalid = last.request(Any, SELECT).await.unwrap_err().to_string();
+        assert!(invalid.contains("ANY"), "{invalid}");
         let balancing = &last.node.shared.balancing;
         let mut options = *balancing.load();
         options.healing_delay_s = Some(0);
         balancing.publish(options);
         sleep(SECOND).await;
         assert_eq!(last.run(One, SELECT).await, [7]);
+    });
+}
+
+/// The others would see nodes down in two racks, and heal nothing.
+#[test]
+fn a_survivor_that_restarts_answers_alone_once_it_hears_another_rack() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "12345", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let (number, mut lost) = (victim(&cluster), Vec::new());
+        for other in (2..=5).filter(|other| *other != number) {
+            lost.push(cluster.kill(other).await);
+        }
+        sleep(HEALING_S * SECOND).await;
+        let machine = cluster.kill(number).await;
+        cluster.start(number, machine).await;
+        sleep(5 * SECOND).await;
+        let survivor = cluster.node(number);
+        let required = &survivor.node.shared.group0.reports().quorum_keyspaces;
+        assert!(required.load().is_empty());
+        assert_eq!(survivor.run(One, SELECT).await, [7]);
     });
 }
 
