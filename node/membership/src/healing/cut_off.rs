@@ -25,7 +25,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// For how long a node may be cut off and still answer alone; `None` if self-healing is off. The
 /// other half of the delay allows for nodes that notice a failure at different times.
-fn patience(node: &BalancerContext, state: &ClusterState) -> Option<Duration> {
+fn cut_off_timeout(node: &BalancerContext, state: &ClusterState) -> Option<Duration> {
     let (bugs, delay_s) = (
         node.env.bugs,
         node.balancing.load().healing_delay_in(&state.topology),
@@ -57,12 +57,12 @@ pub fn start(
 ) -> impl Future<Output = ()> {
     let state = node.published.load();
     let is_leaderless = node.group0.leader() == HostId::default();
-    let patience = patience(&node, &state).filter(|_| is_leaderless);
-    let due = patience.map(|patience| {
+    let timeout = cut_off_timeout(&node, &state).filter(|_| is_leaderless);
+    let due = timeout.map(|timeout| {
         // The node was in touch when it applied its last change, and perhaps never since.
         let changed = timeuuid_micros(&state.newest_change()).unwrap_or_default();
         let age = node.env.clock.newest_time().0.saturating_sub(changed);
-        let left = patience.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)));
+        let left = timeout.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)));
         if left.is_zero() {
             let is_local = |host: HostId| host == state.local.host_id;
             require_quorums(&node, &state, healable_keyspaces(&state, is_local, false));
@@ -72,7 +72,7 @@ pub fn start(
     follow(node, heartbeats, due)
 }
 
-/// `due` is when the patience of a node that is cut off ends.
+/// `due` is when the timeout of a node that is cut off ends.
 async fn follow(
     node: BalancerContext,
     heartbeats: Published<BTreeMap<HostId, Heartbeat>>,
@@ -86,11 +86,10 @@ async fn follow(
     loop {
         let is_on = {
             let state = node.published.load();
-            let patience = patience(&node, &state);
+            let timeout = cut_off_timeout(&node, &state);
             let view = (&**down.load(), &**heartbeats.load());
-            due = patience
-                .and_then(|patience| look(&node, &state, view, (due, patience), is_assumed));
-            patience.is_some()
+            due = timeout.and_then(|timeout| look(&node, &state, view, (due, timeout), is_assumed));
+            timeout.is_some()
         };
         if due.is_none()
             && !required.load().is_empty()
@@ -111,7 +110,7 @@ async fn follow(
     }
 }
 
-/// Returns when the patience of this node ends, if it is cut off, and acts once it has.
+/// Returns when the timeout of this node ends, if it is cut off, and acts once it has.
 ///
 /// A node that has seen itself cut off keeps its quorums until it has caught up. With `is_assumed`
 /// it has started that way, and keeps only those that the nodes which it now hears call for.
@@ -119,7 +118,7 @@ fn look(
     node: &BalancerContext,
     state: &ClusterState,
     (down, heartbeats): (&BTreeSet<HostId>, &BTreeMap<HostId, Heartbeat>),
-    (due, patience): (Option<Deadline>, Duration),
+    (due, timeout): (Option<Deadline>, Duration),
     is_assumed: bool,
 ) -> Option<Deadline> {
     let hears = |host: HostId| {
@@ -134,7 +133,7 @@ fn look(
     if leader != HostId::default() && hears(leader) && hears_quorum {
         return None;
     }
-    let due = due.unwrap_or_else(|| Deadline::after(patience));
+    let due = due.unwrap_or_else(|| Deadline::after(timeout));
     let is_out = state.topology.is_out(state.local.host_id);
     if due.has_passed() || is_out {
         let names = healable_keyspaces(state, hears, hears_quorum);
