@@ -105,10 +105,14 @@ impl PurgeHold {
     }
 
     /// The second from which the tombstones of a table are kept; [`Seconds::MAX`] if none are.
+    ///
+    /// A released hold counts again once its node is in. That node delivers old deletes, and a
+    /// replica that purged one before the others had it would get the row back by a repair.
     #[must_use]
-    pub fn kept_since(system_cache: &SystemTableCache, table: TableId) -> Seconds {
-        let all = Self::of_table(system_cache, table).into_iter();
-        let times = all.filter(|hold| !hold.is_released).map(|hold| hold.since);
+    pub fn kept_since(state: &ClusterState, table: TableId) -> Seconds {
+        let is_kept = |hold: &Self| !hold.is_released || !state.topology.is_out(hold.host);
+        let all = Self::of_table(&state.system_cache, table).into_iter();
+        let times = all.filter(is_kept).map(|hold| hold.since);
         times.min().unwrap_or(Seconds::MAX)
     }
 

@@ -17,6 +17,7 @@ use crate::load_table::load_with_dependents;
 use crate::load_topology::{
     load_spaces, load_tablets, load_topology, reload_spaces, reload_tablets, reload_topology,
 };
+use crate::purge_holds::PurgeHold;
 use crate::state::{ClusterState, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::tablet::TabletMap;
@@ -46,6 +47,9 @@ pub fn reload<'m>(
         topology,
         requests,
     } = ChangedObjects::of(changed.iter().copied())?;
+    for id in held_tables(&system_cache, &changed) {
+        places.entry(id).or_default();
+    }
     let version = schema_version(&system_cache)?;
     let mut schema = before.schema.clone();
     let mut tables = BTreeSet::from_iter(places.keys().copied());
@@ -113,6 +117,17 @@ pub fn reload<'m>(
         system_cache,
     };
     Ok(Reloaded { state, tables })
+}
+
+/// The tables with a released purge hold, if these rows may have marked its node in or out. That
+/// decides whether the hold keeps tombstones.
+fn held_tables(system_cache: &SystemTableCache, changed: &[&Mutation]) -> Vec<TableId> {
+    let healing = system::messina_healing::TABLE.id();
+    if !changed.iter().any(|one| one.table == healing) || !PurgeHold::any(system_cache) {
+        return Vec::new();
+    }
+    let holds = PurgeHold::all(system_cache).into_iter();
+    Vec::from_iter(holds.filter(|hold| hold.is_released).map(|hold| hold.table))
 }
 
 /// The tablets and spaces of a table, of which some rows have changed.

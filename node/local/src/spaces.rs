@@ -128,7 +128,7 @@ fn placed(state: &ClusterState, id: TableId) -> Option<Placed> {
         table,
         map,
         places,
-        held_since: PurgeHold::kept_since(&state.system_cache, id),
+        held_since: PurgeHold::kept_since(state, id),
     })
 }
 

@@ -344,7 +344,7 @@ impl<'s> Session<'s> {
         // A strongly consistent counter has only one.
         let has_totals = self.table.is_counter() && !self.table.is_strongly_consistent;
         // A node that is out may yet deliver a total that is folded here, which would count twice.
-        let is_held = PurgeHold::kept_since(&self.state.system_cache, self.table.id) < Seconds::MAX
+        let is_held = PurgeHold::kept_since(self.state, self.table.id) < Seconds::MAX
             && !injected_bug!(self.node.env.bugs, FoldDuringHold);
         let folds_counters = is_complete && has_totals && gc.awaits_repair() && !is_held;
         // All replicas hold their tombstones by now. So a delete is either in what the session

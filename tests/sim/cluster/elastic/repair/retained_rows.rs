@@ -1,19 +1,22 @@
 //! The rows of a node whose replicas were rebuilt without it: what only it had arrives, and nothing
 //! deleted comes back.
 
-use cql_types::Consistency::All;
+use cql_types::Consistency::{All, One};
 use node_cluster::{PurgeHold, RetainedRange};
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::{Deadline, InjectedBug, InjectedBugs};
 use node_group0::NodeOperation;
 use tokio::time::sleep;
 
 use super::super::healing::{SELECT, UPDATE, await_delivered, cluster, heal, nodes, victim};
 use super::super::injected_bugs::assert_needed;
-use super::super::{Cluster, SECOND, TABLE, move_tablet, until};
+use super::super::{Cluster, SECOND, TABLE, TIMEOUT, move_tablet, until};
 use crate::machine::{Machine, run};
 
 const RACKS: &str = "1111";
+
+const WITHOUT_GRACE: &str = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 \
+                             AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
 
 /// Longer than the purge hold of a table without a grace lasts.
 const FOUR_DAYS_MICROS: i64 = 4 * 86_400_000_000;
@@ -42,6 +45,22 @@ async fn lone_write(cluster: &mut Cluster) -> (u8, Machine) {
     let number = victim(cluster);
     cluster.node(number).run_alone(&[UPDATE]).await;
     (number, heal(cluster, number).await)
+}
+
+/// Lets the holds for the node of a stopped machine expire, and repairs without it.
+async fn release_holds(cluster: &Cluster, machine: &Machine) {
+    machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
+    for member in &cluster.members {
+        member.machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
+        member.node.shared.env.clock.trust_wall();
+    }
+    until("the hold is released", || {
+        let holds = PurgeHold::all(&cluster.node(1).state().system_cache);
+        holds.iter().all(|hold| hold.is_released)
+    })
+    .await;
+    sleep(2 * SECOND).await;
+    cluster.node(1).repair_all().await;
 }
 
 #[test]
@@ -126,9 +145,7 @@ fn tombstones_are_kept_until_the_node_has_delivered() {
 #[test]
 fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
     assert_needed(InjectedBug::DeliverAfterHold, async |bugs| {
-        let table = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0 \
-                     AND tombstone_gc = {'propagation_delay_in_seconds': 0}";
-        let mut cluster = cluster(bugs, RACKS, 3, table).await;
+        let mut cluster = cluster(bugs, RACKS, 3, WITHOUT_GRACE).await;
         for row in 1..=3 {
             let insert = format!("INSERT INTO k.t (p, c) VALUES (0, {row}) USING TIMESTAMP 1");
             cluster.node(1).run(All, &insert).await;
@@ -139,18 +156,7 @@ fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
         cluster.node(number).run_alone(&[&delete(1)]).await;
         let machine = heal(&mut cluster, number).await;
         cluster.node(1).run(All, &delete(2)).await;
-        machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
-        for member in &cluster.members {
-            member.machine.sim.clock.jump_wall_micros(FOUR_DAYS_MICROS);
-            member.node.shared.env.clock.trust_wall();
-        }
-        until("the hold is released", || {
-            let holds = PurgeHold::all(&cluster.node(1).state().system_cache);
-            holds.iter().all(|hold| hold.is_released)
-        })
-        .await;
-        sleep(2 * SECOND).await;
-        cluster.node(1).repair_all().await;
+        release_holds(&cluster, &machine).await;
         cluster.purge_all().await;
         cluster.start(number, machine).await;
         await_delivered(&cluster).await;
@@ -164,6 +170,37 @@ fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
             .load();
         cluster.node(1).run(All, "SELECT c FROM k.t").await == [3]
             && status.too_old_rows.get("k.t") == Some(&1)
+    });
+}
+
+#[test]
+fn a_late_delete_is_kept_until_every_replica_has_it() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, RACKS, 3, WITHOUT_GRACE).await;
+        let insert = "INSERT INTO k.t (p, c) VALUES (0, 1) USING TIMESTAMP 1";
+        let delete = "DELETE FROM k.t USING TIMESTAMP 2 WHERE p = 0 AND c = 1";
+        let select = "SELECT c FROM k.t WHERE p = 0";
+        cluster.node(1).run(All, insert).await;
+        let number = victim(&cluster);
+        cluster.node(number).run_alone(&[delete]).await;
+        let machine = heal(&mut cluster, number).await;
+        release_holds(&cluster, &machine).await;
+        for member in cluster.members.iter().filter(|member| member.number != 1) {
+            member.inject("rpc_receive_delivery", Action::Fail);
+        }
+        cluster.start(number, machine).await;
+        let deadline = Deadline::after(TIMEOUT);
+        while !cluster.node(1).run(One, select).await.is_empty() {
+            assert!(!deadline.has_passed(), "node 1 does not get the delete");
+            sleep(SECOND).await;
+        }
+        cluster
+            .node(number)
+            .inject("rpc_send_delivery", Action::Fail);
+        sleep(SECOND).await;
+        cluster.purge_all().await;
+        cluster.node(1).repair_all().await;
+        assert_eq!(cluster.node(1).run(All, select).await, [0; 0]);
     });
 }
 
