@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_types::HostId;
 use node_cluster::ClusterState;
@@ -31,6 +32,8 @@ pub struct DeliveryContext {
     pub group0: Group0Handle,
     /// Connections to the other nodes.
     pub peers: Peers,
+    /// How long to wait for so many bytes, to keep to the throughput limit of streams.
+    pub stream_throttle: Box<dyn Fn(u64) -> Duration>,
 }
 
 impl DeliveryContext {

@@ -373,6 +373,7 @@ impl Sender<'_> {
         comparison: &Comparison,
         chunk: &RepairChunk,
     ) -> Result<(u64, u64), NodeError> {
+        self.pace(comparison.hashes.len()).await;
         let compare = Request::Compare(target.clone(), comparison.clone());
         let lacking: ByteBuf = self.call(host, &compare).await?;
         let rows = chunk.mutations(&BTreeSet::from_iter(decode_hashes(&lacking)))?;
@@ -384,10 +385,19 @@ impl Sender<'_> {
                 bytes += row.len();
                 batch.push(row);
             }
+            self.pace(bytes).await;
             let write = Request::Write(target.clone(), batch);
             too_old = too_old.saturating_add(self.call(host, &write).await?);
         }
         Ok((count, too_old.min(count)))
+    }
+
+    /// Waits until the throughput limit allows so many more bytes.
+    async fn pace(&self, bytes: usize) {
+        let pause = (self.node.stream_throttle)(bytes as u64);
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
     }
 
     async fn call<T: DeserializeOwned>(

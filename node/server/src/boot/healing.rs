@@ -71,6 +71,7 @@ pub(super) fn start_delivery(
     if coordinator.shard() != ShardId(0) {
         return Ok(handlers);
     }
+    let (streams, options) = (node.streams.clone(), node.balancing.clone());
     let service = DeliveryService::new(DeliveryContext {
         env: node.env.clone(),
         storage: node.storage.clone(),
@@ -80,6 +81,9 @@ pub(super) fn start_delivery(
         coordinator: Rc::clone(coordinator),
         group0: node.group0.clone(),
         peers: Peers::new(node.endpoint.clone(), ShardId(0)),
+        stream_throttle: Box::new(move |bytes| {
+            streams.throttle(bytes, options.load().stream_bytes_per_second)
+        }),
     });
     let handlers = service.register_handlers(handlers);
     spawn_until_stopped(tasks, "retained rows", service.run())?;

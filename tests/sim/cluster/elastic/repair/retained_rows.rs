@@ -75,6 +75,21 @@ fn a_write_that_only_the_healed_node_had_is_delivered() {
 }
 
 #[test]
+fn a_delivery_obeys_the_throughput_limit_of_streams() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, RACKS, 3, TABLE).await;
+        let (number, mut machine) = lone_write(&mut cluster).await;
+        // Three copies of the row and its hash are more than 60 bytes.
+        machine.options.balancing.stream_bytes_per_second = 4;
+        cluster.start(number, machine).await;
+        sleep(15 * SECOND).await;
+        assert!(PurgeHold::any(&cluster.node(1).state().system_cache));
+        await_delivered(&cluster).await;
+        assert_eq!(cluster.node(1).run(All, SELECT).await, [7]);
+    });
+}
+
+#[test]
 fn a_table_without_a_grace_waits_for_the_delivery_too() {
     run(1, async {
         let table = format!("{TABLE} WITH gc_grace_seconds = 0");
