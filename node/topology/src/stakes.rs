@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_schema::{Keyspace, Replication};
 use cql_types::HostId;
-use node_cluster::{ClusterState, Completeness, Tablet};
+use node_cluster::{ClusterState, Completeness, PurgeHold, Tablet};
 
 use crate::balancer::rules::Rules;
 use crate::balancer::view::{tablet_maps, user_keyspaces};
@@ -88,6 +88,7 @@ pub fn removal_stakes(state: &ClusterState, dead: &BTreeSet<HostId>) -> Vec<Stri
             state.tablets_naming(*host)
         )
     }));
+    lines.extend(dead.iter().filter_map(|host| undelivered(state, *host)));
     for lacking in lacking_factors(state, dead, true) {
         if let RemovalError::TooFewNodes {
             keyspace,
@@ -124,6 +125,17 @@ pub fn removal_stakes(state: &ClusterState, dead: &BTreeSet<HostId>) -> Vec<Stri
     lines
 }
 
+/// What is given up with a node whose replicas were rebuilt without it; `None` for other nodes.
+fn undelivered(state: &ClusterState, host: HostId) -> Option<String> {
+    let holds = PurgeHold::all(&state.system_cache);
+    let own = holds.iter().filter(|hold| hold.host == host);
+    let tables = own.filter_map(|hold| state.schema.table_by_id(hold.table));
+    let names = list_tables(tables.map(|table| format!("{}.{}", table.keyspace, table.name)))?;
+    Some(format!(
+        "Self-healing has rebuilt replicas of node {host} without it, in {names}. Writes below a quorum that only this node has are delivered only if it returns, and never after its removal."
+    ))
+}
+
 /// The tables that have such tablets on these nodes, each with their number; `None` if there are none.
 fn tables_with(
     state: &ClusterState,
@@ -131,7 +143,7 @@ fn tables_with(
     is_such: impl Fn(&Tablet) -> bool,
 ) -> Option<String> {
     let maps = user_keyspaces(state).flat_map(|keyspace| tablet_maps(state, keyspace));
-    let mut tables = maps.filter_map(|(table, map)| {
+    let tables = maps.filter_map(|(table, map)| {
         let all = map.tablets();
         let on_nodes = all
             .iter()
@@ -146,6 +158,11 @@ fn tables_with(
             )
         })
     });
+    list_tables(tables)
+}
+
+/// Names the first tables, and counts the others; `None` if there are none.
+fn list_tables(mut tables: impl Iterator<Item = String>) -> Option<String> {
     let mut named = Vec::from_iter(tables.by_ref().take(TABLES_MAX));
     if let more @ 1.. = tables.count() {
         named.push(format!("and {more} more tables"));

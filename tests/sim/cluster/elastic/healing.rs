@@ -11,6 +11,7 @@ use node_cluster::{ClusterFeature, PurgeHold, RetainedRange};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
 use node_group0::HealingChange;
+use node_topology::removal_stakes;
 use rstest::rstest;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
@@ -142,6 +143,8 @@ fn a_healed_node_is_removed_or_replaced() {
         let host = cluster.node(number).host();
         let _machine = heal(&mut cluster, number).await;
         let first = cluster.node(1);
+        let stakes = removal_stakes(&first.state(), &BTreeSet::from([host])).join("\n");
+        assert!(stakes.contains("without it, in k.t. Writes"), "{stakes}");
         first.complete(first.removal(host, false)).await.unwrap();
         let number = victim(&cluster);
         let host = cluster.node(number).host();
