@@ -46,7 +46,7 @@ mod worker;
 use node_storage::sketch;
 
 pub use context::{RepairContext, RepairOptions};
-pub use retained::{DeliveryContext, DeliveryService, is_marked_out};
+pub use retained::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 pub use service::RepairService;
 pub use status::{RepairStatus, full_repair_age_s};
 pub use tasks::{

@@ -17,6 +17,7 @@ mod sender;
 
 use std::rc::Rc;
 
+use cql_types::HostId;
 use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_env::Deadline;
@@ -75,7 +76,23 @@ pub async fn is_marked_out(peers: &Peers, state: &ClusterState, deadline: Deadli
     let mut hosts = Vec::from_iter(others.filter(|host| *host != state.local.host_id));
     hosts.sort_by_key(|host| !voters.iter().any(|set| set.contains(host)));
     hosts.truncate(PEERS_ASKED);
-    let ask = async |host| call::<Standing>(peers, state, host, &Request::Standing, deadline).await;
-    let mut answers = join_all(hosts.into_iter().map(ask)).await.into_iter();
-    answers.any(|one| one.is_ok_and(|one| one.is_out && one.version > topology.version))
+    let ask = async |host| says_marked_out(peers, state, host, deadline).await;
+    let answers = join_all(hosts.into_iter().map(ask)).await;
+    answers.contains(&Some(true))
+}
+
+/// The same of one peer; `None` if it does not answer.
+///
+/// # Cancel safety
+/// Safe.
+pub async fn says_marked_out(
+    peers: &Peers,
+    state: &ClusterState,
+    host: HostId,
+    deadline: Deadline,
+) -> Option<bool> {
+    let answer = call::<Standing>(peers, state, host, &Request::Standing, deadline).await;
+    answer
+        .ok()
+        .map(|one| one.is_out && one.version > state.topology.version)
 }

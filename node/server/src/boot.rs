@@ -275,9 +275,7 @@ fn spawn_maintenance(
     spawn_until_stopped(tasks, "balancer", balancer::run(shared.balancer_context()))?;
     let healing = node_membership::healing::run(shared.balancer_context());
     spawn_until_stopped(tasks, "self-healing", healing)?;
-    let (context, heartbeats) = (shared.balancer_context(), shared.reports.clone());
-    let cut_off = node_membership::healing::cut_off::start(context, heartbeats);
-    spawn_until_stopped(tasks, "contact with the leader", cut_off)?;
+    healing::watch_leader_contact(shared, tasks)?;
     spawn_until_stopped(
         tasks,
         "superuser",

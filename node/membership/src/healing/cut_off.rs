@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::{HostId, timeuuid_micros};
+use cql_types::HostId;
+use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState};
-use node_env::{Deadline, Published, injected_bug};
+use node_env::{Deadline, NodeClock, Published, injected_bug};
 use node_liveness::Heartbeat;
 use node_topology::healable_keyspaces;
 use tokio::time::sleep;
@@ -49,27 +50,57 @@ fn require_quorums(node: &BalancerContext, state: &ClusterState, mut names: BTre
     }
 }
 
+/// Requires the quorums of a node that hears nobody.
+fn assume_alone(node: &BalancerContext, state: &ClusterState) {
+    let is_local = |host: HostId| host == state.local.host_id;
+    require_quorums(node, state, healable_keyspaces(state, is_local, false));
+}
+
+/// What is left of the timeout of a node that has had no leader since its start. It was in touch
+/// when it applied its last change, and perhaps never since.
+fn time_left(clock: &NodeClock, state: &ClusterState, timeout: Duration) -> Duration {
+    let age = (clock.newest_time().0).saturating_sub(state.newest_change_time().0);
+    // A clock that has jumped, or is behind a time that the node has stored, proves nothing.
+    if clock.jump() != 0 || !NodeClock::is_tolerable(age.min(0)) {
+        return Duration::ZERO;
+    }
+    timeout.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)))
+}
+
 /// Judges a node that is about to serve at once, and returns the work of following it, which never
-/// ends.
+/// ends. `says_out` asks a peer whether this node is marked out, and returns `None` without an
+/// answer.
 pub fn start(
     node: BalancerContext,
     heartbeats: Published<BTreeMap<HostId, Heartbeat>>,
+    says_out: impl AsyncFn(HostId) -> Option<bool>,
 ) -> impl Future<Output = ()> {
     let state = node.published.load();
     let is_leaderless = node.group0.leader() == HostId::default();
     let timeout = cut_off_timeout(&node, &state).filter(|_| is_leaderless);
     let due = timeout.map(|timeout| {
-        // The node was in touch when it applied its last change, and perhaps never since.
-        let changed = timeuuid_micros(&state.newest_change()).unwrap_or_default();
-        let age = node.env.clock.newest_time().0.saturating_sub(changed);
-        let left = timeout.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)));
+        let left = time_left(&node.env.clock, &state, timeout);
         if left.is_zero() {
-            let is_local = |host: HostId| host == state.local.host_id;
-            require_quorums(&node, &state, healable_keyspaces(&state, is_local, false));
+            assume_alone(&node, &state);
         }
         Deadline::after(left)
     });
-    follow(node, heartbeats, due)
+    follow(node, heartbeats, due, says_out)
+}
+
+/// Asks the peers that have not answered yet, and adds those that do not have this node marked out
+/// to `asked`. Returns whether any has.
+async fn ask_peers(
+    mut peers: Vec<HostId>,
+    asked: &mut BTreeSet<HostId>,
+    says_out: &impl AsyncFn(HostId) -> Option<bool>,
+) -> bool {
+    peers.retain(|host| !asked.contains(host));
+    let ask = async |host: HostId| (host, says_out(host).await);
+    let answers = join_all(peers.into_iter().map(ask)).await;
+    let denials = answers.iter().filter(|(_, is_out)| *is_out == Some(false));
+    asked.extend(denials.map(|(host, _)| *host));
+    answers.iter().any(|(_, is_out)| *is_out == Some(true))
 }
 
 /// `due` is when the timeout of a node that is cut off ends.
@@ -77,18 +108,37 @@ async fn follow(
     node: BalancerContext,
     heartbeats: Published<BTreeMap<HostId, Heartbeat>>,
     mut due: Option<Deadline>,
+    says_out: impl AsyncFn(HostId) -> Option<bool>,
 ) {
     let (mut down, mut heartbeats) = (node.down.subscribe(), heartbeats.subscribe());
     let mut options = node.balancing.subscribe();
     let required = &node.group0.reports().quorum_keyspaces;
-    // A start assumes that the node hears nobody, which holds only until it knows better.
-    let mut is_assumed = !required.load().is_empty();
+    // While the node has had no leader since its start: itself, and the peers that have answered
+    // that it is not out. It has not seen what happened while it was stopped.
+    let mut asked = due.map(|_| BTreeSet::from([node.published.load().local.host_id]));
     loop {
+        if let Some(known) = &mut asked {
+            let state = node.published.load();
+            // The wall clock may have been corrected since the start.
+            let is_over = |timeout| time_left(&node.env.clock, &state, timeout).is_zero();
+            if cut_off_timeout(&node, &state).is_some_and(is_over) {
+                due = Some(Deadline::after(Duration::ZERO));
+            }
+            let peers = Vec::from_iter(heartbeats.load().keys().copied());
+            if due.is_some_and(Deadline::has_passed)
+                && state.feature_enabled(ClusterFeature::SelfHealing)
+                && ask_peers(peers, known, &says_out).await
+            {
+                assume_alone(&node, &state);
+                asked = None;
+            }
+        }
         let is_on = {
             let state = node.published.load();
             let timeout = cut_off_timeout(&node, &state);
             let view = (&**down.load(), &**heartbeats.load());
-            due = timeout.and_then(|timeout| look(&node, &state, view, (due, timeout), is_assumed));
+            due = timeout
+                .and_then(|timeout| look(&node, &state, view, (due, timeout), asked.as_ref()));
             timeout.is_some()
         };
         if due.is_none()
@@ -98,7 +148,7 @@ async fn follow(
             tracing::info!(target: LOGGER, "this node serves all consistency levels as usual again");
             required.publish(BTreeSet::new());
         }
-        is_assumed &= due.is_some();
+        asked = asked.filter(|_| due.is_some());
         let is_busy = due.is_some() || !down.seen().is_empty() || !required.load().is_empty();
         tokio::select! {
             biased;
@@ -112,14 +162,14 @@ async fn follow(
 
 /// Returns when the timeout of this node ends, if it is cut off, and acts once it has.
 ///
-/// A node that has seen itself cut off keeps its quorums until it has caught up. With `is_assumed`
-/// it has started that way, and keeps only those that the nodes which it now hears call for.
+/// A node that has seen itself cut off keeps its quorums until it has caught up. One that has
+/// started that way keeps only those that the nodes call for which it hears and has `asked`.
 fn look(
     node: &BalancerContext,
     state: &ClusterState,
     (down, heartbeats): (&BTreeSet<HostId>, &BTreeMap<HostId, Heartbeat>),
     (due, timeout): (Option<Deadline>, Duration),
-    is_assumed: bool,
+    asked: Option<&BTreeSet<HostId>>,
 ) -> Option<Deadline> {
     let hears = |host: HostId| {
         !down.contains(&host) && !heartbeats.get(&host).is_some_and(|one| one.misses_receiver)
@@ -136,10 +186,11 @@ fn look(
     let due = due.unwrap_or_else(|| Deadline::after(timeout));
     let is_out = state.topology.is_out(state.local.host_id);
     if due.has_passed() || is_out {
-        let names = healable_keyspaces(state, hears, hears_quorum);
+        let counts = |host: HostId| hears(host) && asked.is_none_or(|all| all.contains(&host));
+        let names = healable_keyspaces(state, counts, hears_quorum);
         let required = &node.group0.reports().quorum_keyspaces;
         let known = required.load();
-        if is_assumed && !is_out && !known.is_subset(&names) {
+        if asked.is_some() && !is_out && !known.is_subset(&names) {
             tracing::info!(target: LOGGER, "this node reaches peers that rule out a rebuild of its replicas in some keyspaces, and serves all consistency levels there again");
             required.publish(BTreeSet::from_iter(known.intersection(&names).cloned()));
         }

@@ -4,12 +4,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::ShardId;
+use cql_types::{HostId, ShardId};
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
 use node_env::{Deadline, Env, Published, TaskGroup, injected_bug};
 use node_group0::Group0Task;
-use node_repair::{DeliveryContext, DeliveryService, is_marked_out};
+use node_membership::healing::cut_off;
+use node_repair::{DeliveryContext, DeliveryService, is_marked_out, says_marked_out};
 use node_rpc::{Endpoint, Handlers, Peers};
 use tokio::time::sleep;
 
@@ -58,6 +59,18 @@ pub(super) async fn catch_up(
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Keeps a node that is cut off from the Raft leader from answering alone, from this call on.
+pub(super) fn watch_leader_contact(node: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
+    let peers = Peers::new(node.endpoint.clone(), ShardId(0));
+    let published = Arc::clone(&node.published);
+    let says_out = async move |host: HostId| {
+        let state = published.load();
+        says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await
+    };
+    let watching = cut_off::start(node.balancer_context(), node.reports.clone(), says_out);
+    spawn_until_stopped(tasks, "contact with the leader", watching)
 }
 
 /// Starts the delivery of retained rows, and adds its verb to the handlers. Shard 0 of one node

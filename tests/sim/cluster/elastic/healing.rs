@@ -335,6 +335,57 @@ fn a_survivor_that_restarts_answers_alone_once_it_hears_another_rack() {
     });
 }
 
+/// The peer is in another rack, but the two have not failed together.
+#[test]
+fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "12345", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let (number, mut lost) = (victim(&cluster), Vec::new());
+        let machine = heal(&mut cluster, number).await;
+        let delete = "DELETE FROM k.t WHERE p = 0";
+        cluster.node(1).run(All, delete).await;
+        for other in (2..=5).filter(|other| *other != number) {
+            lost.push(cluster.kill(other).await);
+        }
+        isolate(&cluster.network, number);
+        cluster.start(number, machine).await;
+        cluster.network.heal();
+        sleep(HEALING_S * SECOND).await;
+        let rows = cluster.node(number).request(One, SELECT).await;
+        assert_eq!(rows.unwrap_or_default(), [0; 0]);
+    });
+}
+
+/// The clock is hours behind at the start, or turns out to have been.
+#[rstest]
+fn a_wrong_clock_does_not_let_a_node_answer_alone(#[values(false, true)] is_corrected: bool) {
+    const HOURS_MICROS: i64 = 4 * 3_600_000_000;
+    run(1, async {
+        let mut cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+        cluster.node(1).run(All, UPDATE).await;
+        let number = victim(&cluster);
+        let mut machine = heal(&mut cluster, number).await;
+        isolate(&cluster.network, number);
+        // By this delay, a right clock shows that the node was away only briefly.
+        machine.options.balancing.healing_delay_s = Some(3_600);
+        if !is_corrected {
+            machine.sim.clock.jump_wall_micros(-HOURS_MICROS);
+        }
+        cluster.start(number, machine).await;
+        let alone = cluster.node(number);
+        if is_corrected {
+            assert_eq!(alone.run(One, SELECT).await, [7]);
+            alone.machine.sim.clock.jump_wall_micros(HOURS_MICROS);
+            alone.node.shared.env.clock.follow_wall();
+            sleep(SECOND).await;
+        }
+        let required = &alone.node.shared.group0.reports().quorum_keyspaces;
+        assert!(required.load().contains("k"));
+        assert!(alone.request(One, SELECT).await.is_err());
+    });
+}
+
 /// The one old replica is a quorum by itself, and no fence reaches it.
 #[test]
 fn a_barrier_waits_for_a_node_that_is_out_if_a_quorum_needs_no_other() {
