@@ -247,7 +247,8 @@ impl Group0Task {
     }
 
     /// Whether the node is in recovery mode.
-    pub(crate) fn is_suspended(&self) -> bool {
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
         self.group0.is_suspended()
     }
 
@@ -309,6 +310,16 @@ impl Group0Task {
             return false;
         }
         true
+    }
+
+    /// Takes the steps of a recovery until this node has left recovery mode, or has ended.
+    ///
+    /// # Cancel safety
+    /// A step may have been taken.
+    pub async fn await_recovery(&mut self) {
+        while self.is_suspended() && !self.runner.env.fail_stop.is_ended() {
+            self.poll(false).await;
+        }
     }
 
     /// Serves changes until every handle is gone or the node has ended.

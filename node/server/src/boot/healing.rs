@@ -38,15 +38,7 @@ pub(super) async fn catch_up(
     loop {
         let asking = async {
             sleep(ASK_DELAY).await;
-            if !is_out && !injected_bug!(env.bugs, ServeBeforeCatchUp) {
-                let peers = Peers::new(endpoint.clone(), ShardId(0));
-                is_out = is_marked_out(&peers, &published.load(), Deadline::after(ASK_DELAY)).await;
-                if is_out {
-                    tracing::warn!(
-                        "this node is marked out by self-healing, and does not serve before it has caught up with group 0"
-                    );
-                }
-            }
+            is_out = is_out || ask_if_out(env, published, endpoint).await;
             std::future::pending().await
         };
         let has_caught_up = tokio::select! {
@@ -54,11 +46,32 @@ pub(super) async fn catch_up(
             has_caught_up = running.catch_up(CATCH_UP_TIMEOUT) => has_caught_up,
             never = asking => never,
         };
-        if has_caught_up || !is_out || env.fail_stop.is_ended() {
+        // A node in recovery mode gets the tables of its peers only when the recovery ends.
+        let is_suspended = running.is_suspended();
+        if is_suspended && !is_out {
+            is_out = ask_if_out(env, published, endpoint).await;
+        }
+        if (has_caught_up && !is_suspended) || !is_out || env.fail_stop.is_ended() {
             return;
         }
+        running.await_recovery().await;
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Whether a peer says that this node is marked out, which is logged.
+async fn ask_if_out(env: &Env, published: &Published<ClusterState>, endpoint: &Endpoint) -> bool {
+    if injected_bug!(env.bugs, ServeBeforeCatchUp) {
+        return false;
+    }
+    let peers = Peers::new(endpoint.clone(), ShardId(0));
+    let is_out = is_marked_out(&peers, &published.load(), Deadline::after(ASK_DELAY)).await;
+    if is_out {
+        tracing::warn!(
+            "this node is marked out by self-healing, and does not serve before it has caught up with group 0"
+        );
+    }
+    is_out
 }
 
 /// Keeps a node that is cut off from the Raft leader from answering alone, from this call on.

@@ -4,6 +4,7 @@ mod ballot_floors;
 mod bounded_state;
 mod damage;
 mod damaged_files;
+mod healed_nodes;
 mod incremental;
 mod large_deletions;
 mod old_commits;

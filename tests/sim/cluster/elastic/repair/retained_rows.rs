@@ -22,7 +22,7 @@ const WITHOUT_GRACE: &str = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c))
 const FOUR_DAYS_MICROS: i64 = 4 * 86_400_000_000;
 
 /// Starts a node that was healed, which cannot deliver until its injections end.
-async fn start_without_delivery(cluster: &mut Cluster, number: u8, machine: Machine) {
+pub(super) async fn start_without_delivery(cluster: &mut Cluster, number: u8, machine: Machine) {
     let injections = &machine.injections;
     injections.enable_early(
         "rpc_send_delivery",
@@ -41,7 +41,7 @@ async fn start_without_delivery(cluster: &mut Cluster, number: u8, machine: Mach
 }
 
 /// A write that one replica alone has acknowledged, and that node after it was healed.
-async fn lone_write(cluster: &mut Cluster) -> (u8, Machine) {
+pub(super) async fn lone_write(cluster: &mut Cluster) -> (u8, Machine) {
     let number = victim(cluster);
     cluster.node(number).run_alone(&[UPDATE]).await;
     (number, heal(cluster, number).await)
