@@ -43,6 +43,12 @@ pub trait PropertyCollector: Send {
     /// Adds a put or an operand, or without a value a delete. Keys ascend.
     fn add(&mut self, key: &[u8], value: Option<&[u8]>);
 
+    /// As [`add`](Self::add) for a key in which the owner's [`PrefixExtractor`](crate::PrefixExtractor)
+    /// has found a prefix of this length. An engine may call either.
+    fn add_with_prefix(&mut self, key: &[u8], _prefix_len: usize, value: Option<&[u8]>) {
+        self.add(key, value);
+    }
+
     /// Returns the properties. The engine takes more than [`MAX_PROPERTIES_BYTES`] for none.
     fn finish(self: Box<Self>) -> Vec<u8>;
 }

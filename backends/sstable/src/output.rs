@@ -131,13 +131,18 @@ impl Output {
             open.collector = Some(hooks.collector());
         }
         let collector = &mut open.collector;
-        open.writer.add_block(block, |key, kind, value| {
-            check(key, kind, value)?;
-            if let Some(collector) = collector.as_mut() {
-                collector.add(key, (kind != Kind::DELETE).then_some(value));
-            }
-            Ok(())
-        })
+        open.writer
+            .add_block(block, |key, prefix_len, kind, value| {
+                check(key, kind, value)?;
+                if let Some(collector) = collector.as_mut() {
+                    let value = (kind != Kind::DELETE).then_some(value);
+                    match prefix_len {
+                        Some(prefix_len) => collector.add_with_prefix(key, prefix_len, value),
+                        None => collector.add(key, value),
+                    }
+                }
+                Ok(())
+            })
     }
 
     /// Whether a range should begin an SSTable, which lets it train a dictionary for Zstandard.

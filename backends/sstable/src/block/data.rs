@@ -272,20 +272,16 @@ impl<'a> DataBlock<'a> {
             .iter()
             .map(|at| u32::from_le_bytes(*at) as usize);
         let mut restarts = offsets.peekable();
-        let (mut offset, mut key) = (0, Vec::new());
+        let (mut offset, mut key) = (0, Vec::<u8>::with_capacity(64));
         while offset < self.entries.len() {
             let entry = Self::entry_at(self.entries, offset)?;
-            let is_restart = restarts.next_if_eq(&offset).is_some();
-            let ascends = key
-                .get(entry.shared..)
-                .is_some_and(|rest| entry.suffix > rest);
-            // A lookup relies on each other entry sharing all that it can.
-            let is_shared_right = if is_restart {
-                entry.shared == 0
+            let ascends = if restarts.next_if_eq(&offset).is_some() {
+                entry.shared == 0 && entry.suffix > key.as_slice()
             } else {
-                entry.suffix.first() != key.get(entry.shared)
+                // A lookup relies on each other entry sharing all that it can, so one byte decides.
+                entry.suffix.first() > key.get(entry.shared)
             };
-            if !ascends || !is_shared_right {
+            if !ascends {
                 return Err(Malformed);
             }
             entry.complete(&mut key)?;
@@ -452,5 +448,40 @@ impl DataCursor {
 
     pub(crate) fn value_bytes(&self) -> Bytes {
         self.block.slice(self.value.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_check_passes_only_keys_that_ascend_and_share_all_that_they_can(
+            sorted in prop::collection::btree_set(prop::collection::vec(0..3_u8, 1..5), 1..24),
+            (from, to) in (0..24_usize, 0..24_usize),
+            shares_less in 0..24_usize,
+        ) {
+            let mut keys: Vec<Vec<u8>> = sorted.into_iter().collect();
+            if from.max(to) < keys.len() {
+                keys[to] = keys[from].clone();
+            }
+            let (mut builder, mut last, mut is_valid) = (DataBuilder::default(), Vec::<u8>::new(), true);
+            for (at, key) in keys.iter().enumerate() {
+                let common = common_prefix(&last, key);
+                let shared = common.saturating_sub(usize::from(at == shares_less));
+                is_valid &= last < *key && (shared == common || at.is_multiple_of(RESTART_INTERVAL));
+                builder.add(key, shared, Kind::PUT, b"v");
+                last.clone_from(key);
+            }
+            let block = builder.finish(Vec::new());
+            let expected = is_valid.then(|| (keys[0].clone(), last));
+            prop_assert_eq!(DataBlock::parse(&block).unwrap().check().ok(), expected);
+        }
     }
 }

@@ -181,18 +181,20 @@ impl TableWriter {
             self.begin_block(key);
         }
         self.block.builder.add(key, common, kind, value);
-        self.count_entry(key, common, kind, value)
+        let prefix = prefix_of(key, self.extractor);
+        self.count_entry(key, prefix, common, kind, value)
     }
 
     /// Adds a data block of another SSTable as it is stored, and begins an SSTable if none is open.
-    /// All blocks of that must come from the same one. `visit` sees each entry first.
+    /// All blocks of that must come from the same one. `visit` sees each entry first, with the
+    /// length of its prefix.
     ///
     /// # Errors
     /// [`Error::OutOfOrder`] within one SSTable, [`Error::Io`], or that of `visit`.
     pub(crate) fn add_block(
         &mut self,
         block: &CopiedBlock<'_>,
-        mut visit: impl FnMut(&[u8], Kind, &[u8]) -> Result<(), Error>,
+        mut visit: impl FnMut(&[u8], Option<usize>, Kind, &[u8]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let has_own_entries = self.block.builder.entries() > 0;
         assert!(!has_own_entries, "a copied block follows other entries");
@@ -208,8 +210,9 @@ impl TableWriter {
         let add = |key: &[u8], kind: Kind, value: &[u8]| {
             if outcome.is_ok() {
                 let common = common_prefix(&self.last_key, key);
-                outcome = visit(key, kind, value)
-                    .and_then(|()| self.count_entry(key, common, kind, value));
+                let prefix = prefix_of(key, self.extractor);
+                outcome = visit(key, prefix.map(<[u8]>::len), kind, value)
+                    .and_then(|()| self.count_entry(key, prefix, common, kind, value));
             }
         };
         let entries = DataBlock::parse(&block.plain);
@@ -232,11 +235,11 @@ impl TableWriter {
     fn count_entry(
         &mut self,
         key: &[u8],
+        prefix: Option<&[u8]>,
         common: usize,
         kind: Kind,
         value: &[u8],
     ) -> Result<(), Error> {
-        let prefix = prefix_of(key, self.extractor);
         let is_same_partition = prefix.is_some_and(|prefix| (1..=common).contains(&prefix.len()));
         let header = prefix.and_then(|prefix| header_number(key, prefix));
         if let (Some(number), Some(headers)) = (header, &mut self.table.headers) {

@@ -40,24 +40,47 @@ pub fn decode_partition_key_into<'a>(
 ///
 /// # Errors
 /// [`KeyError::Malformed`] if `input` does not start with an encoded partition key.
+#[inline]
 pub fn split_partition_key(input: &[u8]) -> Result<(&[u8], &[u8]), KeyError> {
-    let mut from = 0;
-    // A zero byte followed by neither of its escapes ends the key.
-    while let Some(at) = input
-        .get(from..)
-        .and_then(|rest| rest.iter().position(|byte| *byte == ESCAPE))
-    {
-        from += at + 1;
-        let zeros = input.get(from..).unwrap_or_default();
-        let more = zeros.iter().take_while(|byte| **byte == ZERO_MORE).count();
-        from += more;
-        match input.get(from) {
-            Some(&ZERO_LAST) => from += 1,
-            Some(&TERMINATOR) => return Ok(input.split_at(from + 1)),
-            _ => break,
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    const MORE_ZEROS: u64 = u64::from_le_bytes([ZERO_MORE; 8]);
+    const _: () = assert!(ESCAPE == 0, "the search is for zero bytes");
+    let mut at = 0;
+    // Each stored key passes here several times, so this takes eight bytes in a step.
+    loop {
+        let word = word_at(input, at);
+        // The lowest of these bits is in the first zero byte.
+        let escapes = word.wrapping_sub(ONES) & !word & (ONES << 7);
+        if escapes == 0 {
+            at += 8;
+            continue;
+        }
+        at += escapes.trailing_zeros() as usize / 8 + 1;
+        while input.get(at) == Some(&ZERO_MORE) {
+            at += (word_at(input, at) ^ MORE_ZEROS).trailing_zeros() as usize / 8;
+        }
+        // A zero byte followed by neither of its escapes ends the key.
+        match input.get(at) {
+            Some(&ZERO_LAST) => at += 1,
+            Some(&TERMINATOR) => return Ok(input.split_at(at + 1)),
+            _ => return Err(malformed("unterminated partition key")),
         }
     }
-    Err(malformed("unterminated partition key"))
+}
+
+/// The eight bytes from `at` on, the first as the lowest. Those behind the end are zero.
+#[inline]
+fn word_at(input: &[u8], at: usize) -> u64 {
+    let rest = input.get(at..).unwrap_or_default();
+    if let Some(word) = rest.first_chunk::<8>() {
+        u64::from_le_bytes(*word)
+    } else if let Some(last) = input.last_chunk::<8>() {
+        // One shift by all 64 bits would overflow.
+        (u64::from_le_bytes(*last) >> 8) >> (8 * (7 - rest.len()))
+    } else {
+        rest.iter()
+            .rfold(0, |word: u64, byte| (word << 8) | u64::from(*byte))
+    }
 }
 
 /// Reads a whole clustering: one serialized value for each column, equal in CQL to what was encoded.

@@ -278,6 +278,27 @@ proptest! {
     }
 
     #[test]
+    fn a_partition_key_ends_where_its_decoding_does(
+        pieces in prop::collection::vec(
+            prop::sample::select(vec![
+                vec![0_u8], vec![1], vec![0x38], vec![0x80], vec![0xfe], vec![0xff],
+                vec![0, 0xfe], vec![0, 0xff], vec![0, 0x38], vec![0xfe; 7], vec![7; 5],
+            ]),
+            0..16,
+        ),
+    ) {
+        let bytes: Vec<u8> = pieces.concat();
+        for start in 0..=bytes.len() {
+            for end in start..=bytes.len() {
+                let input = &bytes[start..end];
+                let rest = decode_partition_key(input).ok().map(|(_, rest)| rest.len());
+                let expected = rest.map(|rest| input.split_at(input.len() - rest));
+                prop_assert_eq!(split_partition_key(input).ok(), expected);
+            }
+        }
+    }
+
+    #[test]
     fn other_bytes_never_panic(ty in prop::collection::vec(any::<u8>(), 0..12), bytes: Vec<u8>) {
         let ty = Generator(&ty).ty(2);
         let mut out = Vec::new();

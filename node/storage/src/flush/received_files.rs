@@ -88,10 +88,11 @@ impl FileEntries {
         if key.len() >= CUT_KEY_BYTES {
             return Err(FileImportError::NeedsRows("it has keys of 32 KiB or more"));
         }
-        let kind = prefix_len(key).and_then(|at| Kind::from_byte(*key.get(at)?));
+        let at = prefix_len(key).ok_or_else(|| malformed("key"))?;
+        let kind = key.get(at).and_then(|byte| Kind::from_byte(*byte));
         let kind = kind.ok_or_else(|| malformed("key"))?;
         self.row_cache.note(&mut self.changed, key);
-        self.observer.observe_entry(key, None, value);
+        self.observer.observe_with_prefix(key, at, value);
         self.bytes_since_yield += key.len() + value.map_or(0, <[u8]>::len);
         // Copying a block takes a quarter of the time of decoding its rows.
         if self.bytes_since_yield >= 4 * YIELD_BYTES {

@@ -177,15 +177,45 @@ impl Collector {
 
 /// Returns `None` for what is no entry of a partition, as a cut list is not.
 #[inline]
-fn kind_of(space: Space, key: &[u8]) -> Option<Kind> {
-    if !space.is_for_data() || key.len() >= CUT_KEY_BYTES {
+fn kind_of(key: &[u8], known_prefix_len: Option<usize>) -> Option<Kind> {
+    if !space_of(key).is_for_data() || key.len() >= CUT_KEY_BYTES {
         return None;
     }
-    Kind::from_byte(*key.get(prefix_len(key)?)?)
+    Kind::from_byte(*key.get(known_prefix_len.or_else(|| prefix_len(key))?)?)
 }
 
-impl PropertyCollector for Collector {
-    fn add(&mut self, key: &[u8], value: Option<&[u8]>) {
+impl Collector {
+    #[inline]
+    fn add_entry(&mut self, key: &[u8], kind: Option<Kind>, value: Option<&[u8]>) {
+        if kind != Some(Kind::Row) || value.and_then(|row| self.add_plain_row(key, row)).is_none() {
+            self.add_any(key, kind, value);
+        }
+    }
+
+    /// Adds a short, plain row of the open record's space. It is `None` and adds nothing for others.
+    #[inline]
+    fn add_plain_row(&mut self, key: &[u8], row: &[u8]) -> Option<()> {
+        let record = &mut self.open.as_mut()?.record;
+        let bytes = u32::try_from(row.len()).ok()?;
+        if bytes > USUAL_ROW_BYTES_MAX || *record.spaces.end() != space_of(key) {
+            return None;
+        }
+        let (timestamp, columns) = RowRef::trusted(row).plain_columns()?;
+        record.entries += 1;
+        record.bytes += (key.len() + row.len()) as u64;
+        record
+            .rows
+            .add(&RowsSummary::of_plain_row(timestamp, columns));
+        if timestamp <= self.latest_timestamp {
+            record.window_timestamp = record.window_timestamp.max(timestamp);
+        }
+        record.largest_row = record.largest_row.max(bytes);
+        Some(())
+    }
+
+    /// Adds any entry. Its large stack frame would slow the plain rows down if it were inlined.
+    #[inline(never)]
+    pub(super) fn add_any(&mut self, key: &[u8], kind: Option<Kind>, value: Option<&[u8]>) {
         let space = space_of(key);
         if self
             .open
@@ -198,7 +228,6 @@ impl PropertyCollector for Collector {
         let record = &mut open.record;
         record.entries += 1;
         record.bytes += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
-        let kind = kind_of(space, key);
         record.has_other_entries |= kind != Some(Kind::Row);
         let Some(value) = value else {
             record.deletions += u64::from(kind.is_some());
@@ -234,6 +263,16 @@ impl PropertyCollector for Collector {
             }
             bytes => self.add_large(position_of(key), bytes.unwrap_or(u32::MAX)),
         }
+    }
+}
+
+impl PropertyCollector for Collector {
+    fn add(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.add_entry(key, kind_of(key, None), value);
+    }
+
+    fn add_with_prefix(&mut self, key: &[u8], prefix_len: usize, value: Option<&[u8]>) {
+        self.add_entry(key, kind_of(key, Some(prefix_len)), value);
     }
 
     fn finish(mut self: Box<Self>) -> Vec<u8> {

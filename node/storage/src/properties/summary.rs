@@ -43,6 +43,19 @@ impl RowsSummary {
         flags: 0,
     };
 
+    /// The summary of a row for which [`RowRef::plain_columns`] has returned these.
+    #[inline]
+    pub(super) fn of_plain_row(timestamp: WriteTime, simple_columns: u64) -> Self {
+        Self {
+            min_timestamp: timestamp,
+            max_timestamp: timestamp,
+            latest_expiry: NEVER,
+            simple_columns,
+            flags: HAS_MARKER,
+            ..Self::EMPTY
+        }
+    }
+
     #[inline]
     pub(crate) fn add(&mut self, other: &Self) {
         self.min_timestamp = self.min_timestamp.min(other.min_timestamp);
@@ -94,16 +107,8 @@ impl RowSummary {
         let Some((timestamp, simple_columns)) = row.plain_columns() else {
             return Self::cell_by_cell(row);
         };
-        let rows = RowsSummary {
-            min_timestamp: timestamp,
-            max_timestamp: timestamp,
-            latest_expiry: NEVER,
-            simple_columns,
-            flags: HAS_MARKER,
-            ..RowsSummary::EMPTY
-        };
         Self {
-            rows,
+            rows: RowsSummary::of_plain_row(timestamp, simple_columns),
             ..Self::EMPTY
         }
     }

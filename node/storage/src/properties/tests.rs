@@ -8,7 +8,7 @@ use node_env::{Rng as _, SeededRng};
 
 use super::collector::Collector;
 use super::format::{Properties, fuzz_properties, position_of};
-use crate::layout::key::PartitionPrefix;
+use crate::layout::key::{Kind, PartitionPrefix};
 use crate::layout::metadata_keys::{MetadataKey, encode_gc_index_key};
 use crate::layout::value::encode_number;
 use crate::operands::operator::{PARTITION_PREFIX, RowMerge};
@@ -95,6 +95,35 @@ fn a_read_stops_only_where_older_rows_would_change_no_byte() {
     assert!((2_000..8_000).contains(&stops), "{stops}");
     let unknown = &mut [&[][..]].into_iter();
     assert!(!RowMerge.supersedes(&key, row_of(1, 99).as_bytes(), unknown));
+}
+
+#[test]
+fn plain_rows_and_known_prefixes_change_no_property() {
+    let mut rng = SeededRng::new(3);
+    for _ in 0..500 {
+        let new = || Box::new(Collector::new(Some(Seconds(1_000))));
+        let (mut expected, mut parsing, mut with_prefix) = (new(), new(), new());
+        for number in 0..6_u32 {
+            let key = key(Space(SPACE.0 + number / 3), number.into());
+            // Half of the write times lie in the future.
+            let time = rng.below(2_120_000_000).cast_signed();
+            let mut plain = RowBuilder::new();
+            plain.liveness(Liveness::non_expiring(WriteTime(time)));
+            let cell = vec![7_u8; if rng.below(5) == 0 { 5_000 } else { 9 }];
+            plain.set(ColumnNumber(3), WriteTime(time), &cell);
+            let row = match rng.below(3) {
+                0 => random_row(&mut rng, time),
+                _ => plain.finish(),
+            };
+            let value = (rng.below(10) > 0).then_some(row.as_bytes());
+            expected.add_any(&key, Some(Kind::Row), value);
+            parsing.add(&key, value);
+            with_prefix.add_with_prefix(&key, (PARTITION_PREFIX.prefix_len)(&key).unwrap(), value);
+        }
+        let expected = expected.finish();
+        assert_eq!(parsing.finish(), expected);
+        assert_eq!(with_prefix.finish(), expected);
+    }
 }
 
 #[test]

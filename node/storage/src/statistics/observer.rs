@@ -43,9 +43,26 @@ impl Observer {
 
     /// Keys ascend.
     pub(crate) fn observe_entry(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
-        let Some(change) = parse(key, older, newer) else {
-            return;
-        };
+        if let Some(change) = parse(key, None, older, newer) {
+            self.observe(change);
+        }
+    }
+
+    /// As [`Self::observe_entry`] without an older value, for a key whose [`prefix_len`] is known.
+    pub(crate) fn observe_with_prefix(
+        &mut self,
+        key: &[u8],
+        prefix_len: usize,
+        value: Option<&[u8]>,
+    ) {
+        if let Some(change) = parse(key, Some(prefix_len), None, value) {
+            self.observe(change);
+        }
+    }
+
+    #[inline]
+    fn observe(&mut self, change: EntryChange<'_>) {
+        let (older, newer) = (change.older, change.newer);
         let space = change.partition.space();
         if let Some(detector) = &mut self.detector
             && space == space.primary()
@@ -103,8 +120,10 @@ impl Observer {
 }
 
 /// `None` for what belongs to the node itself.
+#[inline]
 fn parse<'a>(
     key: &[u8],
+    known_prefix_len: Option<usize>,
     older: Option<&'a [u8]>,
     newer: Option<&'a [u8]>,
 ) -> Option<EntryChange<'a>> {
@@ -112,7 +131,8 @@ fn parse<'a>(
     if !space.is_for_data() || space.primary() < Space::FIRST_DYNAMIC {
         return None;
     }
-    let (kind, rest) = key.get(prefix_len(key)?..)?.split_first()?;
+    let at = known_prefix_len.or_else(|| prefix_len(key))?;
+    let (kind, rest) = key.get(at..)?.split_first()?;
     Some(EntryChange {
         partition: SpaceToken::new(space, token),
         kind: Kind::from_byte(*kind)?,
