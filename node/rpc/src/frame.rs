@@ -161,6 +161,20 @@ pub(crate) fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body:
     out.extend_from_slice(body);
 }
 
+/// For how much of the rest of its first frame `input` should have room, so that it is not copied
+/// again and again while it grows. That is bounded by what has come, so a lie costs little.
+pub(crate) fn room_for_rest(input: &[u8]) -> usize {
+    const FACTOR: usize = 64;
+    const BYTES_MAX: usize = 2 << 20;
+    let length = input
+        .first_chunk::<4>()
+        .map_or(0, |length| u32::from_le_bytes(*length) as usize);
+    let missing = length.saturating_sub(input.len().saturating_sub(HEADER));
+    missing
+        .min(input.len().saturating_mul(FACTOR))
+        .min(BYTES_MAX)
+}
+
 /// Takes the next frame from what has arrived; `None` until it is whole.
 ///
 /// The length is looked at before anything is made for it, so a lie about it costs nothing.
@@ -231,6 +245,18 @@ mod tests {
         assert_eq!(take(&mut out.clone(), 4_999), Err(BadFrame::Compression));
         out[HEADER] += 1;
         assert_eq!(take(&mut out, 9_000), Err(BadFrame::Compression));
+    }
+
+    #[test]
+    fn the_room_for_a_frame_is_bounded_by_what_has_come() {
+        let mut whole = BytesMut::new();
+        write(&mut whole, header(FrameKind::Request), &vec![7; 1 << 20]);
+        for come in [32 << 10, 1 << 20, whole.len()] {
+            assert_eq!(come + room_for_rest(&whole[..come]), whole.len());
+        }
+        assert_eq!(room_for_rest(&[]), 0);
+        assert_eq!(room_for_rest(&[0xff; HEADER]), 1 << 10);
+        assert_eq!(room_for_rest(&vec![0xff; 1 << 20]), 2 << 20);
     }
 
     #[test]

@@ -48,8 +48,8 @@ impl FramedSocket {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Result<(), ConnectionError>> {
-        // The buffer grows with what has come, not with what was announced.
-        self.input.reserve(READ_BYTES);
+        let room = frame::room_for_rest(&self.input);
+        self.input.reserve(READ_BYTES + room);
         if self.input.is_empty() && self.input.capacity() > INPUT_RETAINED_MAX {
             self.input = BytesMut::with_capacity(READ_BYTES);
         }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use backend::Bytes;
 
-use crate::block::data::{DataBlock, replace_space};
+use crate::block::data::{DataBlock, replace_space_in_place};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::frame::{self, Fault, Part, Seed};
 
@@ -21,7 +21,7 @@ pub(crate) struct StoredBlock {
 pub(crate) struct CopiedBlock<'a> {
     pub(crate) frame: &'a [u8],
     /// The block in the plain encoding, with the keys that its readers will see.
-    pub(crate) plain: Bytes,
+    pub(crate) plain: Cow<'a, [u8]>,
     pub(crate) first_key: Vec<u8>,
     pub(crate) last_key: Vec<u8>,
     /// The dictionary of its SSTable, if it needs that.
@@ -39,9 +39,9 @@ impl<'a> CopiedBlock<'a> {
         space: Option<[u8; 4]>,
     ) -> Result<Self, Fault> {
         let seed = Seed::new(seed, 0);
-        let mut plain = frame::decode(Cow::Borrowed(frame), Part::Data, seed, dictionary)?;
+        let mut plain = frame::decode_borrowed(frame, Part::Data, seed, dictionary)?;
         if let Some(space) = space {
-            plain = replace_space(plain, space)?;
+            replace_space_in_place(plain.to_mut(), space)?;
         }
         let (first_key, last_key) = DataBlock::parse(&plain)?.check()?;
         let dictionary = dictionary.filter(|_| frame::needs_dictionary(frame));

@@ -298,7 +298,13 @@ impl<'a> DataBlock<'a> {
 /// restart points store those. A block that nobody else holds is not copied.
 pub(crate) fn replace_space(block: Bytes, space: [u8; 4]) -> Result<Bytes, Malformed> {
     let mut block = BytesMut::from(block);
-    let entries_end = DataBlock::parse(&block)?.entries.len();
+    replace_space_in_place(&mut block, space)?;
+    Ok(block.freeze())
+}
+
+/// As [`replace_space`].
+pub(crate) fn replace_space_in_place(block: &mut [u8], space: [u8; 4]) -> Result<(), Malformed> {
+    let entries_end = DataBlock::parse(block)?.entries.len();
     let (entries, restarts) = block.split_at_mut(entries_end);
     let (_count, restarts) = restarts.as_chunks::<4>().0.split_last().ok_or(Malformed)?;
     for restart in restarts {
@@ -310,7 +316,7 @@ pub(crate) fn replace_space(block: Bytes, space: [u8; 4]) -> Result<Bytes, Malfo
         let front = entries.get_mut(key).and_then(|key| key.first_chunk_mut());
         *front.ok_or(Malformed)? = space;
     }
-    Ok(block.freeze())
+    Ok(())
 }
 
 /// A position in a block that it holds. Each move returns whether it found an entry, and else stays on one.

@@ -183,7 +183,23 @@ pub(crate) fn decode(
     seed: Seed,
     dictionary: Option<&LoadedDictionary>,
 ) -> Result<Bytes, Fault> {
-    if !is_intact(&frame, seed) {
+    if let Cow::Owned(block) = decode_borrowed(&frame, part, seed, dictionary)? {
+        return Ok(block.into());
+    }
+    let mut block = Bytes::from(frame.into_owned());
+    bytes::Buf::advance(&mut block, HEADER_BYTES);
+    Ok(block)
+}
+
+/// As [`decode`]. A block that needs no decoding is borrowed, and is all of the frame behind its header.
+#[inline]
+pub(crate) fn decode_borrowed<'a>(
+    frame: &'a [u8],
+    part: Part,
+    seed: Seed,
+    dictionary: Option<&LoadedDictionary>,
+) -> Result<Cow<'a, [u8]>, Fault> {
+    if !is_intact(frame, seed) {
         return Err(Fault::Damaged("has a wrong checksum"));
     }
     let (header, stored) = frame.split_first_chunk::<HEADER_BYTES>().ok_or(Malformed)?;
@@ -224,14 +240,9 @@ pub(crate) fn decode(
         3 | 4 => return Err(Fault::Damaged("needs a dictionary that has no intact copy")),
         _ => return Err(Fault::Unsupported(format!("has compression {codec}"))),
     };
-    match (encoding, block) {
-        (0, Cow::Owned(block)) => Ok(block.into()),
-        (0, Cow::Borrowed(_)) => {
-            let mut block = Bytes::from(frame.into_owned());
-            bytes::Buf::advance(&mut block, HEADER_BYTES);
-            Ok(block)
-        }
-        (1, block) => Ok(split::decode(&block)?.into()),
+    match encoding {
+        0 => Ok(block),
+        1 => Ok(Cow::Owned(split::decode(&block)?)),
         _ => Err(Fault::Unsupported(format!("has encoding {encoding}"))),
     }
 }
