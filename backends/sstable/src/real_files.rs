@@ -16,7 +16,8 @@ use crate::file_system::{FileSystem, ReadFile, WriteFile};
 const LOCK_FILE: &str = "lock";
 
 /// Writeback starts after this many bytes. One sync of a whole large file would make the commit log's syncs wait behind it.
-const WRITEBACK_BYTES: u64 = 4 << 20;
+/// A stream or a cleanup writes many short files, and waits for up to this much at the end of each.
+const WRITEBACK_BYTES: u64 = 1 << 20;
 
 /// The files of the operating system.
 #[derive(Clone, Copy, Debug, Default)]
