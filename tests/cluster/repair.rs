@@ -2,11 +2,13 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
 
 use cql_protocol::Consistency::{self, All, One};
 use messina_tests::node::Node;
 use rstest::rstest;
 
+use crate::cluster::elastic::settle;
 use crate::cluster::storage::{metric, until};
 use crate::cluster::{cluster, inject, post, request};
 
@@ -43,6 +45,25 @@ async fn write(node: &Node, level: Consistency, rows: impl Iterator<Item = usize
         .await
         .unwrap();
     }
+}
+
+/// The newest data file with many rows in a directory of the engine.
+fn newest_large_file(node: &Node, tables: &str) -> Option<PathBuf> {
+    let files = node.workdir().join("data/engine").join(tables).read_dir();
+    let files = files.unwrap().map(Result::unwrap);
+    // A running node may delete a file meanwhile.
+    let large = files.filter(|file| file.metadata().is_ok_and(|it| it.len() > 150_000));
+    let numbered = large.filter_map(|file| {
+        let name = file.file_name().into_string().unwrap();
+        let number = name.trim_end_matches(".sst").parse::<u64>().ok()?;
+        Some((number, file.path()))
+    });
+    numbered.max().map(|(_, path)| path)
+}
+
+fn damage(path: &Path) {
+    let file = File::options().write(true).open(path).unwrap();
+    file.write_all_at(b"damage", 80_000).unwrap();
 }
 
 /// The rows written, and the bytes on the wire for each 1,000 of one replica.
@@ -135,24 +156,7 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
         nodes[2].nodetool(&["compact"]).await.unwrap();
     }
     nodes[2].kill();
-    let files = nodes[2]
-        .workdir()
-        .join("data/engine")
-        .join(tables)
-        .read_dir()
-        .unwrap()
-        .map(|entry| entry.unwrap());
-    let large = files.filter(|file| file.metadata().unwrap().len() > 150_000);
-    let number = |name: &str| name.trim_end_matches(".sst").parse::<u64>().ok();
-    let newest = large
-        .max_by_key(|file| number(file.file_name().to_str().unwrap()))
-        .unwrap();
-    File::options()
-        .write(true)
-        .open(newest.path())
-        .unwrap()
-        .write_all_at(b"damage", 80_000)
-        .unwrap();
+    damage(&newest_large_file(&nodes[2], tables).unwrap());
     nodes[2].start_again(1).await;
     for node in &nodes {
         post(node, "/v2/config/auto_repair_enabled?value=false").await;
@@ -190,6 +194,41 @@ async fn differences_cost_little_traffic_and_a_damaged_block_comes_back(
     assert!(output.contains(" 0 rows written"), "{output}");
     for node in &nodes {
         assert_eq!(request(node, One, SELECT).await, Ok(ROWS - deleted.len()));
+    }
+}
+
+/// Nothing but the stream reads the block, and nobody asks for a repair.
+#[tokio::test]
+async fn a_decommission_ends_although_it_meets_a_damaged_block() {
+    let options = ["--auto-repair-enabled=false", "--num-tokens=1"];
+    let mut nodes = cluster(&[1; 4], &options).await;
+    let table = "CREATE TABLE k.r (p int, c int, v text, w int, PRIMARY KEY (p, c))";
+    request(&nodes[0], One, table).await.unwrap();
+    post(
+        &nodes[0],
+        "/storage_service/tablets/balancing?enabled=false",
+    )
+    .await;
+    settle(&nodes).await;
+    write(&nodes[0], All, 0..ROWS, 0).await;
+    for node in &nodes {
+        post(node, "/storage_service/flush").await;
+        node.nodetool(&["compact"]).await.unwrap();
+    }
+    let has_rows = |node: &Node| newest_large_file(node, "").is_some();
+    let index = nodes.iter().rposition(has_rows).unwrap();
+    nodes[index].kill();
+    damage(&newest_large_file(&nodes[index], "").unwrap());
+    nodes[index].start_again(1).await;
+    settle(&nodes).await;
+
+    let mut leaving = nodes.remove(index);
+    leaving.nodetool(&["decommission"]).await.unwrap();
+    assert!(leaving.exit().await.success());
+    let log = leaving.log();
+    assert!(log.contains("restored a damaged range"), "{log}");
+    for node in &nodes {
+        assert_eq!(request(node, One, SELECT).await, Ok(ROWS));
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cql_schema::Table;
+use cql_types::Uuid;
 use node_cluster::{ClusterState, Tablet};
 use node_env::spawn::offload;
 use node_storage::{LostRange, SpaceRange};
@@ -11,6 +12,18 @@ use crate::error::RepairError;
 use crate::local_session::{hosts_of, stored_ranges};
 use crate::participant::Participant;
 use crate::session::Session;
+
+/// The transitions of the tablets of which this node has lost rows, and which it cannot send.
+pub(crate) fn blocked_moves(state: &ClusterState, lost: &[LostRange]) -> Vec<Uuid> {
+    let is_lost = |range: SpaceRange| lost.iter().any(|lost| lost.within(range).is_some());
+    let transitions = state.tablets.transitions();
+    let blocked = transitions.filter_map(|(table, first, tablet, transition)| {
+        let spaces = state.space_assignments(table)?;
+        let mut stored = stored_ranges(spaces, (first.0, tablet.last_token.0));
+        stored.any(is_lost).then_some(transition.id)
+    });
+    blocked.collect()
+}
 
 /// Restores all lost ranges that have other replicas. Returns the last failure, if any.
 pub(crate) async fn restore_all(local: &Participant) -> Result<(), RepairError> {

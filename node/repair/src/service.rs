@@ -1,5 +1,6 @@
 //! Runs a node's repairs one at a time: first those of damage, then the requested ones, then those that are due.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +10,14 @@ use cql_types::{ShardId, TableId, Token};
 use node_cluster::{ClusterFeature, TokenRanges};
 use node_env::Deadline;
 use node_rpc::{Handlers, Reply, verb};
+use node_storage::LostRange;
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use crate::compare::BEFORE_WRITE;
 use crate::context::RepairContext;
-use crate::damage::restore_all;
+use crate::damage::{blocked_moves, restore_all};
 use crate::error::RepairError;
 use crate::job::repair_table;
 use crate::lost_paxos::LostPaxosState;
@@ -29,6 +31,10 @@ use crate::worker;
 /// Between two looks at what is due, and at damage.
 const SCHEDULE_PERIOD_S: u32 = 15;
 const WATCH_PERIOD: Duration = Duration::from_secs(2);
+/// Lost rows that have blocked a move are asked for this often, and for so long. The balancer
+/// pauses only for seconds between its attempts, and gives a decommission up after five.
+const URGENT_PERIOD: Duration = Duration::from_millis(500);
+const URGENT_TIME: Duration = Duration::from_secs(20);
 /// Between two warnings about overdue tables, of which so many are named.
 const WARNING_PERIOD: Duration = Duration::from_secs(3_600);
 const WARNINGS_MAX: usize = 20;
@@ -40,6 +46,8 @@ const ORDERS_MAX: usize = 8;
 /// Repair on one shard of a node. Shard 0 also chooses the work of all.
 pub struct RepairService {
     local: Rc<Participant>,
+    /// Until then lost rows are restored before all else, even if automatic repair is off.
+    urgent_until: Cell<Option<Deadline>>,
 }
 
 impl RepairService {
@@ -49,6 +57,7 @@ impl RepairService {
         node.env.injections.register(&[BEFORE_WRITE, BEFORE_CLOSE]);
         Self {
             local: Rc::new(Participant::new(Rc::new(node))),
+            urgent_until: Cell::new(None),
         }
     }
 
@@ -124,6 +133,11 @@ impl RepairService {
             .await;
     }
 
+    /// Whether a move has lately been blocked by rows that this node has yet to restore.
+    fn is_urgent(&self) -> bool {
+        self.urgent_until.get().is_some_and(|end| !end.has_passed())
+    }
+
     async fn coordinate(&self, mut schedule: Schedule) {
         let (node, mut last_failure) = (&self.local.node, None);
         let mut lost_paxos = LostPaxosState::default();
@@ -131,9 +145,14 @@ impl RepairService {
             let period_s = Some((node.options)().interval_s)
                 .filter(|seconds| *seconds > 0)
                 .map_or(SCHEDULE_PERIOD_S, |seconds| seconds.min(SCHEDULE_PERIOD_S));
+            let period = if self.is_urgent() {
+                URGENT_PERIOD
+            } else {
+                Duration::from_secs(period_s.into())
+            };
             let next_look = async {
                 self.await_cluster().await;
-                sleep(Duration::from_secs(period_s.into())).await;
+                sleep(period).await;
             };
             tokio::select! {
                 biased;
@@ -142,18 +161,19 @@ impl RepairService {
             }
             schedule.refresh(node);
             let is_enabled = node.states.load().feature_enabled(ClusterFeature::Repair);
-            let is_automatic = || {
-                is_enabled
-                    && (node.options)().is_automatic
-                    && node.env.clock.is_checked()
-                    && !node.env.clock.is_outvoted()
-            };
+            let may_repair =
+                || is_enabled && node.env.clock.is_checked() && !node.env.clock.is_outvoted();
+            let is_automatic = || may_repair() && (node.options)().is_automatic;
             node.repairs.clear_damage_alert();
             let mut restored = Ok(());
-            if is_automatic() || node.repairs.tasks.next_queued().is_some() {
+            let is_wanted = is_automatic() || (may_repair() && self.is_urgent());
+            if is_wanted || node.repairs.tasks.next_queued().is_some() {
                 restored = restore_all(&self.local).await;
+                if restored.is_ok() {
+                    self.urgent_until.set(None);
+                }
             }
-            if is_enabled && node.env.clock.is_checked() && !node.env.clock.is_outvoted() {
+            if may_repair() {
                 restored = restored.and(lost_paxos.settle(&self.local, &mut schedule).await);
             }
             let failure = restored.err().map(|error| error.to_string());
@@ -165,7 +185,7 @@ impl RepairService {
             if let Some(task) = node.repairs.tasks.next_queued() {
                 self.run_requested(&task).await;
                 node.repairs.has_work.notify_one();
-            } else if is_automatic() {
+            } else if is_automatic() && !self.is_urgent() {
                 self.run_due(&mut schedule).await;
             }
         }
@@ -287,11 +307,15 @@ impl RepairService {
         self.await_cluster().await;
         let (node, mut lost, mut next_warning) = (
             &self.local.node,
-            Vec::new(),
+            Vec::<LostRange>::new(),
             Deadline::after(WARNING_PERIOD),
         );
         loop {
-            sleep(WATCH_PERIOD).await;
+            if lost.is_empty() {
+                sleep(WATCH_PERIOD).await;
+            } else {
+                self.watch_moves(&lost).await;
+            }
             if std::mem::replace(&mut lost, node.storage.for_repair().lost_ranges()) != lost {
                 node.repairs.raise_damage_alert();
             }
@@ -299,6 +323,18 @@ impl RepairService {
                 next_warning = Deadline::after(WARNING_PERIOD);
                 self.warn_of_overdue().await;
             }
+        }
+    }
+
+    /// Waits for a period, or until a move of lost rows begins or ends, which makes them urgent.
+    async fn watch_moves(&self, lost: &[LostRange]) {
+        let node = &self.local.node;
+        let mut states = node.states.subscribe();
+        let known = blocked_moves(states.load(), lost);
+        let changed = async { while blocked_moves(states.changed().await, lost) == known {} };
+        if Deadline::after(WATCH_PERIOD).run(changed).await.is_ok() {
+            self.urgent_until.set(Some(Deadline::after(URGENT_TIME)));
+            node.repairs.raise_damage_alert();
         }
     }
 

@@ -13,10 +13,11 @@ use tokio::time::sleep;
 
 use super::super::super::Member;
 use super::super::nodes::assert_refused;
-use super::super::{Cluster, SECOND, TABLE, until};
+use super::super::{Cluster, SECOND, TABLE, all_keys, until};
 use crate::machine::run;
 
 const PERIOD_S: u32 = 1_000_000;
+const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
 
 fn keys(first: Space, end: Space) -> Range<Vec<u8>> {
     first.0.to_be_bytes().to_vec()..end.0.to_be_bytes().to_vec()
@@ -99,8 +100,26 @@ fn lost_paxos_state_is_unreadable_until_repair_has_settled_it() {
 }
 
 #[test]
+fn a_decommission_has_lost_rows_restored_although_automatic_repair_is_off() {
+    run(1, async {
+        let mut cluster = Cluster::found_for_repair(empty_in_memory(), 4, TABLE).await;
+        cluster.fill(All).await;
+        let node = cluster.replicas(0).0[0];
+        lose(node, keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)).await;
+        sleep(20 * SECOND).await;
+        assert!(has_losses(node));
+        node.complete(DECOMMISSION).await.unwrap();
+        let number = node.number;
+        cluster.kill(number).await;
+        cluster.settle(3).await;
+        for member in &cluster.members {
+            assert_eq!(member.keys("k.t").await, all_keys());
+        }
+    });
+}
+
+#[test]
 fn a_decommission_names_lost_paxos_state_and_lets_repair_settle_it() {
-    const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
     run(1, async {
         let table = format!("{TABLE} WITH tombstone_gc = {{'propagation_delay_in_seconds': 0}}");
         let mut cluster = Cluster::found_for_repair(empty_in_memory(), 4, &table).await;
