@@ -313,6 +313,14 @@ pub enum InjectedBug {
     ServeAloneWhileCutOff,
     /// A barrier bypasses a node that is marked out, although a quorum needs no other replica.
     BypassWithoutQuorums,
+    /// A starting node that is marked out takes recovery mode for having caught up.
+    ServeDuringRecovery,
+    /// The deletes that a node delivers after the release of its hold are purged at once.
+    PurgeLateDeletes,
+    /// A node that starts without a leader judges its absence by a clock that is known to be wrong.
+    TrustWrongClockAtStart,
+    /// Such a node gives up its quorums for a peer that says that it is marked out.
+    IgnorePeerThatSaysOut,
     /// An undecided Paxos value of one tablet takes back the repair times of the others in its session.
     RepairTimeOfOtherTablet,
 }

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-use cql_types::{Space, TableId, Token};
+use cql_types::{Seconds, Space, TableId, Token};
 use node_cluster::{ClusterState, PurgeHold, TabletMap};
-use node_env::{InjectedBugs, Published};
+use node_env::{InjectedBugs, Published, injected_bug};
 use node_storage::{SpaceRange, Storage, StorageError, TabletLookup};
 
 use crate::space_options::{Placed, SpaceFacts};
@@ -88,7 +88,7 @@ impl ConfiguredSpaces {
     ) {
         let (mut indexed, mut lookups, mut options) = (Vec::new(), Vec::new(), Vec::new());
         for &id in tables {
-            let Some(placed) = placed(state, id) else {
+            let Some(placed) = placed(state, id, self.bugs) else {
                 self.tables.remove(&id);
                 continue;
             };
@@ -118,17 +118,23 @@ impl ConfiguredSpaces {
     }
 }
 
-fn placed(state: &ClusterState, id: TableId) -> Option<Placed> {
+fn placed(state: &ClusterState, id: TableId, bugs: InjectedBugs) -> Option<Placed> {
     let table = Arc::clone(state.schema.table_by_id(id)?);
     let places = Arc::clone(state.space_assignments(id)?);
     let Some(map) = state.tablets.get(id).cloned() else {
         unreachable!("table {} has spaces and no tablets", table.name)
     };
+    let ignores_holds = injected_bug!(bugs, PurgeLateDeletes)
+        && (PurgeHold::all(&state.system_cache).iter()).all(|hold| hold.is_released);
     Some(Placed {
         table,
         map,
         places,
-        held_since: PurgeHold::kept_since(state, id),
+        held_since: if ignores_holds {
+            Seconds::MAX
+        } else {
+            PurgeHold::kept_since(state, id)
+        },
     })
 }
 

@@ -58,10 +58,12 @@ fn assume_alone(node: &BalancerContext, state: &ClusterState) {
 
 /// What is left of the timeout of a node that has had no leader since its start. It was in touch
 /// when it applied its last change, and perhaps never since.
-fn time_left(clock: &NodeClock, state: &ClusterState, timeout: Duration) -> Duration {
+fn time_left(node: &BalancerContext, state: &ClusterState, timeout: Duration) -> Duration {
+    let clock = &node.env.clock;
     let age = (clock.newest_time().0).saturating_sub(state.newest_change_time().0);
     // A clock that has jumped, or is behind a time that the node has stored, proves nothing.
-    if clock.jump() != 0 || !NodeClock::is_tolerable(age.min(0)) {
+    let is_wrong = clock.jump() != 0 || !NodeClock::is_tolerable(age.min(0));
+    if is_wrong && !injected_bug!(node.env.bugs, TrustWrongClockAtStart) {
         return Duration::ZERO;
     }
     timeout.saturating_sub(Duration::from_micros(age.try_into().unwrap_or(0)))
@@ -79,7 +81,7 @@ pub fn start(
     let is_leaderless = node.group0.leader() == HostId::default();
     let timeout = cut_off_timeout(&node, &state).filter(|_| is_leaderless);
     let due = timeout.map(|timeout| {
-        let left = time_left(&node.env.clock, &state, timeout);
+        let left = time_left(&node, &state, timeout);
         if left.is_zero() {
             assume_alone(&node, &state);
         }
@@ -120,7 +122,7 @@ async fn follow(
         if let Some(known) = &mut asked {
             let state = node.published.load();
             // The wall clock may have been corrected since the start.
-            let is_over = |timeout| time_left(&node.env.clock, &state, timeout).is_zero();
+            let is_over = |timeout| time_left(&node, &state, timeout).is_zero();
             if cut_off_timeout(&node, &state).is_some_and(is_over) {
                 due = Some(Deadline::after(Duration::ZERO));
             }

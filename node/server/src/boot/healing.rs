@@ -51,10 +51,13 @@ pub(super) async fn catch_up(
         if is_suspended && !is_out {
             is_out = ask_if_out(env, published, endpoint).await;
         }
-        if (has_caught_up && !is_suspended) || !is_out || env.fail_stop.is_ended() {
+        let awaits_recovery = is_suspended && !injected_bug!(env.bugs, ServeDuringRecovery);
+        if (has_caught_up && !awaits_recovery) || !is_out || env.fail_stop.is_ended() {
             return;
         }
-        running.await_recovery().await;
+        if awaits_recovery {
+            running.await_recovery().await;
+        }
         sleep(RETRY_INTERVAL).await;
     }
 }
@@ -78,9 +81,11 @@ async fn ask_if_out(env: &Env, published: &Published<ClusterState>, endpoint: &E
 pub(super) fn watch_leader_contact(node: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
     let peers = Peers::new(node.endpoint.clone(), ShardId(0));
     let published = Arc::clone(&node.published);
+    let believes_peers = !injected_bug!(node.env.bugs, IgnorePeerThatSaysOut);
     let says_out = async move |host: HostId| {
         let state = published.load();
-        says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await
+        let answer = says_marked_out(&peers, &state, host, Deadline::after(ASK_DELAY)).await;
+        answer.map(|is_out| is_out && believes_peers)
     };
     let watching = cut_off::start(node.balancer_context(), node.reports.clone(), says_out);
     spawn_until_stopped(tasks, "contact with the leader", watching)

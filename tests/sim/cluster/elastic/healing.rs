@@ -338,8 +338,8 @@ fn a_survivor_that_restarts_answers_alone_once_it_hears_another_rack() {
 /// The peer is in another rack, but the two have not failed together.
 #[test]
 fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
-    run(1, async {
-        let mut cluster = cluster(InjectedBugs::NONE, "12345", 3, TABLE).await;
+    assert_needed(InjectedBug::IgnorePeerThatSaysOut, async |bugs| {
+        let mut cluster = cluster(bugs, "12345", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
         let (number, mut lost) = (victim(&cluster), Vec::new());
         let machine = heal(&mut cluster, number).await;
@@ -353,7 +353,7 @@ fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
         cluster.network.heal();
         sleep(HEALING_S * SECOND).await;
         let rows = cluster.node(number).request(One, SELECT).await;
-        assert_eq!(rows.unwrap_or_default(), [0; 0]);
+        rows.unwrap_or_default().is_empty()
     });
 }
 
@@ -361,8 +361,8 @@ fn a_node_that_restarts_keeps_its_quorums_if_a_peer_says_that_it_is_out() {
 #[rstest]
 fn a_wrong_clock_does_not_let_a_node_answer_alone(#[values(false, true)] is_corrected: bool) {
     const HOURS_MICROS: i64 = 4 * 3_600_000_000;
-    run(1, async {
-        let mut cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+    assert_needed(InjectedBug::TrustWrongClockAtStart, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         cluster.node(1).run(All, UPDATE).await;
         let number = victim(&cluster);
         let mut machine = heal(&mut cluster, number).await;
@@ -381,8 +381,8 @@ fn a_wrong_clock_does_not_let_a_node_answer_alone(#[values(false, true)] is_corr
             sleep(SECOND).await;
         }
         let required = &alone.node.shared.group0.reports().quorum_keyspaces;
-        assert!(required.load().contains("k"));
-        assert!(alone.request(One, SELECT).await.is_err());
+        let needs_quorums = required.load().contains("k");
+        needs_quorums && alone.request(One, SELECT).await.is_err()
     });
 }
 

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::{All, One};
 use cql_types::{HostId, ShardId};
-use node_env::InjectedBugs;
 use node_env::injection::Action;
+use node_env::{InjectedBug, InjectedBugs};
 use node_rpc::Peers;
 use node_snapshot::{
     Description, Id, Manifest, Message, Names, Request, Step, StepError, Take, route,
@@ -13,6 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::super::super::Member;
 use super::super::healing::{SELECT, await_delivered, cluster};
+use super::super::injected_bugs::assert_needed;
 use super::super::recovery::give_up;
 use super::super::{Cluster, SECOND, TABLE, TIMEOUT, until};
 use super::retained_rows::{lone_write, start_without_delivery};
@@ -60,8 +61,8 @@ async fn read_alone(cluster: &Cluster) -> Vec<i32> {
 
 #[test]
 fn a_node_that_is_out_waits_for_the_end_of_a_recovery_and_then_delivers() {
-    run(1, async {
-        let mut cluster = cluster(InjectedBugs::NONE, "1111", 3, TABLE).await;
+    assert_needed(InjectedBug::ServeDuringRecovery, async |bugs| {
+        let mut cluster = cluster(bugs, "1111", 3, TABLE).await;
         let (number, machine) = lone_write(&mut cluster).await;
         let dead = lose_majority(&mut cluster, number).await;
         let first = cluster.node(1);
@@ -86,10 +87,13 @@ fn a_node_that_is_out_waits_for_the_end_of_a_recovery_and_then_delivers() {
                 .await
                 .unwrap();
         });
-        assert!(has_new_tables, "it has served with its old tablets");
+        if !has_new_tables {
+            return false;
+        }
         cluster.members.push(member);
         await_delivered(&cluster).await;
         assert_eq!(read_alone(&cluster).await, [7]);
+        true
     });
 }
 

@@ -190,8 +190,8 @@ fn rows_that_are_too_old_are_reported_and_only_their_deletes_arrive() {
 
 #[test]
 fn a_late_delete_is_kept_until_every_replica_has_it() {
-    run(1, async {
-        let mut cluster = cluster(InjectedBugs::NONE, RACKS, 3, WITHOUT_GRACE).await;
+    assert_needed(InjectedBug::PurgeLateDeletes, async |bugs| {
+        let mut cluster = cluster(bugs, RACKS, 3, WITHOUT_GRACE).await;
         let insert = "INSERT INTO k.t (p, c) VALUES (0, 1) USING TIMESTAMP 1";
         let delete = "DELETE FROM k.t USING TIMESTAMP 2 WHERE p = 0 AND c = 1";
         let select = "SELECT c FROM k.t WHERE p = 0";
@@ -215,7 +215,7 @@ fn a_late_delete_is_kept_until_every_replica_has_it() {
         sleep(SECOND).await;
         cluster.purge_all().await;
         cluster.node(1).repair_all().await;
-        assert_eq!(cluster.node(1).run(All, select).await, [0; 0]);
+        cluster.node(1).run(All, select).await.is_empty()
     });
 }
 
