@@ -8,7 +8,7 @@ use crate::block::copied::{CopiedBlock, StoredBlock};
 use crate::block::data::{DataBlock, DataBuilder, Kind};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::encoder::Encoder;
-use crate::block::frame::{Handle, Part, Seed};
+use crate::block::frame::{Fault, Handle, Part, Seed};
 use crate::block::input::common_prefix;
 use crate::table::indexes::Access;
 use crate::table::position::Position;
@@ -92,12 +92,16 @@ impl BlockReader<'_> {
     }
 
     fn append(&self, blocks: Handle, frames: &mut Vec<u8>) -> Result<(), Error> {
-        let (start, length) = (frames.len(), usize::try_from(blocks.length).unwrap_or(0));
+        let (source, start) = (&self.table.source, frames.len());
+        let Ok(length) = usize::try_from(blocks.length) else {
+            let fault = Fault::Damaged("has an impossible length");
+            return Err(source.fault(Part::Data, blocks.offset, fault));
+        };
         if length == 0 {
             return Ok(());
         }
         frames.resize(start + length, 0);
-        let (source, out) = (&self.table.source, frames.split_at_mut(start).1);
+        let out = frames.split_at_mut(start).1;
         source.read_bytes(Part::Data, blocks.offset, out, false)
     }
 
