@@ -91,7 +91,7 @@ impl<K: MapKey, T: Clone> Node<K, T> {
         self.shift = first.filter(|_| is_even).map(u64::trailing_zeros);
     }
 
-    /// How many of its keys are below this one.
+    /// The number of the node's keys that are below `key`.
     #[inline]
     fn search(&self, key: K) -> usize {
         if let Some(shift) = self.shift
@@ -198,13 +198,13 @@ impl<K: MapKey, V> PersistentMap<K, V> {
         self.root.len()
     }
 
-    /// Whether it has no entry.
+    /// Whether the map has no entry.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.root.keys.is_empty()
     }
 
-    /// Whether both are the same in memory.
+    /// Whether both maps are the same in memory.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.root, &other.root)
@@ -232,7 +232,7 @@ impl<K: MapKey, V> PersistentMap<K, V> {
         }
     }
 
-    /// How many keys are below this one.
+    /// The number of keys that are below `key`.
     #[must_use]
     #[inline]
     pub fn rank(&self, key: K) -> usize {
@@ -336,7 +336,7 @@ impl<K: MapKey, V> PersistentMap<K, V> {
     }
 }
 
-/// What is left of a map, the next part last.
+/// The parts of a map that are left to visit, the next one last.
 struct Walk<'a, K, T>(Vec<Part<'a, K, T>>);
 
 enum Part<'a, K, T> {
@@ -446,7 +446,7 @@ impl<K: MapKey, V> Default for PersistentMap<K, V> {
     }
 }
 
-/// Of two values with one key, the later wins.
+/// The later of two values with one key wins.
 impl<K: MapKey, V> FromIterator<(K, Arc<V>)> for PersistentMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, Arc<V>)>>(entries: I) -> Self {
         let mut entries = Vec::from_iter(entries);

@@ -15,7 +15,7 @@ use crate::error::Error;
 /// Keys that share their first four bytes. An export and its import differ only in those.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileRange {
-    /// It tells the chunks of this transfer from those of all others.
+    /// The ID that tells the chunks of this transfer from those of all others.
     pub id: u128,
     /// The first four bytes of the keys in this engine.
     pub prefix: [u8; 4],
@@ -26,7 +26,7 @@ pub struct FileRange {
 }
 
 impl FileRange {
-    /// Its first key and the first key after it, with the prefix; `None` is the end of the map.
+    /// The range's first key and the first key after it, with the prefix; `None` is the map's end.
     #[must_use]
     pub fn bounds(&self) -> (Vec<u8>, Option<Vec<u8>>) {
         let key = |rest: &[u8]| [&self.prefix[..], rest].concat();
@@ -51,17 +51,17 @@ pub trait Export: Send + Sync {
     fn read(&self, cursor: &[u8], bytes: usize) -> Result<Vec<u8>, Error>;
 }
 
-/// Takes the key, under the import's prefix, and the value of a stored version; a delete has no
-/// value. The keys ascend within each sorted run. A break refuses the import.
+/// A check of each stored version. It takes the key, under the import's prefix, and the value,
+/// which a delete lacks. The keys ascend within each sorted run. A break refuses the import.
 pub type EntryCheck<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> ControlFlow<()> + 'a;
 
 /// The files of an export on their way in (C42).
 ///
-/// It may move between threads, and holds little memory whatever its size. Dropping it must not wait
-/// for the disk; a later compaction call, discard or open gives its bytes back.
+/// An import may move between threads, and holds little memory whatever its size. Dropping it must
+/// not wait for the disk; a later compaction call, discard or open gives its bytes back.
 pub trait Import: Send {
-    /// Where the next chunk begins, which is empty for the first. It is `None` once all have been
-    /// added, and the files are durable.
+    /// The position of the next chunk, which is empty for the first. It is `None` once all have
+    /// been added, and the files are durable.
     fn cursor(&self) -> Option<&[u8]>;
 
     /// Verifies and stores the next chunk. `check` sees each entry before any hook does.

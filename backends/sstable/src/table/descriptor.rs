@@ -47,7 +47,8 @@ pub(crate) struct Descriptor {
     pub(crate) top_index: Handle,
     /// The two copies of its compression dictionary.
     pub(crate) dictionaries: Option<[Handle; 2]>,
-    /// Its data blocks were written for another space, which a reader replaces by that of the first key.
+    /// Whether the SSTable's data blocks were written for another space, which a reader replaces by
+    /// that of the first key.
     pub(crate) is_renamed: bool,
 }
 
@@ -62,7 +63,7 @@ impl Descriptor {
         self.counts.get(usize::from(kind.0)).copied().unwrap_or(0)
     }
 
-    /// The first four bytes of all its keys, if its data blocks store others.
+    /// The first four bytes of all the SSTable's keys, if its data blocks store others.
     #[inline]
     pub(crate) fn renamed_to(&self) -> Option<[u8; 4]> {
         let space = self.first_key.first_chunk();
