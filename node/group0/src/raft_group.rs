@@ -19,7 +19,9 @@ use crate::event::Output;
 use crate::log_retention::RetainedLog;
 use crate::message::Body;
 use crate::peers::Peers;
-use crate::rows::raft::{Hosts, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
+use crate::rows::raft::{
+    Hosts, add_write, applied_rows, changed_member_rows, entry_bytes, snapshot_rows,
+};
 use crate::state_machine::StateMachine;
 use crate::time::{Now, duration};
 
@@ -214,7 +216,8 @@ impl RaftGroup {
         frame.write(applied_rows(self.id, index, at))?;
         let members = self.driver.members_at(self.id, index);
         if let Some(members) = members.filter(|members| **members != self.members) {
-            frame.write(member_rows(self.id, members, hosts, at))?;
+            let rows = changed_member_rows(frame.system_cache(), self.id, members, hosts, at)?;
+            frame.write(rows)?;
             self.members = members.clone();
         }
         Ok(())
@@ -399,7 +402,8 @@ impl RaftGroup {
             end,
             at,
         ))?;
-        frame.write(member_rows(self.id, &self.members, hosts, at))?;
+        let rows = changed_member_rows(frame.system_cache(), self.id, &self.members, hosts, at)?;
+        frame.write(rows)?;
         self.driver.compact(self.id, end);
         Ok(())
     }

@@ -138,16 +138,13 @@ pub(crate) fn snapshot_rows(
     change
 }
 
-/// The rows of the members, in the place of those that were there.
-pub(crate) fn member_rows(
-    group: GroupId,
-    members: &Members,
-    hosts: &Hosts,
-    at: WriteTime,
-) -> Change<Local> {
-    let key = system::raft_snapshot_config::Key {
+fn config_key(group: GroupId) -> system::raft_snapshot_config::Key {
+    system::raft_snapshot_config::Key {
         group_id: group_key(group).group_id,
-    };
+    }
+}
+
+fn config_rows(members: &Members, hosts: &Hosts) -> BTreeSet<system::raft_snapshot_config::Row> {
     let sets = [
         (Disposition::Current, true, &members.voters),
         (Disposition::Current, false, &members.learners),
@@ -155,18 +152,50 @@ pub(crate) fn member_rows(
         (Disposition::Current, false, &members.next_learners),
         (Disposition::Previous, true, &members.outgoing),
     ];
-    let mut change = system::raft_snapshot_config::delete_partition(&key, at.previous());
-    for (disposition, can_vote, set) in sets {
-        for member in set {
-            let row = system::raft_snapshot_config::Row {
+    let rows = sets.into_iter().flat_map(|(disposition, can_vote, set)| {
+        set.iter()
+            .map(move |member| system::raft_snapshot_config::Row {
                 disposition,
                 server_id: host_of(*member, hosts),
                 can_vote,
-            };
-            change.add(system::raft_snapshot_config::upsert(&key, &row, at));
-        }
-    }
-    change
+            })
+    });
+    rows.collect()
+}
+
+/// The rows of the members, in the place of those that were there.
+pub(crate) fn member_rows(
+    group: GroupId,
+    members: &Members,
+    hosts: &Hosts,
+    at: WriteTime,
+) -> Change<Local> {
+    use system::raft_snapshot_config as config;
+    let (key, rows) = (config_key(group), config_rows(members, hosts));
+    let upserts = rows.iter().map(|row| config::upsert(&key, row, at));
+    let deletion = config::delete_partition(&key, at.previous());
+    std::iter::once(deletion).chain(upserts).collect()
+}
+
+/// As [`member_rows`], but it writes only the rows that differ from those in `system_cache`.
+pub(crate) fn changed_member_rows(
+    system_cache: &SystemTableCache,
+    group: GroupId,
+    members: &Members,
+    hosts: &Hosts,
+    at: WriteTime,
+) -> Result<Change<Local>, TableError> {
+    use system::raft_snapshot_config as config;
+    let (key, wanted) = (config_key(group), config_rows(members, hosts));
+    let stored = BTreeSet::from_iter(config::read(system_cache, &key)?);
+    // A member whose vote changes keeps its place, so its new row must be later than the deletion.
+    let deletions = stored
+        .difference(&wanted)
+        .map(|row| config::delete_row(&key, &row.clustering(), at.previous()));
+    let upserts = wanted
+        .difference(&stored)
+        .map(|row| config::upsert(&key, row, at));
+    Ok(deletions.chain(upserts).collect())
 }
 
 /// Reads what [`member_rows`] has written, and the nodes.
@@ -174,10 +203,7 @@ fn read_members(
     system_cache: &SystemTableCache,
     group: GroupId,
 ) -> Result<(Members, Hosts), TableError> {
-    let key = system::raft_snapshot_config::Key {
-        group_id: group_key(group).group_id,
-    };
-    let rows = system::raft_snapshot_config::read(system_cache, &key)?;
+    let rows = system::raft_snapshot_config::read(system_cache, &config_key(group))?;
     let mut hosts = Hosts::new();
     let mut set = |disposition: Disposition, can_vote: bool| -> BTreeSet<MemberId> {
         let rows = rows.iter();
@@ -506,6 +532,44 @@ mod tests {
             let stored = SystemTableCache::default().with(frame.mutations());
             assert_eq!(found.state(&stored).unwrap(), state, "seed {seed}");
         }
+    }
+
+    /// Changes the members in a frame, and returns how many rows that has written.
+    fn change_members(frame: &mut LocalFrame, members: &Members, hosts: &Hosts, at: i64) -> usize {
+        let (group, first) = (GroupId(7), frame.mutations().len());
+        let rows = changed_member_rows(frame.system_cache(), group, members, hosts, WriteTime(at));
+        frame.write(rows.unwrap()).unwrap();
+        let (found, _) = read_members(frame.system_cache(), group).unwrap();
+        assert_eq!(&found, members);
+        let written = frame.mutations().iter().skip(first);
+        written.map(|one| one.update.rows.len()).sum()
+    }
+
+    #[test]
+    fn a_change_of_members_writes_only_the_rows_that_differ() {
+        let member = |number: u64| MemberId::new(number).unwrap();
+        let (mut members, mut hosts) = (Members::default(), Hosts::new());
+        let frame = &mut LocalFrame::on(&SystemTableCache::default());
+        members.voters.insert(member(1));
+        members.learners.extend((2..=200).map(member));
+        assert_eq!(change_members(frame, &members, &hosts, 10), 200);
+        assert_eq!(change_members(frame, &members, &hosts, 11), 0);
+
+        members.learners.insert(member(201));
+        assert_eq!(change_members(frame, &members, &hosts, 12), 1);
+        members.learners.remove(&member(201));
+        members.voters.insert(member(201));
+        assert_eq!(change_members(frame, &members, &hosts, 13), 1);
+
+        // The row of a member whose node was unknown gets another key.
+        let host = HostId(Uuid::from_u64_pair(201, 99));
+        hosts.insert(member(201), host);
+        assert_eq!(change_members(frame, &members, &hosts, 14), 2);
+        let (_, found) = read_members(frame.system_cache(), GroupId(7)).unwrap();
+        assert_eq!(found.get(&member(201)), Some(&host));
+
+        members.voters.remove(&member(201));
+        assert_eq!(change_members(frame, &members, &hosts, 15), 1);
     }
 
     #[test]
