@@ -85,15 +85,20 @@ impl StreamJob {
         Self::of(state, table, first, tablet)
     }
 
-    /// The jobs of all tablets that this shard receives.
-    pub(crate) fn all(state: &ClusterState, shard: ShardId) -> impl Iterator<Item = Self> {
+    /// The jobs of the tablets that this shard receives. Only those of wanted sessions are built.
+    pub(crate) fn incoming(
+        state: &ClusterState,
+        shard: ShardId,
+        is_wanted: impl Fn(Uuid) -> bool,
+    ) -> impl Iterator<Item = Self> {
         let local = &state.local;
-        let here = state
-            .tablets
-            .transitions_on(local.host_id)
-            .filter(move |(_, _, tablet, _)| {
-                tablet.shard_on(local.host_id, local.shards) == Some(shard)
-            });
+        let here = state.tablets.transitions_on(local.host_id).filter(
+            move |(_, _, tablet, transition)| {
+                transition.stage == TabletStage::Streaming
+                    && tablet.shard_on(local.host_id, local.shards) == Some(shard)
+                    && is_wanted(transition.id)
+            },
+        );
         here.filter_map(|(table, first, tablet, _)| Self::of(state, table, first, tablet))
             .filter(|job| job.receiver.is_some())
     }

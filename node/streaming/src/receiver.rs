@@ -252,16 +252,16 @@ impl StreamReceiver {
         job.is_current(state) || injected_bug!(self.env.bugs, IgnoreClosedSession)
     }
 
-    /// The jobs of this shard that are neither done nor being received.
-    fn waiting_jobs(&self, state: &ClusterState) -> Vec<StreamJob> {
+    /// The first jobs of this shard that are neither done nor being received, `most` at most.
+    fn waiting_jobs(&self, state: &ClusterState, most: usize) -> Vec<StreamJob> {
         let progress = self.progress.load();
-        let is_waiting = |StreamJob { session, .. }: &StreamJob| {
-            !progress.streamed.contains(session)
-                && !progress.failed.contains_key(session)
-                && !self.streams.is_active(*session)
+        let is_waiting = |session: Uuid| {
+            !progress.streamed.contains(&session)
+                && !progress.failed.contains_key(&session)
+                && !self.streams.is_active(session)
         };
-        StreamJob::all(state, self.shard)
-            .filter(is_waiting)
+        StreamJob::incoming(state, self.shard, is_waiting)
+            .take(most)
             .collect()
     }
 
@@ -270,7 +270,10 @@ impl StreamReceiver {
         state: &ClusterState,
         postponed: &Postponed,
     ) -> Option<(StreamJob, ActiveStream)> {
-        let (jobs, mut postponed) = (self.waiting_jobs(state), postponed.borrow_mut());
+        let mut postponed = postponed.borrow_mut();
+        // Unless a stream has made way, the first job is taken, and the others need not be built.
+        let most = if postponed.is_empty() { 1 } else { usize::MAX };
+        let jobs = self.waiting_jobs(state, most);
         postponed.retain(|session| jobs.iter().any(|job| job.session == *session));
         if postponed.len() == jobs.len() {
             // All have had their turn.
@@ -641,7 +644,7 @@ impl Stream<'_> {
             }
             if retries - refusals >= RETRIES_BEFORE_YIELDING {
                 // Those with this source would fare no better.
-                let others = receiver.waiting_jobs(&receiver.states.load());
+                let others = receiver.waiting_jobs(&receiver.states.load(), usize::MAX);
                 if others.iter().any(|job| !job.sources.contains(&source)) {
                     self.postponed.borrow_mut().insert(self.job.session);
                     return Err(ReceiveError::SourceSilent);
