@@ -133,7 +133,9 @@ impl LargeCluster {
             options.identity.join.num_tokens = count;
         }
         options.balancing.healing_delay_s = Some(HEALING_DELAY_S);
-        options.storage.memtable_bytes = 4 << 20;
+        // The local store gets an eighth. As on a real node, the stages of a move then meet in its
+        // memtable, and are not flushed one by one.
+        options.storage.memtable_bytes = 32 << 20;
         options.storage.local_segment_bytes = LOCAL_SEGMENT_BYTES;
         options.storage.part_bytes = node_storage::PART_BYTES;
         options.group0.log_retention = LogRetention::default();
