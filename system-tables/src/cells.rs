@@ -317,7 +317,14 @@ pub struct CellReader<'a> {
     key: &'a PartitionKey,
     clustering: Option<&'a ClusteringKey>,
     row: Option<RowRef<'a>>,
+    /// The bits of the row's columns, so that an absent column costs no walk over the others.
+    present: u64,
     now: Seconds,
+}
+
+/// Columns may share a bit, which then costs only a walk.
+const fn column_bit(number: ColumnNumber) -> u64 {
+    1 << (number.0 % 64)
 }
 
 impl<'a> CellReader<'a> {
@@ -328,13 +335,25 @@ impl<'a> CellReader<'a> {
         row: Option<RowRef<'a>>,
         now: Seconds,
     ) -> Self {
+        let present = row.map_or(0, |row| {
+            let bits = row.cells().map(|(number, _)| column_bit(number));
+            bits.fold(0_u64, |all, bit| all | bit)
+        });
         Self {
             table,
             key,
             clustering,
             row,
+            present,
             now,
         }
+    }
+
+    fn cell(&self, column: &Column) -> Option<ColumnRef<'a>> {
+        if self.present & column_bit(column.number) == 0 {
+            return None;
+        }
+        self.row?.cell(column.number)
     }
 
     /// Reads a value.
@@ -357,7 +376,7 @@ impl<'a> CellReader<'a> {
     /// [`TableFailure::StoredValue`] if the stored value cannot be decoded.
     pub fn optional<T: FromCql>(&self, number: u16) -> Result<Option<T>, TableError> {
         let column = column(self.table, number);
-        match self.row.and_then(|row| row.cell(column.number)) {
+        match self.cell(column) {
             Some(ColumnRef::Simple(cell)) => cell
                 .live_value(self.now)
                 .map(|bytes| {
@@ -417,7 +436,7 @@ impl<'a> CellReader<'a> {
 
     fn elements(&self, column: &Column) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         let now = self.now;
-        let complex = match self.row.and_then(|row| row.cell(column.number)) {
+        let complex = match self.cell(column) {
             Some(ColumnRef::Complex(complex)) => Some(complex),
             Some(ColumnRef::Simple(_)) | None => None,
         };

@@ -129,8 +129,10 @@ fn slices(values: &[Vec<u8>]) -> Vec<&[u8]> {
 }
 
 fn key_error(table: &Table) -> impl FnOnce(KeyError) -> TableError {
-    let table = full_name(table);
-    |source| TableError::from(TableFailure::Key { table, source })
+    move |source| {
+        let table = full_name(table);
+        TableError::from(TableFailure::Key { table, source })
+    }
 }
 
 /// The serialized partition key.

@@ -57,7 +57,7 @@ pub use node_load::NodeLoad;
 pub use nodes::{NodeIter, NodeMap};
 pub use purge_holds::{PurgeHold, RetainedRange, empty_at};
 pub use raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
-pub use reload::{Reloaded, reload};
+pub use reload::{Reloaded, reload, reload_schema};
 pub use repair::RepairRecord;
 pub use requests::{LocalProgress, TopologyRequest};
 pub use restore_marker::RestoreMarker;

@@ -77,7 +77,7 @@ fn load_tablet(
     row: system::tablets::extended::Row,
 ) -> Result<(Tablet, RepairTimes), LoadError> {
     let name = || tablets_name(table);
-    let replica = |replica: TabletReplicaRow| {
+    let replica = |replica: TabletReplicaRow| -> Result<TabletReplica, LoadError> {
         Ok(TabletReplica {
             host: HostId(replica.host_id),
             shard: ShardId(non_negative(replica.shard, || {
@@ -91,10 +91,13 @@ fn load_tablet(
             .map(|time| Seconds(time.0.div_euclid(1_000))),
         paxos_settled_before: row.paxos_settled_before.map(WriteTime),
     };
-    let replicas = |rows: Vec<TabletReplicaRow>| {
-        rows.into_iter()
-            .map(replica)
-            .collect::<Result<Vec<_>, LoadError>>()
+    let replicas = |rows: Vec<TabletReplicaRow>| -> Result<Vec<TabletReplica>, LoadError> {
+        // Every node keeps one for each tablet, so it has no spare capacity.
+        let mut replicas = Vec::with_capacity(rows.len());
+        for row in rows {
+            replicas.push(replica(row)?);
+        }
+        Ok(replicas)
     };
     let raft_group = load_raft_group(&row).map(Arc::new);
     if raft_group.is_some() != table.is_strongly_consistent {

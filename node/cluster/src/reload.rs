@@ -42,7 +42,7 @@ pub fn reload<'m>(
 ) -> Result<Reloaded, LoadError> {
     let changed = Vec::from_iter(changed);
     let ChangedObjects {
-        mut keyspaces,
+        keyspaces,
         mut places,
         topology,
         requests,
@@ -50,29 +50,13 @@ pub fn reload<'m>(
     for id in held_tables(&system_cache, &changed) {
         places.entry(id).or_default();
     }
-    let version = schema_version(&system_cache)?;
-    let mut schema = before.schema.clone();
     let mut tables = BTreeSet::from_iter(places.keys().copied());
-    for (name, parts) in &mut keyspaces {
-        let old = schema.keyspace(name).cloned();
-        let new = reload_keyspace(&system_cache, name, &schema, parts)?.map(Arc::new);
-        for keyspace in old.iter().chain(&new) {
-            tables.extend(parts.tables_of(keyspace));
-        }
-        schema = match new {
-            Some(keyspace) if parts.whole || old.is_none() => {
-                schema.with_keyspace(keyspace, version)
-            }
-            Some(keyspace) => schema.with_tables(keyspace, &parts.tables, version),
-            None => schema.without_keyspace(name, version),
-        };
-    }
-    if schema.version() != version {
+    let Some(schema) = reload_keyspaces(&system_cache, before, keyspaces, &mut tables)? else {
         // Somebody has changed the version alone; nobody does, but rows are rows.
         let state = load(system_cache, Arc::clone(&before.local))?.replacing(before);
         tables.extend(state.spaces.keys());
         return Ok(Reloaded { state, tables });
-    }
+    };
     // Tables that came or went have other places too, whatever their rows say.
     for id in &tables {
         if schema.table_by_id(*id).is_some() != before.spaces.contains_key(id) {
@@ -117,6 +101,51 @@ pub fn reload<'m>(
         system_cache,
     };
     Ok(Reloaded { state, tables })
+}
+
+/// The schema that [`reload`] would make, without the cost of the changed tablets.
+///
+/// # Errors
+/// As [`reload`].
+pub fn reload_schema<'m>(
+    before: &ClusterState,
+    system_cache: Arc<SystemTableCache>,
+    changed: impl IntoIterator<Item = &'m Mutation>,
+) -> Result<Schema, LoadError> {
+    let tablets = system::tablets::TABLE.id();
+    let changed = changed.into_iter().filter(|one| one.table != tablets);
+    let keyspaces = ChangedObjects::of(changed)?.keyspaces;
+    match reload_keyspaces(&system_cache, before, keyspaces, &mut BTreeSet::new())? {
+        Some(schema) => Ok(schema),
+        None => Ok(load(system_cache, Arc::clone(&before.local))?.schema),
+    }
+}
+
+/// The schema with its changed keyspaces, whose changed tables are added to `tables`. It is `None`
+/// if only the version has changed.
+fn reload_keyspaces(
+    system_cache: &SystemTableCache,
+    before: &ClusterState,
+    mut keyspaces: BTreeMap<String, ChangedParts>,
+    tables: &mut BTreeSet<TableId>,
+) -> Result<Option<Schema>, LoadError> {
+    let version = schema_version(system_cache)?;
+    let mut schema = before.schema.clone();
+    for (name, parts) in &mut keyspaces {
+        let old = schema.keyspace(name).cloned();
+        let new = reload_keyspace(system_cache, name, &schema, parts)?.map(Arc::new);
+        for keyspace in old.iter().chain(&new) {
+            tables.extend(parts.tables_of(keyspace));
+        }
+        schema = match new {
+            Some(keyspace) if parts.whole || old.is_none() => {
+                schema.with_keyspace(keyspace, version)
+            }
+            Some(keyspace) => schema.with_tables(keyspace, &parts.tables, version),
+            None => schema.without_keyspace(name, version),
+        };
+    }
+    Ok((schema.version() == version).then_some(schema))
 }
 
 /// The tables with a released purge hold, if these rows may have marked its node in or out. That

@@ -67,6 +67,13 @@ impl Tablet {
         self.replicas.iter().chain(added)
     }
 
+    /// Whether both have the same old and new replicas, and both or neither are in transition. Most
+    /// changes are those of a stage, which no total and no index follows.
+    pub(crate) fn is_placed_like(&self, other: &Self) -> bool {
+        self.transition.is_some() == other.transition.is_some()
+            && self.distinct_replicas().eq(other.distinct_replicas())
+    }
+
     /// The merge that it is frozen for, if it is strongly consistent.
     #[must_use]
     #[inline]
@@ -80,6 +87,17 @@ impl Tablet {
         let (here, _) = self.storage_on(host)?;
         Some(here.shard_of(shards))
     }
+}
+
+/// It allocates nothing, unlike a set of the hosts.
+fn has_repeated_host(mut replicas: &[TabletReplica]) -> bool {
+    while let [first, rest @ ..] = replicas {
+        if rest.iter().any(|other| other.host == first.host) {
+            return true;
+        }
+        replicas = rest;
+    }
+    false
 }
 
 /// What a row of the table of tablets says.
@@ -98,8 +116,10 @@ impl TabletEntry {
             .as_mut()
             .map(|transition| &mut transition.new_replicas);
         for replicas in new.into_iter().chain([&mut tablet.replicas]) {
-            let mut hosts = BTreeSet::new();
-            replicas.retain(|replica| hosts.insert(replica.host));
+            if has_repeated_host(replicas) {
+                let mut hosts = BTreeSet::new();
+                replicas.retain(|replica| hosts.insert(replica.host));
+            }
         }
         if tablet.replicas.is_empty() {
             return Err(TabletMapError::NoReplica(tablet.last_token));
@@ -380,9 +400,13 @@ impl TabletMap {
         for (tablet, repair_times) in rows {
             let new = TabletEntry::new(tablet, repair_times)?;
             let last_token = new.tablet.last_token;
-            map.count(&new.tablet, 1);
-            if let Some(old) = map.tablets.0.get(last_token).cloned() {
-                map.count(&old.tablet, -1);
+            match map.tablets.0.get(last_token).cloned() {
+                Some(old) if old.tablet.is_placed_like(&new.tablet) => {}
+                Some(old) => {
+                    map.count(&new.tablet, 1);
+                    map.count(&old.tablet, -1);
+                }
+                None => map.count(&new.tablet, 1),
             }
             map.tablets.0.insert(last_token, new);
         }

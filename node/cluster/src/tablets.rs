@@ -41,11 +41,9 @@ struct Indexes {
 impl Indexes {
     /// Puts one tablet in the place of another with the same last token; either may be missing.
     fn replace(&mut self, table: TableId, old: Option<&Tablet>, new: Option<&Tablet>) {
-        // Most changes are those of a stage, which no index has.
         if let Some((old, new)) = old.zip(new)
-            && old.transition.is_some() == new.transition.is_some()
+            && old.is_placed_like(new)
             && old.merge() == new.merge()
-            && old.distinct_replicas().eq(new.distinct_replicas())
         {
             return;
         }

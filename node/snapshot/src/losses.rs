@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cql_schema::{Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_table_in};
 use cql_types::{TableId, Uuid, timeuuid_micros};
-use node_cluster::{ClusterState, load, reload};
+use node_cluster::{ClusterState, load, reload_schema};
 use node_env::offload;
 use node_group0::is_partial_snapshot;
 use node_local::LocalFrame;
@@ -75,7 +75,12 @@ impl Recorder {
             truncated.extend(before.user_tablets().map(|(table, _)| table));
             load(system_cache(), Arc::clone(&before.local)).ok()?
         } else if tables.any(|table| table.declaration().keyspace == schema) {
-            reload(before, system_cache(), rows).ok()?.state
+            // Nothing below asks for its tablets, of which a new table has thousands.
+            ClusterState {
+                schema: reload_schema(before, system_cache(), rows).ok()?,
+                system_cache: system_cache(),
+                ..before.clone()
+            }
         } else {
             truncated.first()?;
             ClusterState {

@@ -323,12 +323,12 @@ fn has_replica(
         let is_dropped = system::tablets::read_static(system_cache, &key)?.is_none();
         return Ok(!is_dropped && map.has_host(host));
     }
-    let rows = system::tablets::read(system_cache, &key)?;
-    let mut replicas = rows
-        .iter()
-        .flat_map(|(_, rows)| rows)
-        .flat_map(|row| &row.replicas);
-    Ok(replicas.any(|replica| replica.host_id == host.0))
+    for row in system::tablets::rows(system_cache, &key, ..) {
+        if row?.replicas.iter().any(|one| one.host_id == host.0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The time of the last truncation of a table, if this node has not applied it.
