@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::{Table, TombstoneGcMode};
 use cql_types::{HostId, Seconds, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use node_env::injected_bug;
 use system_tables::system::{messina_purge_holds as holds, messina_retained_ranges as retained};
 use system_tables::{Change, Group0, Local, TableError};
 
@@ -124,6 +125,9 @@ impl PurgeHold {
         if gc.mode == TombstoneGcMode::Disabled {
             Seconds::MAX
         } else if gc.awaits_repair() {
+            if injected_bug!(state.local.bugs, ReleaseHoldEarly) {
+                return self.held_at.seconds().after(grace_s);
+            }
             self.held_at.seconds().after(grace_s.max(HOLD_MIN_S))
         } else {
             let equal_at = self.since.max(empty_at(state, table));

@@ -317,6 +317,18 @@ pub enum InjectedBug {
     ServeDuringRecovery,
     /// The deletes that a node delivers after the release of its hold are purged at once.
     PurgeLateDeletes,
+    /// A purge hold lasts only as long as the grace of its table, however short that is.
+    ReleaseHoldEarly,
+    /// A purge hold does not keep the tombstones that a node which was lost earlier delivers.
+    HoldOnlySinceRepair,
+    /// A node retains the incomplete replica of a transition that was rolled back.
+    RetainPendingRanges,
+    /// The tombstones of counters that are too old are delivered without their totals.
+    DeliverOldCounterTombstones,
+    /// A transition goes on although its new replica is marked out.
+    MoveToNodeThatIsOut,
+    /// A stream leaves out the sources that are marked out, although they are a quorum.
+    StreamWithoutQuorums,
     /// A node that starts without a leader judges its absence by a clock that is known to be wrong.
     TrustWrongClockAtStart,
     /// Such a node gives up its quorums for a peer that says that it is marked out.

@@ -125,6 +125,9 @@ impl StreamJob {
         );
         let mut sources = plan.sources.clone();
         sources.retain(|host| *host != local.host_id);
+        if injected_bug!(local.bugs, StreamWithoutQuorums) {
+            sources.retain(|host| !state.topology.is_out(*host));
+        }
         sources.sort_by_key(|host| state.topology.distance(local.host_id, *host));
         Some(Self {
             session: transition.id,

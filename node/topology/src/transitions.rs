@@ -342,6 +342,7 @@ fn next_stage(stage: TabletStage) -> Option<TabletStage> {
 mod tests {
     use cql_types::{Seconds, ShardId};
     use node_cluster::{TabletMap, TabletReplica};
+    use node_env::{InjectedBug, InjectedBugs};
     use system_tables::types::TabletStage::*;
     use system_tables::types::{NodeState, TabletTransition};
 
@@ -580,6 +581,24 @@ mod tests {
             returned,
             "cleanup_target cleanup_target cleanup_target - - - - - - -"
         );
+    }
+
+    #[test]
+    fn no_tablet_goes_to_a_node_that_is_marked_out() {
+        let with = |bugs: InjectedBugs| {
+            steps(|case| {
+                std::sync::Arc::make_mut(&mut case.state.local).bugs = bugs;
+                let topology = std::sync::Arc::make_mut(&mut case.state.topology);
+                topology.healing.out.insert(host(3, 1), Seconds(0));
+            })
+        };
+        let back = "cleanup_target cleanup_target cleanup_target old_fallback_cleanup";
+        assert_eq!(
+            with(InjectedBugs::NONE),
+            FORWARD.replacen("old streaming new use_new", back, 1)
+        );
+        let bug = InjectedBugs::only(InjectedBug::MoveToNodeThatIsOut);
+        assert_eq!(with(bug), FORWARD);
     }
 
     #[test]

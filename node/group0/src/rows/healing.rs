@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Seconds, TableId, WriteTime};
 use node_cluster::{ClusterState, Healing, PurgeHold, RetainedRange, Tablet};
+use node_env::injected_bug;
 use node_topology::{Expiries, HealingChange, may_mark_out};
 use system_tables::system::messina_healing as healing;
 use system_tables::types::TabletStage;
@@ -78,6 +79,9 @@ fn complete_before(state: &ClusterState, id: TableId, tablet: &Tablet) -> Second
     let earlier = PurgeHold::of_table(&state.system_cache, id).into_iter();
     let earlier = earlier.filter(|hold| awaits_repair || !hold.is_released);
     let repaired = map.repair_times(tablet.last_token).repaired_before(table);
+    if injected_bug!(state.local.bugs, HoldOnlySinceRepair) {
+        return repaired;
+    }
     earlier.map(|hold| hold.since).fold(repaired, Ord::min)
 }
 

@@ -4,7 +4,7 @@ use cql_types::{Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{
     ClusterState, PurgeHold, RetainedRange, SystemTableCache, TabletMap, TokenRanges,
 };
-use node_env::injected_bug;
+use node_env::{InjectedBugs, injected_bug};
 use system_tables::{Change, Local, TableError};
 
 use super::spaces::{DeadSpace, Stored, stored};
@@ -27,7 +27,8 @@ pub(super) fn retention_rows(
         return Ok(rows);
     };
     let truncation = state.truncation(table);
-    for (space, first, last) in undelivered(&stored(tables, table)?, dead, map, &hold) {
+    let old = stored(tables, table)?;
+    for (space, first, last) in undelivered(&old, dead, map, &hold, local.bugs) {
         let range = RetainedRange {
             table,
             first,
@@ -66,8 +67,10 @@ fn undelivered(
     dead: &[DeadSpace],
     map: &TabletMap,
     hold: &PurgeHold,
+    bugs: InjectedBugs,
 ) -> Vec<(Space, Token, Token)> {
-    let has_arrived = |id: Uuid| hold.arrivals.contains(&id);
+    let has_arrived =
+        |id: Uuid| hold.arrivals.contains(&id) || injected_bug!(bugs, RetainPendingRanges);
     let mut found = Vec::new();
     for DeadSpace { range: dying, .. } in dead {
         let mut tokens = TokenRanges::default();
@@ -95,6 +98,7 @@ fn undelivered(
 mod tests {
     use cql_types::{HostId, Seconds, ShardId};
     use node_cluster::{Tablet, TabletReplica, Transition};
+    use node_env::InjectedBug;
     use node_local::SpaceRange;
     use system_tables::types::{TabletStage, TabletTransition};
 
@@ -158,9 +162,13 @@ mod tests {
             arrivals: [Uuid::from_u128(8)].into(),
         };
         let expected = [(1, 0, 19), (1, 30, 39), (3, 50, 59)];
+        let map = TabletMap::new(tablets).unwrap();
+        let retained = |bugs| undelivered(&old, &dead, &map, &hold, bugs);
         assert_eq!(
-            undelivered(&old, &dead, &TabletMap::new(tablets).unwrap(), &hold),
+            retained(InjectedBugs::NONE),
             expected.map(|(space, first, last)| (Space(space), Token(first), Token(last)))
         );
+        let with_bug = retained(InjectedBugs::only(InjectedBug::RetainPendingRanges));
+        assert!(with_bug.contains(&(Space(2), Token(40), Token(49))));
     }
 }

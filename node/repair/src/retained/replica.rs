@@ -10,7 +10,7 @@ use cql_schema::Table;
 use cql_types::{HostId, Seconds, WriteTime, length_usize};
 use node_cluster::{ClusterState, PurgeHold, RestoreMarker};
 use node_env::spawn::offload;
-use node_env::{Deadline, Stopwatch, injected_bug};
+use node_env::{Deadline, InjectedBugs, Stopwatch, injected_bug};
 use node_replica::{Fence, LossCause, WriteBatch, WriteError};
 use node_rpc::body;
 use node_storage::{ExportCursor, RepairRead, SpaceRange, StorageError};
@@ -144,9 +144,11 @@ async fn compare(
 
 /// Leaves of rows that are too old only their tombstones, which bring nothing back. Returns how
 /// many had more than that.
-fn keep_deletions(table: &Table, mutations: &mut Vec<Mutation>) -> u64 {
-    // A late delete of a counter would take later increments along. A view follows its base.
-    let takes_deletions = !table.is_counter() && table.view.is_none();
+fn keep_deletions(table: &Table, mutations: &mut Vec<Mutation>, bugs: InjectedBugs) -> u64 {
+    // The tombstones of a fold would delete the totals of a counter, and their sum would not come.
+    // A view follows its base.
+    let takes_deletions = table.view.is_none()
+        && (!table.is_counter() || injected_bug!(bugs, DeliverOldCounterTombstones));
     let mut too_old = 0;
     mutations.retain_mut(|mutation| {
         let deletions = mutation.update.deletions();
@@ -190,7 +192,7 @@ async fn write(
     let too_old = if is_intact {
         0
     } else {
-        keep_deletions(&table, &mut mutations)
+        keep_deletions(&table, &mut mutations, node.env.bugs)
     };
     if (mutations.iter()).any(|one| WriteBatch::bytes_of([one]) > shards.batch_max()) {
         // No frame of the commit log holds such a row.
@@ -216,4 +218,47 @@ async fn write(
     // A move that begins after this streams the rows.
     check(node, sender, target)?;
     Ok(too_old)
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{CellRef, PartitionUpdate, RowBuilder};
+    use cql_schema::ColumnNumber;
+    use cql_types::{ComponentOrder, CqlType, PartitionKey};
+    use node_env::InjectedBug;
+
+    use super::*;
+
+    #[test]
+    fn a_fold_that_is_too_old_deletes_no_totals() {
+        let table = Table::builder("k", "t")
+            .partition_key("p", CqlType::Int)
+            .clustering("c", CqlType::Int, ComponentOrder::Asc)
+            .static_column("n", CqlType::Counter)
+            .build()
+            .unwrap();
+        let key = PartitionKey::from_components(&[&[0_u8; 4][..]]).unwrap();
+        let (column, sum) = (ColumnNumber(0), 3_i64.to_be_bytes());
+        let fold = |has_sum: bool| {
+            let mut row = RowBuilder::new();
+            if has_sum {
+                row.element(column, &[0; 12], CellRef::live(WriteTime(1), &sum));
+            }
+            let folded = CellRef::tombstone(WriteTime(2), Seconds(0));
+            row.element(column, &[1; 12], folded);
+            let update = PartitionUpdate {
+                static_row: Some(row.finish()),
+                ..PartitionUpdate::default()
+            };
+            Mutation::new(&table, key.clone(), update)
+        };
+        let written = |bugs| {
+            let mut mutations = vec![fold(true)];
+            assert_eq!(keep_deletions(&table, &mut mutations, bugs), 1);
+            mutations
+        };
+        assert_eq!(written(InjectedBugs::NONE), Vec::<Mutation>::new());
+        let bug = InjectedBugs::only(InjectedBug::DeliverOldCounterTombstones);
+        assert_eq!(written(bug), [fold(false)]);
+    }
 }

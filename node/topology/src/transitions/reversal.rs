@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_types::{HostId, TableId};
 use node_cluster::{ClusterState, Tablet, TabletReplica, Topology, Transition};
+use node_env::{InjectedBugs, injected_bug};
 use system_tables::types::{TabletStage, TabletTransition};
 
 use super::TransitionView;
@@ -94,7 +95,7 @@ pub(super) fn reversal(
         // With all the data it is the last copy. With a part, it would hide that the tablet is lost.
         (!has_streamed).then(|| "all its sources were removed".to_owned())
     } else {
-        target_failure(tablet, transition, topology, view)
+        target_failure(tablet, transition, topology, view, state.local.bugs)
             .or_else(|| source_failure(tablet, transition, topology).filter(|_| !has_streamed))
             .or_else(|| healing_failure(tablet, transition, topology))
             .or_else(|| stream_failure(transition, topology, view))
@@ -112,6 +113,7 @@ fn target_failure(
     transition: &Transition,
     topology: &Topology,
     view: &TransitionView<'_>,
+    bugs: InjectedBugs,
 ) -> Option<String> {
     let Some(pending) = tablet.pending_replica().map(|replica| replica.host) else {
         return are_excluded(&transition.new_replicas, topology)
@@ -121,7 +123,7 @@ fn target_failure(
         "was removed"
     } else if view.long_down.contains(&pending) {
         "has been down for a minute"
-    } else if topology.is_out(pending) {
+    } else if topology.is_out(pending) && !injected_bug!(bugs, MoveToNodeThatIsOut) {
         "is marked out"
     } else {
         return None;

@@ -413,6 +413,45 @@ fn a_barrier_waits_for_a_node_that_is_out_if_a_quorum_needs_no_other() {
     });
 }
 
+/// Two replicas have acknowledged a write, and the second is lost while the first is rebuilt.
+#[test]
+fn a_stream_waits_for_a_source_that_is_out_if_a_quorum_needs_no_other() {
+    assert_needed(InjectedBug::StreamWithoutQuorums, async |bugs| {
+        let mut cluster = nodes(bugs, "11111", |_| {}).await;
+        let keyspace = format!(
+            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 1}}",
+            replication(3)
+        );
+        for definition in [keyspace.as_str(), TABLE] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(SECOND).await;
+        let [deaf, second, first] = [0, 1, 2].map(|place| cluster.replicas(0).0[place].number);
+        cluster.node(deaf).inject("rpc_receive_write", Action::Fail);
+        cluster.node(first).run(Quorum, UPDATE).await;
+        for member in &cluster.members {
+            member.inject("stream_before_fetch", HOLD);
+        }
+        let (healed, _lost) = cluster.lose(first).await;
+        cluster.node(1).reach(0, Some(TabletStage::Streaming)).await;
+        let (host, machine) = cluster.lose(second).await;
+        until("the second node is out", || {
+            let mut members = cluster.members.iter();
+            members.all(|member| member.state().topology.is_out(host))
+        })
+        .await;
+        cluster.members.iter().for_each(Member::end_injections);
+        sleep(5 * SECOND).await;
+        cluster.start(second, machine).await;
+        await_healed(&cluster, healed).await;
+        let mut copies = 0;
+        for member in cluster.replicas(0).0 {
+            copies += member.keys("k.t").await.len();
+        }
+        copies >= 2
+    });
+}
+
 #[test]
 fn a_node_that_is_marked_out_catches_up_before_it_serves() {
     assert_needed(InjectedBug::ServeBeforeCatchUp, async |bugs| {

@@ -91,14 +91,14 @@ fn a_delivery_obeys_the_throughput_limit_of_streams() {
 
 #[test]
 fn a_table_without_a_grace_waits_for_the_delivery_too() {
-    run(1, async {
+    assert_needed(InjectedBug::ReleaseHoldEarly, async |bugs| {
         let table = format!("{TABLE} WITH gc_grace_seconds = 0");
-        let mut cluster = cluster(InjectedBugs::NONE, RACKS, 3, &table).await;
+        let mut cluster = cluster(bugs, RACKS, 3, &table).await;
         let (number, machine) = lone_write(&mut cluster).await;
         sleep(15 * SECOND).await;
         cluster.start(number, machine).await;
         await_delivered(&cluster).await;
-        assert_eq!(cluster.node(1).run(All, SELECT).await, [7]);
+        cluster.node(1).run(All, SELECT).await == [7]
     });
 }
 
@@ -152,6 +152,40 @@ fn tombstones_are_kept_until_the_node_has_delivered() {
         cluster.node(1).repair_all().await;
         cluster.purge_all().await;
         cluster.node(number).end_injections();
+        await_delivered(&cluster).await;
+        cluster.node(1).run(All, SELECT).await.is_empty()
+    });
+}
+
+/// The second node has taken part in a repair, but that lacked the delete of the first.
+#[test]
+fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
+    assert_needed(InjectedBug::HoldOnlySinceRepair, async |bugs| {
+        let table = format!(
+            "{TABLE} WITH tombstone_gc = {{'mode': 'repair', 'propagation_delay_in_seconds': 0}}"
+        );
+        let mut cluster = cluster(bugs, "11111", 3, &table).await;
+        let update = "UPDATE k.t USING TIMESTAMP 1 SET v = 7 WHERE p = 0";
+        let delete = "DELETE FROM k.t USING TIMESTAMP 2 WHERE p = 0";
+        cluster.node(1).run(All, update).await;
+        let first = victim(&cluster);
+        cluster.node(first).run_alone(&[delete]).await;
+        let first_machine = heal(&mut cluster, first).await;
+        sleep(2 * SECOND).await;
+        cluster.node(1).repair_all().await;
+        let second = victim(&cluster);
+        let host = cluster.node(second).host();
+        let second_machine = heal(&mut cluster, second).await;
+        cluster.start(first, first_machine).await;
+        until("the first node has delivered", || {
+            let holds = PurgeHold::all(&cluster.node(1).state().system_cache);
+            holds.iter().all(|hold| hold.host == host)
+        })
+        .await;
+        sleep(2 * SECOND).await;
+        cluster.node(1).repair_all().await;
+        cluster.purge_all().await;
+        cluster.start(second, second_machine).await;
         await_delivered(&cluster).await;
         cluster.node(1).run(All, SELECT).await.is_empty()
     });
