@@ -14,13 +14,14 @@ use crate::participant::Participant;
 use crate::session::Session;
 
 /// The transitions of the tablets of which this node has lost rows, and which it cannot send.
+/// An only replica is left out: nothing restores it, and each retry would abort periodic repair.
 pub(crate) fn blocked_moves(state: &ClusterState, lost: &[LostRange]) -> Vec<Uuid> {
     let is_lost = |range: SpaceRange| lost.iter().any(|lost| lost.within(range).is_some());
     let transitions = state.tablets.transitions();
     let blocked = transitions.filter_map(|(table, first, tablet, transition)| {
         let spaces = state.space_assignments(table)?;
         let mut stored = stored_ranges(spaces, (first.0, tablet.last_token.0));
-        stored.any(is_lost).then_some(transition.id)
+        (tablet.replicas.len() > 1 && stored.any(is_lost)).then_some(transition.id)
     });
     blocked.collect()
 }

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::super::super::Member;
 use super::super::nodes::assert_refused;
-use super::super::{Cluster, SECOND, TABLE, all_keys, until};
+use super::super::{Cluster, SECOND, TABLE, all_keys, begin_move, replication, until};
 use crate::machine::run;
 
 const PERIOD_S: u32 = 1_000_000;
@@ -115,6 +115,29 @@ fn a_decommission_has_lost_rows_restored_although_automatic_repair_is_off() {
         for member in &cluster.members {
             assert_eq!(member.keys("k.t").await, all_keys());
         }
+    });
+}
+
+#[test]
+fn the_moves_of_an_only_replica_start_no_restore() {
+    run(1, async {
+        let cluster = Cluster::found(empty_in_memory(), 3, 1, TABLE).await;
+        cluster.stop_balancer().await;
+        cluster.fill(One).await;
+        // A restore would bring this table back.
+        let keyspace = format!("CREATE KEYSPACE r WITH {}", replication(3));
+        for definition in [keyspace.as_str(), "CREATE TABLE r.t (p int PRIMARY KEY)"] {
+            cluster.node(1).run(One, definition).await;
+        }
+        sleep(SECOND).await;
+        let (old, others) = cluster.replicas(0);
+        lose(old[0], keys(Space::FIRST_DYNAMIC, Space::DYNAMIC_END)).await;
+        sleep(20 * SECOND).await;
+        begin_move(0, old[0], others[0]).await;
+        sleep(30 * SECOND).await;
+        assert!(has_losses(old[0]));
+        let counters = &old[0].node.shared.repairs.counters;
+        assert_eq!(counters.restored_ranges.get(), 0);
     });
 }
 
