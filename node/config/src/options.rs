@@ -472,6 +472,7 @@ options! {
     "Repair" {
         /// Repairs tablets periodically, after lost hints, and after damage to a data file.
         /// Without it, replicated tables keep their tombstones until `nodetool repair` has run.
+        /// Lost rows that block the move of a tablet are restored either way.
         auto_repair_enabled: bool = true, Yes;
         /// Time between automatic repairs of a tablet; 0 means half of its `gc_grace_seconds`, from one hour to five days.
         auto_repair_interval_in_seconds: u32 = 0, Yes, in 0..=31_536_000;
