@@ -119,6 +119,7 @@ macro_rules! for_each_optional_check {
             an_import_reads_as_its_export "C41 C42" Files files,
             an_export_has_only_its_range "C41" Files files,
             an_import_replaces_its_range_below_its_ingest "C42" Files files,
+            imported_keys_are_changes "C42 C43" Files files,
             bad_chunks_are_refused "C42" Files files,
             an_unfinished_import_leaves_nothing "C42" Files files,
         }

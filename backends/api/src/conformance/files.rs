@@ -1,6 +1,6 @@
 //! C41 and C42: ranges that move between two databases as files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use super::engine_under_test::EngineUnderTest;
 use super::fixtures::{Checked, Model, expect, expect_in, ingest, open, reopen, settle, value};
 use super::report::{Failure, ensure};
+use crate::changes::Visited;
 use crate::engine::files::{Export, FileRange, Import};
 use crate::engine::{CompactionGoal, Engine};
 use crate::error::Error;
@@ -175,6 +176,32 @@ pub(super) fn an_import_replaces_its_range_below_its_ingest(
     expect(&*target, &model, "after the install")?;
     settle(&*target)?;
     expect(&*reopen(under_test, target)?, &model, "after a reopen")
+}
+
+pub(super) fn imported_keys_are_changes(under_test: &dyn EngineUnderTest) -> Checked {
+    let ((source, model), target) = (source(under_test)?, open(under_test)?);
+    write((&*target, &mut Model::new()), TARGET, 0..KEYS, Some(5))?;
+    let import = receive(&*source, &*target)?;
+    // The install counts, not the arrival of the chunks. An engine without changes owes nothing.
+    let Some(sequence) = target.sequence() else {
+        return Ok(());
+    };
+    import.into_ingest()?.finish()?;
+    let mut found = BTreeSet::new();
+    if let Some(changes) = target.changes_since(sequence) {
+        changes.visit(&key(TARGET, 0), &key(TARGET, KEYS), &mut |key, visited| {
+            if let Visited::Changed(_) = visited {
+                found.insert(key.to_vec());
+            }
+            ControlFlow::Continue(())
+        })?;
+    }
+    let missing = model.keys().filter(|key| !found.contains(*key)).count();
+    ensure!(
+        missing == 0,
+        "{missing} imported keys are not shown as changed"
+    );
+    Ok(())
 }
 
 pub(super) fn bad_chunks_are_refused(under_test: &dyn EngineUnderTest) -> Checked {

@@ -5,13 +5,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use backend::conformance::{CHECKS, EngineUnderTest, FaultKind, Faults, Verdict, WriteFault};
-use backend::{
-    Bytes, Capability, CompactionGoal, Direction, Engine, Entry, Error, Factory, GcHooks, Health,
-    Ingest, Ingested, KeepAll, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats,
-    VerifyReport,
+use backend::conformance::{
+    CHECKS, EngineUnderTest, FaultKind, Faults, OPTIONAL_CHECKS, Verdict, WriteFault,
 };
-use backend_memory::{Fault, MemoryFactory};
+use backend::{
+    Bytes, Capability, Changes, CompactionGoal, Direction, Engine, Entry, EntryCheck, Error,
+    Export, Factory, FileRange, GcHooks, Health, Import, Ingest, Ingested, KeepAll, OpenOptions,
+    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+};
+use backend_memory::{Fault, MemoryFactory, SimulatedSstableFactory};
+use backend_sstable::Sizes;
 
 /// What is wrong with an engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +35,9 @@ enum Defect {
     AlwaysWell,
     NeverCloses,
     SharesItsCheckpoint,
+    TakesForeignChunks,
+    HidesBadChunks,
+    ForgetsChanges,
 }
 
 /// Each defect and the check that must fail.
@@ -75,12 +81,42 @@ fn each_defect_is_found() {
     }
 }
 
+/// The same for the optional clauses, on an engine that has files.
+const EXPECTED_WITH_FILES: &[(Defect, &str)] = &[
+    (Defect::TakesForeignChunks, "bad_chunks_are_refused"),
+    (Defect::HidesBadChunks, "bad_chunks_are_refused"),
+    (Defect::ForgetsChanges, "imported_keys_are_changes"),
+    (Defect::ForgetsChanges, "changes_are_what_came_later"),
+];
+
+#[test]
+fn each_defect_of_files_and_changes_is_found() {
+    for (defect, name) in EXPECTED_WITH_FILES {
+        let mut checks = OPTIONAL_CHECKS.iter().map(|optional| &optional.check);
+        let check = checks
+            .find(|check| check.name == *name)
+            .expect("a check of that name");
+        let verdict = |defect| {
+            check
+                .run(&|| Box::new(BrokenUnderTest::with_files(defect)))
+                .verdict
+        };
+        // A defect that the check does not meet shows that the wrapper is sound otherwise.
+        let sound = verdict(Defect::AlwaysWell);
+        assert!(matches!(sound, Verdict::Passed), "{name}: {sound:?}");
+        let is_found = matches!(verdict(*defect), Verdict::Failed { .. });
+        assert!(is_found, "{defect:?} passed {name}");
+    }
+}
+
 struct BrokenUnderTest {
     factory: BrokenFactory,
 }
 
 struct BrokenFactory {
     inner: MemoryFactory,
+    /// Opens the engines instead, on the same disk.
+    with_files: Option<SimulatedSstableFactory>,
     defect: Defect,
     opened: AtomicU32,
 }
@@ -89,10 +125,27 @@ impl BrokenUnderTest {
     fn new(defect: Defect) -> Self {
         let factory = BrokenFactory {
             inner: MemoryFactory::default(),
+            with_files: None,
             defect,
             opened: AtomicU32::new(0),
         };
         Self { factory }
+    }
+
+    fn with_files(defect: Defect) -> Self {
+        let Self { mut factory } = Self::new(defect);
+        let (disk, sizes) = (factory.inner.disk().clone(), Sizes::divided_by(1 << 13));
+        factory.with_files = Some(SimulatedSstableFactory::with_sizes(disk, sizes));
+        Self { factory }
+    }
+}
+
+impl BrokenFactory {
+    fn sound(&self) -> &dyn Factory {
+        match &self.with_files {
+            Some(factory) => factory,
+            None => &self.inner,
+        }
     }
 }
 
@@ -149,7 +202,7 @@ impl Factory for BrokenFactory {
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        self.inner.capabilities()
+        self.sound().capabilities()
     }
 
     fn open(
@@ -172,7 +225,7 @@ impl Factory for BrokenFactory {
             hooks
         };
         Ok(Arc::new(Broken {
-            inner: self.inner.open(&options, hooks)?,
+            inner: self.sound().open(&options, hooks)?,
             defect: self.defect,
         }))
     }
@@ -182,6 +235,16 @@ impl Factory for BrokenFactory {
 struct Broken {
     inner: Arc<dyn Engine>,
     defect: Defect,
+}
+
+impl Broken {
+    fn transfer(&self, range: &FileRange) -> FileRange {
+        let mut range = range.clone();
+        if self.defect == Defect::TakesForeignChunks {
+            range.id = 0;
+        }
+        range
+    }
 }
 
 impl Engine for Broken {
@@ -204,6 +267,28 @@ impl Engine for Broken {
             engine: self.clone(),
             entries: 0,
             last_key: Vec::new(),
+        }))
+    }
+
+    fn sequence(&self) -> Option<u64> {
+        self.inner.sequence()
+    }
+
+    fn changes_since(&self, mut sequence: u64) -> Option<Arc<dyn Changes>> {
+        if self.defect == Defect::ForgetsChanges {
+            sequence = self.inner.sequence()?;
+        }
+        self.inner.changes_since(sequence)
+    }
+
+    fn export_range(&self, range: &FileRange) -> Result<Arc<dyn Export>, Error> {
+        self.inner.export_range(&self.transfer(range))
+    }
+
+    fn import_range(&self, range: &FileRange) -> Result<Box<dyn Import>, Error> {
+        Ok(Box::new(BrokenImport {
+            inner: self.inner.import_range(&self.transfer(range))?,
+            defect: self.defect,
         }))
     }
 
@@ -260,6 +345,32 @@ impl Engine for Broken {
         } else {
             self.inner.close()
         }
+    }
+}
+
+struct BrokenImport {
+    inner: Box<dyn Import>,
+    defect: Defect,
+}
+
+impl Import for BrokenImport {
+    fn cursor(&self) -> Option<&[u8]> {
+        self.inner.cursor()
+    }
+
+    fn add(&mut self, chunk: &[u8], check: &mut EntryCheck<'_>) -> Result<(), Error> {
+        match self.inner.add(chunk, check) {
+            Err(Error::Corrupt { .. }) if self.defect == Defect::HidesBadChunks => Ok(()),
+            added => added,
+        }
+    }
+
+    fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
+        self.inner.snapshot()
+    }
+
+    fn into_ingest(self: Box<Self>) -> Result<Box<dyn Ingest>, Error> {
+        self.inner.into_ingest()
     }
 }
 
