@@ -141,6 +141,8 @@ pub enum InjectedBug {
     RebuildFromOneSource,
     /// A source that has read less than the receiver has hashed goes on from the receiver's end.
     CompareToEndOfReceiver,
+    /// A stream that compares replicas leaves out their tombstones.
+    CompareWithoutTombstones,
     /// A chunk that begins within a partition lacks the deletions that lie before its cursor.
     SkipPassedDeletions,
     /// A replica is dropped without streaming its data to those that stay.
@@ -159,6 +161,16 @@ pub enum InjectedBug {
     FilesWithoutTombstoneIndex,
     /// A table with an attached index takes streamed files, which have no postings.
     FilesWithoutPostings,
+    /// The base of a view takes streamed files, from which no view updates are derived.
+    FilesWithoutViewUpdates,
+    /// A strongly consistent replica installs files without raising its last write time to theirs.
+    FilesWithoutWriteTime,
+    /// Tombstones are purged while files are on their way in that may have the deleted rows.
+    PurgeBeforeFiles,
+    /// The install of files leaves the row cache as it is.
+    FilesKeepCachedRows,
+    /// It leaves those rows in the row cache that a deletion in the files shadows.
+    FilesKeepShadowedRows,
     /// The files of another replica stand in for the rows of the source whose files were refused.
     SkipSourceOfRefusedFiles,
     /// While a tablet is written to two sets of replicas, a quorum read counts only the old one.
@@ -207,6 +219,8 @@ pub enum InjectedBug {
     RepairMarkBeforeFlush,
     /// A merged tablet has the repair mark of its first part.
     RepairMarkOfOnePart,
+    /// A conversion copies the repair marks, whose sequence numbers are those of the former engine.
+    ConversionKeepsRepairMarks,
     /// A repair compares only changes although a delete that no repair has covered is past its grace.
     IncrementalRepairAfterGrace,
     /// A repair compares only changes although the tablet's repair time is ahead of the clocks.

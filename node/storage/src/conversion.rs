@@ -187,12 +187,12 @@ fn copy_and_compare(
             free_mib: free >> 20,
         });
     }
-    copy::copy(original, &*engine, report)?;
+    copy::copy(original, &*engine, env.bugs, report)?;
     engine.close()?;
     drop(engine);
     // What a node will find counts, not what the engine remembers.
     let engine = open(target, directory).map_err(differs)?;
-    let converted = copy::compare(original, &*engine, report)?;
+    let converted = copy::compare(original, &*engine, env.bugs, report)?;
     engine.close()?;
     Ok(converted)
 }

@@ -126,6 +126,11 @@ impl FileStorage {
             return Ok(None);
         }
         let node = Arc::clone(&self.0);
+        let watermark = if injected_bug!(node.env.bugs, PurgeBeforeFiles) {
+            WriteTime::MAX
+        } else {
+            WriteTime::MIN
+        };
         let files = ReceivedFiles {
             range,
             import: node.engine.import_range(&file_range(id, range))?,
@@ -135,7 +140,7 @@ impl FileStorage {
                 memory_bytes,
                 finds_newest,
             ),
-            _pin: node.watermarks.pin(range.space, WriteTime::MIN),
+            _pin: node.watermarks.pin(range.space, watermark),
         };
         Ok(Some(FileImport { node, files }))
     }

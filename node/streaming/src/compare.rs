@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use cql_mutation::{Mutation, PurgePolicy};
-use cql_types::{Seconds, TableId, Token, Uuid, length_usize};
+use cql_types::{Seconds, TableId, Token, Uuid, WriteTime, length_usize};
 use node_env::{Env, injected_bug};
 use node_storage::sketch::{self, CELL_BYTES, LAYERS_MAX, cell_count};
 use node_storage::{
@@ -72,7 +72,7 @@ impl Comparison {
         range: SpaceRange,
     ) -> Result<(Known, u64), StorageError> {
         let (bytes, now) = (length_usize(request.bytes.into()), expiry_time(env));
-        let (chunk, end) = read(storage, request, range, bytes, now)?;
+        let (chunk, end) = read((env, storage), request, range, bytes, now)?;
         let (layers, hashes) = self.summarize(chunk.hashes(end.as_ref()));
         let known = Known {
             end: end.map(Cursor::from),
@@ -143,7 +143,7 @@ pub(crate) fn respond(
     // A value is dropped only if it has expired by the clocks of both nodes.
     let now = expiry_time(env).min(Seconds(known.now));
     // With a margin, so that a few more rows than the receiver has do not shorten the chunk.
-    let (chunk, own_end) = read(storage, request, range, bytes + bytes / 2, now)?;
+    let (chunk, own_end) = read((env, storage), request, range, bytes + bytes / 2, now)?;
     // The chunk ends where the shorter one does, or rows that this node has not read are skipped.
     let next = if injected_bug!(env.bugs, CompareToEndOfReceiver) {
         asked_end
@@ -189,23 +189,27 @@ fn expiry_time(env: &Env) -> Seconds {
 /// The fragments from the cursor of a request on, and the cursor before which they count. That is
 /// `None` at the end of the tablet.
 fn read(
-    storage: &Storage,
+    (env, storage): (&Env, &Storage),
     request: &ChunkRequest,
     range: SpaceRange,
     bytes: usize,
     now: Seconds,
 ) -> Result<(RepairChunk, Option<ExportCursor>), StorageError> {
     let (high, low) = Uuid::from_u128(request.session).as_u64_pair();
+    // Every tombstone counts, since the receiver may have the rows that it deletes.
+    let mut policy = PurgePolicy {
+        now,
+        ..PurgePolicy::NOTHING
+    };
+    if injected_bug!(env.bugs, CompareWithoutTombstones) {
+        (policy.gc_before, policy.floor) = (Seconds::MAX, WriteTime::MAX);
+    }
     let wanted = RepairRead {
         table: TableId(Uuid::from_u128(request.table)),
         range,
         from: request.cursor.clone().into(),
         bytes,
-        // Every tombstone counts, since the receiver may have the rows that it deletes.
-        policy: PurgePolicy {
-            now,
-            ..PurgePolicy::NOTHING
-        },
+        policy,
         seed: high ^ low,
     };
     let mut chunk = storage.for_repair().snapshot(false).read_chunk(&wanted)?;

@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use backend::{CompactionGoal, Direction, Engine, Entry, Progress, Scan};
+use node_env::{InjectedBugs, injected_bug};
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::ConversionError;
@@ -49,7 +50,7 @@ struct Original<'a> {
     /// The copy has plain rows, so it needs no dictionaries. A node trains new ones if its engine uses them.
     dictionaries: [Vec<u8>; 2],
     /// Their sequence numbers would mean other entries in the copy.
-    repair_marks: Vec<u8>,
+    repair_marks: Option<Vec<u8>>,
     stage: ConversionStage,
     report: &'a mut dyn FnMut(ConversionProgress),
     entries: u64,
@@ -61,13 +62,15 @@ impl<'a> Original<'a> {
         engine: &'a dyn Engine,
         key: Option<&[u8]>,
         stage: ConversionStage,
+        bugs: InjectedBugs,
         report: &'a mut dyn FnMut(ConversionProgress),
     ) -> Result<Self, backend::Error> {
+        let keeps_marks = injected_bug!(bugs, ConversionKeepsRepairMarks);
         Ok(Self {
             engine,
             scan: scan(engine, key, Direction::Forward)?,
             dictionaries: dictionary_prefixes(),
-            repair_marks: repair_marks_prefix(),
+            repair_marks: (!keeps_marks).then(repair_marks_prefix),
             stage,
             report,
             entries: 0,
@@ -82,7 +85,7 @@ impl<'a> Original<'a> {
             if self.unreported_bytes >= REPORT_BYTES {
                 self.report_at(&key);
             }
-            let mut left_out = self.dictionaries.iter().chain([&self.repair_marks]);
+            let mut left_out = self.dictionaries.iter().chain(&self.repair_marks);
             if !left_out.any(|prefix| key.starts_with(prefix)) {
                 return Ok(Some((key, value)));
             }
@@ -127,11 +130,12 @@ fn read_copy<T>(read: impl FnOnce() -> Result<T, backend::Error>) -> Result<T, C
 pub(super) fn copy(
     original: &dyn Engine,
     target: &dyn Engine,
+    bugs: InjectedBugs,
     report: &mut dyn FnMut(ConversionProgress),
 ) -> Result<(), ConversionError> {
     let last = read_copy(|| scan(target, None, Direction::Reverse)?.next())?;
     let last = last.as_ref().map(|(key, _)| &key[..]);
-    let mut entries = Original::after(original, last, ConversionStage::Copying, report)?;
+    let mut entries = Original::after(original, last, ConversionStage::Copying, bugs, report)?;
     let mut next = entries.next()?;
     while next.is_some() {
         let (mut ingest, mut bytes) = (target.ingest()?, 0);
@@ -150,9 +154,10 @@ pub(super) fn copy(
 pub(super) fn compare(
     original: &dyn Engine,
     target: &dyn Engine,
+    bugs: InjectedBugs,
     report: &mut dyn FnMut(ConversionProgress),
 ) -> Result<Converted, ConversionError> {
-    let mut expected = Original::after(original, None, ConversionStage::Verifying, report)?;
+    let mut expected = Original::after(original, None, ConversionStage::Verifying, bugs, report)?;
     let mut found = read_copy(|| scan(target, None, Direction::Forward))?;
     let (mut entries, mut hasher) = (0, Xxh3Default::new());
     loop {
@@ -181,11 +186,12 @@ mod tests {
 
     use backend::{Factory as _, KeepAll, OpenOptions};
     use backend_memory::{MemoryDisk, MemoryFactory};
+    use node_env::InjectedBug;
 
     use super::*;
 
-    #[test]
-    fn a_copy_has_no_repair_marks() {
+    /// Copies a row and a mark. Returns how many entries the copy has, and whether the mark is one.
+    fn copy_with_mark(bugs: InjectedBugs) -> (u64, bool) {
         let factory = MemoryFactory::new(MemoryDisk::new());
         let [original, target] = ["/original", "/target"].map(|path| {
             let options = OpenOptions::new(path);
@@ -196,8 +202,15 @@ mod tests {
         ingest.put(&marks, b"marks").unwrap();
         ingest.put(b"row", b"value").unwrap();
         ingest.finish().unwrap();
-        copy(&*original, &*target, &mut |_| {}).unwrap();
-        let converted = compare(&*original, &*target, &mut |_| {}).unwrap();
-        assert_eq!((converted.entries, target.get(&marks).unwrap()), (1, None));
+        copy(&*original, &*target, bugs, &mut |_| {}).unwrap();
+        let converted = compare(&*original, &*target, bugs, &mut |_| {}).unwrap();
+        (converted.entries, target.get(&marks).unwrap().is_some())
+    }
+
+    #[test]
+    fn a_copy_has_no_repair_marks() {
+        assert_eq!(copy_with_mark(InjectedBugs::NONE), (1, false));
+        let bug = InjectedBugs::only(InjectedBug::ConversionKeepsRepairMarks);
+        assert_eq!(copy_with_mark(bug), (2, true));
     }
 }

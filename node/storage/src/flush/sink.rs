@@ -124,7 +124,7 @@ impl Sink {
             bypassing: Some(reader.clone()),
             writer: Some(Writer::new(ingest, reader.clone())),
             changed,
-            replaces_range: true,
+            replaces_range: !injected_bug!(context.bugs, FilesKeepShadowedRows),
             ..Self::with_reader(context, reader, false)
         }
     }
@@ -484,6 +484,9 @@ impl Sink {
     }
 
     fn install(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        if self.replaces_range && injected_bug!(context.bugs, FilesKeepCachedRows) {
+            self.changed = ChangedKeys::default();
+        }
         if let Some(writer) = self.writer.take() {
             let changed = std::mem::take(&mut self.changed);
             let give_way = || _ = self.slice.count_entry();

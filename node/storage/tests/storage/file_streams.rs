@@ -118,10 +118,16 @@ fn files_merge_with_older_and_newer_rows_and_tombstones(#[values(0, 1, 2, 3)] se
     });
 }
 
-#[test]
-fn a_cached_row_gets_the_cells_of_the_files() {
+#[rstest]
+#[case::with_the_rule(InjectedBugs::NONE, Some("sent"))]
+#[case::without_the_rule(InjectedBugs::only(InjectedBug::FilesKeepCachedRows), None)]
+fn a_cached_row_gets_the_cells_of_the_files(
+    #[case] bugs: InjectedBugs,
+    #[case] sent: Option<&str>,
+) {
     run(async {
         let (mut of_source, mut of_target) = (world(1), world(2));
+        of_target.bugs = bugs;
         let (source, target) = (boot(&mut of_source, 1).await, boot(&mut of_target, 1).await);
         write(&[&source], &[insert(1, 1, Col::V, "sent")]).await;
         write(&[&target], &[insert(2, 1, Col::W, "own")]).await;
@@ -135,16 +141,21 @@ fn a_cached_row_gets_the_cells_of_the_files() {
         }
         assert!(target.shards[0].counters().row_cache_hits.get() > 0);
         receive_all(&source, &target).install().await.unwrap();
-        let merged = (Some("sent".to_owned()), Some("own".to_owned()));
+        let merged = (sent.map(str::to_owned), Some("own".to_owned()));
         assert_eq!(read().await, merged);
     });
 }
 
-#[test]
-fn a_cached_row_that_the_files_delete_does_not_come_back() {
+#[rstest]
+#[case::with_the_rule(InjectedBugs::NONE, false)]
+#[case::without_the_rule(InjectedBugs::only(InjectedBug::FilesKeepShadowedRows), true)]
+fn a_cached_row_that_the_files_delete_does_not_come_back(
+    #[case] bugs: InjectedBugs,
+    #[case] comes_back: bool,
+) {
     run(async {
         let (mut of_source, mut of_target) = (world(1), world(2));
-        of_target.gc_grace_s = 100;
+        (of_target.bugs, of_target.gc_grace_s) = (bugs, 100);
         let (source, target) = (boot(&mut of_source, 1).await, boot(&mut of_target, 1).await);
         write(&[&source], &[one(5, 1, Write::DeletePartition)]).await;
         write(&[&target], &[insert(1, 1, Col::V, "own")]).await;
@@ -158,11 +169,32 @@ fn a_cached_row_that_the_files_delete_does_not_come_back() {
         write(&[&target], &[one(2, 1, Write::Static { value })]).await;
         assert_eq!(target.storage.cached_rows(), 1);
         receive_all(&source, &target).install().await.unwrap();
-        assert_eq!(target.storage.cached_rows(), 0);
+        assert_eq!(target.storage.cached_rows() > 0, comes_back);
         tokio::time::sleep(Duration::from_secs(200)).await;
         let purged = target.storage.counters().tombstones_purged.get();
-        assert_eq!((purged, rows().await), (1, 0));
+        assert_eq!((purged, rows().await > 0), (1, comes_back));
     });
+}
+
+/// Whether a row of the files stays deleted although its tombstone falls due before their install.
+async fn stays_deleted(bugs: InjectedBugs) -> bool {
+    let (mut of_source, mut of_target) = (world(1), world(2));
+    (of_target.bugs, of_target.gc_grace_s) = (bugs, 100);
+    let (source, target) = (boot(&mut of_source, 1).await, boot(&mut of_target, 1).await);
+    write(&[&source], &[insert(1, 1, Col::V, "sent")]).await;
+    let import = receive_all(&source, &target);
+    write(&[&target], &[one(5, 1, Write::DeletePartition)]).await;
+    tokio::time::sleep(Duration::from_secs(200)).await;
+    import.install().await.unwrap();
+    let command = row_command(&target.table, 1, &clustering(1));
+    target.read(0, &command).await.unwrap().result.row_count() == 0
+}
+
+#[test]
+fn tombstones_wait_for_the_files_that_are_on_their_way_in() {
+    assert!(run(stays_deleted(InjectedBugs::NONE)));
+    let bug = InjectedBugs::only(InjectedBug::PurgeBeforeFiles);
+    assert!(!run(stays_deleted(bug)), "{bug:?} does no harm");
 }
 
 #[rstest]

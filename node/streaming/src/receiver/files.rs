@@ -82,7 +82,7 @@ impl Stream<'_> {
         let storage = receiver.storage.for_files();
         // A complete replica has most of the rows, and views must hear of each row that meets another.
         let takes_files = !job.is_replica
-            && !job.has_views
+            && (!job.has_views || injected_bug!(receiver.env.bugs, FilesWithoutViewUpdates))
             && (receiver.takes_files)()
             && (receiver.states.load()).feature_enabled(ClusterFeature::FileStreams)
             && job.ranges.iter().all(|range| storage.accepts(range.space));
@@ -209,7 +209,9 @@ impl Stream<'_> {
             receiver.storage.for_files(),
             transfer_id(job.session, part.id),
         );
-        let (range, finds_newest) = (part.range, job.members.is_some());
+        let range = part.range;
+        let finds_newest =
+            job.members.is_some() && !injected_bug!(receiver.env.bugs, FilesWithoutWriteTime);
         let begin = move || storage.import(id, range, length_usize(memory_bytes), finds_newest);
         match offload(&receiver.env.spawn, "begin to receive files", begin).await?? {
             Some(files) => self.receive_part(part, files, bytes).await,

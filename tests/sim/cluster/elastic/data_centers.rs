@@ -143,9 +143,11 @@ fn a_replica_that_is_dropped_sends_no_row_that_the_others_have() {
     });
 }
 
-#[test]
-fn a_further_source_sends_all_rows_and_deletions_that_the_nearest_lacks() {
-    assert_needed(InjectedBug::CompareToEndOfReceiver, async |bugs| {
+#[rstest]
+#[case(InjectedBug::CompareToEndOfReceiver)]
+#[case(InjectedBug::CompareWithoutTombstones)]
+fn a_further_source_sends_all_rows_and_deletions_that_the_nearest_lacks(#[case] bug: InjectedBug) {
+    assert_needed(bug, async |bugs| {
         let mut cluster = Cluster::with_bugs(bugs, 1, 1, WIDE_TABLE).await;
         cluster.stop_balancer().await;
         join_at(&mut cluster, 2, "datacenter1", "rack2").await;

@@ -1,6 +1,9 @@
 //! Tablets that move as files: in parts, beside writes, from bad sources, and through crashes.
 
+use std::time::Duration;
+
 use backend_memory::EngineKind;
+use cql_protocol::OutgoingParameters;
 use cql_types::Consistency::{One, Quorum};
 use messina_sim::tablets::replicas;
 use node_env::injection::{Action, Parameters, Times};
@@ -127,17 +130,35 @@ fn rows_are_sent_where_files_are_not(#[case] change: fn(u8, &mut Machine)) {
 
 #[test]
 fn the_base_of_a_view_moves_as_rows() {
-    run(1, async {
-        let cluster = start(InjectedBugs::NONE, (2, 1), |_, _| {}).await;
+    assert_needed(InjectedBug::FilesWithoutViewUpdates, async |bugs| {
+        let cluster = start(bugs, (2, 1), |_, _| {}).await;
         let view = "CREATE MATERIALIZED VIEW k.by_v AS SELECT v, p FROM k.t \
                     WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)";
         cluster.node(1).run(One, view).await;
-        sleep(3 * SECOND).await;
+        let has_view = |member: &Member| {
+            let state = member.state();
+            state.views().any(|view| state.is_view_built(view.id))
+        };
+        until("the view is built", || cluster.members.iter().all(has_view)).await;
         fill(&cluster).await;
+        // Until the view has all rows.
+        sleep(3 * SECOND).await;
         let (from, to) = ends(&cluster);
-        move_tablet(0, from, to).await;
-        assert_eq!(file_bytes(to), 0);
+        to.inject("stream_before_fetch", Action::Delay(10 * SECOND));
+        begin_move(0, from, to).await;
+        to.hit("stream_before_fetch").await;
+        // Only the pending replica gets this write, and it has not seen the value that it replaces.
+        to.set_hints(|hints| hints.window = Duration::ZERO);
+        to.inject("rpc_send_write", Action::Fail);
+        to.request(One, UPDATE).await.unwrap_err();
+        to.end_injections();
+        end_move(0, to).await;
+        assert_eq!(file_bytes(to) > 0, bugs.any());
         cluster.assert_all_have(&all_keys()).await;
+        assert_eq!(to.run(One, SELECT).await, [7]);
+        // Until the view updates are delivered.
+        sleep(10 * SECOND).await;
+        to.run(One, "SELECT p FROM k.by_v WHERE v = 1").await == Vec::from_iter(1..KEYS)
     });
 }
 
@@ -289,19 +310,56 @@ fn a_move_goes_on_after_a_crash_between_two_chunks(#[values(true, false)] kills_
     });
 }
 
+/// Makes `k.t` strongly consistent with so many tablets, and fills it.
+async fn fill_strong(cluster: &Cluster, tablets: usize) {
+    let keyspace = format!(
+        "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': {tablets}}} AND consistency = 'global'",
+        replication(1)
+    );
+    for definition in ["DROP KEYSPACE k", keyspace.as_str(), TABLE] {
+        cluster.node(1).run(One, definition).await;
+    }
+    sleep(SECOND).await;
+    fill(cluster).await;
+}
+
+/// The largest of the times that a statement selects.
+async fn latest(member: &Member, select: &str) -> Option<i64> {
+    let mut client = member.node.connect(0).await.unwrap();
+    let parameters = OutgoingParameters::new(One);
+    let response = client.query_with(select, &parameters).await.unwrap();
+    let cells = response.cells().into_iter().flatten().flatten();
+    let times = cells.map(|cell| i64::from_be_bytes(cell.try_into().unwrap()));
+    times.max()
+}
+
+/// After a crash, the replica could otherwise assign write times that the rows of the files shadow.
+#[test]
+fn a_strongly_consistent_replica_stores_the_newest_write_time_before_the_files() {
+    assert_needed(InjectedBug::FilesWithoutWriteTime, async |bugs| {
+        let in_one_part = |_: u8, machine: &mut Machine| {
+            machine.options.storage.streamed_file_bytes = 1..=1 << 20;
+        };
+        let cluster = start(bugs, (2, 1), in_one_part).await;
+        fill_strong(&cluster, 1).await;
+        let (from, to) = ends(&cluster);
+        let newest = latest(from, "SELECT WRITETIME(v) FROM k.t WHERE p = 0").await;
+        to.inject("stream_before_import", HOLD);
+        begin_move(0, from, to).await;
+        to.hit("stream_before_import").await;
+        let stored = latest(to, "SELECT last_write_time FROM system.messina_raft_groups").await;
+        to.end_injections();
+        end_move(0, to).await;
+        assert!(newest.is_some() && file_bytes(to) > 4 * ROW_BYTES);
+        stored >= newest
+    });
+}
+
 #[test]
 fn a_strongly_consistent_tablet_is_copied_as_files() {
     run(1, async {
         let cluster = start(InjectedBugs::NONE, (2, 1), |_, _| {}).await;
-        let keyspace = format!(
-            "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': 2}} AND consistency = 'global'",
-            replication(1)
-        );
-        for definition in ["DROP KEYSPACE k", keyspace.as_str(), TABLE] {
-            cluster.node(1).run(One, definition).await;
-        }
-        sleep(SECOND).await;
-        fill(&cluster).await;
+        fill_strong(&cluster, 2).await;
         let (from, to) = ends(&cluster);
         move_tablet(0, from, to).await;
         assert!(file_bytes(to) > 4 * ROW_BYTES);
