@@ -70,7 +70,7 @@ MEASUREMENTS = (
         file="scale-out.json",
         needs_latte=True,
     ),
-    Measurement("jobs", 2, "jobs", quick_size="--rows 20000"),
+    Measurement("jobs", 3, "jobs", quick_size="--rows 20000"),
     Measurement(
         "vectors",
         3,

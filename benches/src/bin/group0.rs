@@ -25,7 +25,7 @@ fn main() -> BenchResult {
         [
             arguments::program(),
             option::<u32>("tablets", "Tablets of the large table").default_value("16384"),
-            option::<u64>("trips", "Moves there and back").default_value("500"),
+            option::<u64>("trips", "Moves there and back").default_value("100"),
         ],
     );
     let small = measure(&arguments, 16)?;

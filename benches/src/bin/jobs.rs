@@ -31,7 +31,11 @@ const SCHEMA: [&str; 2] = [
     "CREATE KEYSPACE bench WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}",
     "CREATE TABLE bench.rows (key bigint PRIMARY KEY, owner bigint, value blob)",
 ];
-const VIEW: &str = "CREATE MATERIALIZED VIEW bench.by_owner AS SELECT * FROM bench.rows \
+
+/// A view costs far more for each row than the other jobs do, so its base table has fewer rows.
+const ROWS_PER_BASE_ROW: u64 = 20;
+const BASE: &str = "CREATE TABLE bench.base (key bigint PRIMARY KEY, owner bigint, value blob)";
+const VIEW: &str = "CREATE MATERIALIZED VIEW bench.by_owner AS SELECT * FROM bench.base \
                     WHERE owner IS NOT NULL AND key IS NOT NULL PRIMARY KEY (owner, key)";
 const INDEX: &str = "CREATE INDEX attached ON bench.rows (owner) USING 'sai'";
 
@@ -177,9 +181,9 @@ impl Cluster {
 }
 
 /// Writes the rows with these keys to all replicas. Ten rows have the same owner.
-fn load(connection: &mut Pipeline, mut keys: Range<u64>) -> BenchResult {
-    let insert =
-        connection.prepare("INSERT INTO bench.rows (key, owner, value) VALUES (?, ?, ?)")?;
+fn load(connection: &mut Pipeline, table: &str, mut keys: Range<u64>) -> BenchResult {
+    let insert = format!("INSERT INTO bench.{table} (key, owner, value) VALUES (?, ?, ?)");
+    let insert = connection.prepare(&insert)?;
     let (mut rng, mut value) = (Rng::new(keys.end), [0; VALUE_BYTES]);
     connection.run(WINDOW, |out, stream| {
         let Some(key) = keys.next() else {
@@ -199,7 +203,7 @@ fn main() -> BenchResult {
         [
             arguments::program(),
             option::<u64>("rows", "Rows of 210 bytes, each with three replicas")
-                .default_value("400000"),
+                .default_value("3000000"),
         ],
     );
     let rows: u64 = arguments.get("rows")?;
@@ -220,13 +224,14 @@ fn main() -> BenchResult {
     for statement in SCHEMA {
         connection.query(statement)?;
     }
-    load(&mut connection, 0..rows)?;
+    load(&mut connection, "rows", 0..rows)?;
     cluster.flush()?;
     cluster.post(QUIESCE)?;
     // A tablet that moves needs a full repair again, and the new node must start before its streams.
     cluster.post(&format!("{BALANCING}false"))?;
 
-    let stored = f64::from(REPLICAS) * rows as f64 * ROW_BYTES as f64;
+    let bytes_of = |rows: u64| f64::from(REPLICAS) * rows as f64 * ROW_BYTES as f64;
+    let stored = bytes_of(rows);
     let mut table = Table::new(&[
         "job",
         "MB",
@@ -238,7 +243,7 @@ fn main() -> BenchResult {
     ]);
     let (cost, all) = cluster.repair(false)?;
     table.row(cost.row("full repair", stored, Some(1.0)));
-    load(&mut connection, rows..rows + rows / 100)?;
+    load(&mut connection, "rows", rows..rows + rows / 100)?;
     cluster.flush()?;
     let (cost, read) = cluster.repair(true)?;
     table.row(cost.row("incremental repair", stored, Some(read / all)));
@@ -257,10 +262,15 @@ fn main() -> BenchResult {
     table.row(cost.row("streaming", streamed, None));
 
     // The bases of views and indexed tables are streamed as rows, so these come last.
+    let base_rows = rows / ROWS_PER_BASE_ROW;
+    connection.query(BASE)?;
+    load(&mut connection, "base", 0..base_rows)?;
+    cluster.flush()?;
+    cluster.post(QUIESCE)?;
     let cost = cluster.build(VIEW, "built_views")?;
-    table.row(cost.row("view build", stored, None));
+    table.row(cost.row("view build", bytes_of(base_rows), None));
     let cost = cluster.measure(|| cluster.check_view())?;
-    table.row(cost.row("view check", stored, None));
+    table.row(cost.row("view check", bytes_of(base_rows), None));
     let cost = cluster.build(INDEX, "\"IndexInfo\"")?;
     table.row(cost.row("index build", stored, None));
     table.print();
