@@ -162,7 +162,8 @@ fn tombstones_are_kept_until_the_node_has_delivered() {
 fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
     assert_needed(InjectedBug::HoldOnlySinceRepair, async |bugs| {
         let table = format!(
-            "{TABLE} WITH tombstone_gc = {{'mode': 'repair', 'propagation_delay_in_seconds': 0}}"
+            "{TABLE} WITH gc_grace_seconds = 0 \
+             AND tombstone_gc = {{'mode': 'repair', 'propagation_delay_in_seconds': 0}}"
         );
         let mut cluster = cluster(bugs, "11111", 3, &table).await;
         let update = "UPDATE k.t USING TIMESTAMP 1 SET v = 7 WHERE p = 0";
@@ -171,8 +172,7 @@ fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
         let first = victim(&cluster);
         cluster.node(first).run_alone(&[delete]).await;
         let first_machine = heal(&mut cluster, first).await;
-        sleep(2 * SECOND).await;
-        cluster.node(1).repair_all().await;
+        release_holds(&cluster, &first_machine).await;
         let second = victim(&cluster);
         let host = cluster.node(second).host();
         let second_machine = heal(&mut cluster, second).await;
@@ -183,7 +183,6 @@ fn a_delivered_delete_is_kept_for_a_node_that_was_lost_later() {
         })
         .await;
         sleep(2 * SECOND).await;
-        cluster.node(1).repair_all().await;
         cluster.purge_all().await;
         cluster.start(second, second_machine).await;
         await_delivered(&cluster).await;
