@@ -51,6 +51,7 @@ pub(crate) async fn inject_at(
     tracing::info!(kind, victim = %world.host(victim).address, form, heals, "injecting fault");
     if heals {
         world.network.heal();
+        world.has_slow_links.set(false);
     }
 
     let host = &world.host(victim);
@@ -90,7 +91,10 @@ pub(crate) async fn inject_at(
         ("one-way", _) => change(cut, &|from, to| (from, to) == (0, 1)),
         ("delay", 0) => change(slow(30_000), &|from, to| (from, to) == (0, 1)),
         ("delay", 1) => change(slow(100), &|_, _| true),
-        ("delay", 2) => change(slow(1_200), &|from, _| from == 0),
+        ("delay", 2) => {
+            world.has_slow_links.set(true);
+            change(slow(1_200), &|from, _| from == 0);
+        }
         ("delay", _) => world
             .network
             .reset(host.address, world.host(victim + 1).address),

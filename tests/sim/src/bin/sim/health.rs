@@ -81,7 +81,11 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
         .values()
         .map(|key| format!("INSERT INTO k.t (p) VALUES ({key})"));
     for statement in writes.chain(["SELECT p FROM k.t".to_owned()]) {
-        let response = world.request(node, Quorum, &statement).await;
+        let mut response = world.request(node, Quorum, &statement).await;
+        // Health promises no latency, and the first attempt may have had to open a connection.
+        if response.is_err() && world.has_slow_links.get() {
+            response = world.request(node, Quorum, &statement).await;
+        }
         response.map_err(|error| format!("{statement}: {error}"))?;
     }
     Ok(())

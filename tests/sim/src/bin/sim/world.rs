@@ -111,6 +111,8 @@ pub(crate) struct World {
     pub(crate) least_factor: Cell<u8>,
     /// Whether an operator has done something that recovers tablets.
     pub(crate) may_recover_tablets: Cell<bool>,
+    /// Whether a link may be so slow that a request times out while its connection opens.
+    pub(crate) has_slow_links: Cell<bool>,
     /// The machines that have not left or died for good.
     hosts: RefCell<Vec<Rc<Host>>>,
     /// The newest state that any node has published.
@@ -266,6 +268,7 @@ impl World {
             counts: RefCell::default(),
             least_factor: Cell::new(variant.replication_factor),
             may_recover_tablets: Cell::new(false),
+            has_slow_links: Cell::new(false),
             hosts: RefCell::default(),
             newest: RefCell::default(),
             has_advanced: Notify::new(),
