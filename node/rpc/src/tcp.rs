@@ -1,12 +1,12 @@
 //! Connections over TCP.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::task::{Context, Poll, ready};
 
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
 use crate::network::{DetachedSocket, Listener, Network, Socket};
 
@@ -17,6 +17,30 @@ pub struct TcpNetwork {
     pub from: IpAddr,
 }
 
+impl TcpNetwork {
+    /// Whether a connection must be bound to come from this node's address. A bound one takes an
+    /// ephemeral port for itself, and the shards of a large node would use up all 28,000.
+    async fn must_bind(&self, to: SocketAddr) -> bool {
+        // From a loopback address nobody else can be reached, and the other way round.
+        self.from.is_ipv4() == to.is_ipv4()
+            && self.from.is_loopback() == to.ip().is_loopback()
+            && !self.from.is_unspecified()
+            && routed_source(to).await.ok() != Some(self.from)
+    }
+}
+
+/// The address that the kernel chooses for a connection to `to`. No packet is sent.
+async fn routed_source(to: SocketAddr) -> io::Result<IpAddr> {
+    let any = if to.is_ipv4() {
+        IpAddr::from(Ipv4Addr::UNSPECIFIED)
+    } else {
+        IpAddr::from(Ipv6Addr::UNSPECIFIED)
+    };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(to).await?;
+    Ok(socket.local_addr()?.ip())
+}
+
 impl Network for TcpNetwork {
     fn dial(&self, to: SocketAddr) -> LocalBoxFuture<'_, io::Result<Box<dyn Socket>>> {
         async move {
@@ -25,11 +49,7 @@ impl Network for TcpNetwork {
             } else {
                 TcpSocket::new_v6()?
             };
-            // From a loopback address nobody else can be reached, and the other way round.
-            if self.from.is_ipv4() == to.is_ipv4()
-                && self.from.is_loopback() == to.ip().is_loopback()
-                && !self.from.is_unspecified()
-            {
+            if self.must_bind(to).await {
                 socket.bind((self.from, 0).into())?;
             }
             let stream = socket.connect(to).await?;
@@ -57,5 +77,22 @@ impl Listener for TcpListener {
         let (stream, from) = ready!(Self::poll_accept(self, context))?;
         stream.set_nodelay(true)?;
         Poll::Ready(Ok((Box::new(stream), from)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_is_bound_only_if_it_would_come_from_another_address() {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let to = listener.local_addr().unwrap();
+        for (from, is_bound) in [([127, 0, 0, 1], false), ([127, 0, 0, 2], true)] {
+            let network = TcpNetwork { from: from.into() };
+            assert_eq!(network.must_bind(to).await, is_bound);
+            let _socket = network.dial(to).await.unwrap();
+            assert_eq!(listener.accept().await.unwrap().1.ip(), network.from);
+        }
     }
 }
