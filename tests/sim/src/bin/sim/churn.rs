@@ -139,7 +139,7 @@ impl<'a> Operator<'a> {
                     }
                     sleep(random_duration(&mut rng, 1_000)).await;
                 }
-                self.world.network.heal();
+                self.world.heal_network();
             };
             tokio::join!(operations, reshaping, faults);
         }

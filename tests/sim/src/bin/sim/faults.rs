@@ -50,8 +50,7 @@ pub(crate) async fn inject_at(
     let (count, form, heals) = (world.hosts().len(), rng.below(4), rng.one_in(3));
     tracing::info!(kind, victim = %world.host(victim).address, form, heals, "injecting fault");
     if heals {
-        world.network.heal();
-        world.has_slow_links.set(false);
+        world.heal_network();
     }
 
     let host = &world.host(victim);
@@ -178,10 +177,10 @@ pub(crate) async fn die_while_catching_up(world: &World, rng: &mut SeededRng) {
         is_cut: true,
         ..SimLink::default()
     };
-    world.network.heal();
+    world.heal_network();
     world.set_links(|from, to| (from == victim || to == victim).then(|| cut.clone()));
     sleep(8 * TRIGGER_TIMEOUT).await;
-    world.network.heal();
+    world.heal_network();
     die_before_applying(&world.host(victim), rng).await;
 }
 

@@ -5,10 +5,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cql_protocol::ErrorCode;
 use cql_types::Consistency::Quorum;
 use messina::boot::{NodeShared, Phase};
 use messina::health::HealthMonitor;
 use messina_sim::tablets::tablet;
+use messina_tests::client::ClientError;
 use node_api::Lack;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{Instant, sleep};
@@ -83,7 +85,9 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
     for statement in writes.chain(["SELECT p FROM k.t".to_owned()]) {
         let mut response = world.request(node, Quorum, &statement).await;
         // Health promises no latency, and the first attempt may have had to open a connection.
-        if response.is_err() && world.has_slow_links.get() {
+        let code = response.as_ref().err().and_then(ClientError::code);
+        let is_timeout = matches!(code, Some(ErrorCode::WriteTimeout | ErrorCode::ReadTimeout));
+        if is_timeout && world.has_slow_links.get() {
             response = world.request(node, Quorum, &statement).await;
         }
         response.map_err(|error| format!("{statement}: {error}"))?;

@@ -112,7 +112,7 @@ impl Loss {
                 }
                 sleep(random_duration(&mut rng, 500)).await;
             }
-            world.network.heal();
+            world.heal_network();
         };
         tokio::join!(operators, faults);
         let history = group0_history::scan(&*world.state().system_cache).unwrap();

@@ -133,7 +133,7 @@ impl Workload for Repairs {
                 .iter()
                 .for_each(|other| world.network.reset(one.address, other.address));
         }
-        world.network.heal();
+        world.heal_network();
         sleep(2 * SECOND).await;
     }
 

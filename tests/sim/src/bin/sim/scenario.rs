@@ -261,7 +261,7 @@ async fn drive<W: Workload>(
                 inject_fault(wanted, &mut rng).await;
             }
         }
-        world.network.heal();
+        world.heal_network();
     };
     if W::EARLY_FAULTS > 0 {
         inject_faults("early faults", W::EARLY_FAULTS, 150, true).await;

@@ -90,7 +90,7 @@ async fn replace_voter(world: &World, rng: &mut SeededRng) {
         is_cut: true,
         ..SimLink::default()
     };
-    world.network.heal();
+    world.heal_network();
     world.set_links(|from, to| (from == victim || to == victim).then(cut));
     let deadline = Deadline::after(REPLACEMENT_TIMEOUT);
     while voters_at(world, witness).contains(&id) && !deadline.has_passed() {
@@ -101,7 +101,7 @@ async fn replace_voter(world: &World, rng: &mut SeededRng) {
     for other in world.hosts() {
         world.network.reset(host.address, other.address);
     }
-    world.network.heal();
+    world.heal_network();
     die_before_applying(host, rng).await;
     let mut half = Vec::from_iter(0..count);
     shuffle(rng, &mut half);

@@ -670,6 +670,12 @@ impl World {
         }
     }
 
+    /// Ends all faults of the network.
+    pub(crate) fn heal_network(&self) {
+        self.network.heal();
+        self.has_slow_links.set(false);
+    }
+
     /// Waits until nothing is left to do; then all must show one schema.
     pub(crate) async fn settle(&self) {
         let second = Duration::from_secs(1);

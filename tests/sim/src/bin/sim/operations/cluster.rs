@@ -150,7 +150,7 @@ impl<'a> Cluster<'a> {
                 }
                 sleep(random_duration(&mut rng, 1_500)).await;
             }
-            world.network.heal();
+            world.heal_network();
         };
         tokio::join!(faults, work).1
     }
