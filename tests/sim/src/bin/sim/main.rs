@@ -419,6 +419,16 @@ mod tests {
         }
     }
 
+    /// With this seed, the node that is to be cut off is paused while the only free node joins.
+    #[test]
+    fn a_node_that_was_paused_during_a_join_is_healed_without_stale_reads() {
+        let config = ScenarioConfig {
+            engines: "memory".parse().unwrap(),
+            ..config_of("healing-purge", 54)
+        };
+        run("healing-purge", &config).unwrap_or_else(|why| panic!("{why}"));
+    }
+
     #[test]
     fn strongly_consistent_tables_keep_their_guarantees() {
         let mut counts = Counts::new();
