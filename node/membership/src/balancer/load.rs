@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_types::{TableId, Token};
+use cql_types::TableId;
 use node_cluster::{ClusterState, Completeness, NodeLoad, TabletMap};
 use node_env::spawn::offload;
 use node_env::{Env, Published};
@@ -15,13 +15,20 @@ use tokio::time::sleep;
 use super::options::BalancerOptions;
 use crate::LOGGER;
 
-/// The size of a table is estimated from at most this many tablets.
-const TABLETS_SAMPLED: usize = 4;
+/// The size of a table is estimated from at most this many samples, spread over the ring.
+const SAMPLES: usize = 4;
 
-/// Bytes that are read for all tables together, and the bounds for one tablet.
+/// A sample goes on to the next range until it has this many partitions, or this many ranges.
+const SAMPLE_PARTITIONS: u64 = 64;
+const SAMPLE_RANGES_MAX: usize = 64;
+
+/// It also ends with this many partitions, once it has all the bytes that it may read.
+const SAMPLE_PARTITIONS_MIN: u64 = 8;
+
+/// Bytes that are read for all tables together, and the bounds for one sample.
 const READ_MAX: u64 = 64 << 20;
-const TABLET_READ_MIN: u64 = 4 << 10;
-const TABLET_READ_MAX: u64 = 256 << 10;
+const SAMPLE_READ_MIN: u64 = 4 << 10;
+const SAMPLE_READ_MAX: u64 = 256 << 10;
 
 /// The handles that the load reports use.
 pub struct LoadContext {
@@ -92,10 +99,10 @@ pub async fn run(node: LoadContext) {
 }
 
 fn table_bytes(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, u64> {
-    let samples = state.user_tablets().count().max(1) * TABLETS_SAMPLED;
-    let bytes_max = (READ_MAX / samples as u64).clamp(TABLET_READ_MIN, TABLET_READ_MAX);
+    let samples = state.user_tablets().count().max(1) * SAMPLES;
+    let bytes_max = (READ_MAX / samples as u64).clamp(SAMPLE_READ_MIN, SAMPLE_READ_MAX);
     let sizes = state.user_tablets().filter_map(|(table, map)| {
-        let bytes = estimate(storage, &sampled_ranges(state, table, map), bytes_max);
+        let bytes = estimate(storage, &held_ranges(state, table, map), bytes_max);
         let bytes = bytes.inspect_err(
             |error| tracing::warn!(target: LOGGER, %table, %error, "failed to estimate the size of a table"),
         );
@@ -104,39 +111,63 @@ fn table_bytes(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, u64
     sizes.collect()
 }
 
-/// The beginnings of some complete tablets of this node, spread over the ring.
-fn sampled_ranges(state: &ClusterState, table: TableId, map: &TabletMap) -> Vec<SpaceRange> {
+/// The tokens of the complete tablets of this node. Neighbours in one space are one range.
+fn held_ranges(state: &ClusterState, table: TableId, map: &TabletMap) -> Vec<SpaceRange> {
     let is_complete = |tablet: &node_cluster::Tablet| {
         matches!(
             tablet.storage_on(state.local.host_id),
             Some((_, Completeness::Complete))
         )
     };
-    let held = Vec::from_iter(map.ranges().filter(|(_, tablet)| is_complete(tablet)));
-    let range = |&(first, tablet): &(Token, &node_cluster::Tablet)| {
-        let spaces = state.space_assignments(table)?;
-        let stored = spaces.get(spaces.partition_point(|one| one.last < first))?;
-        Some(SpaceRange {
-            space: stored.space,
-            first,
-            last: stored.last.min(tablet.last_token),
-        })
+    let Some(spaces) = state.space_assignments(table) else {
+        return Vec::new();
     };
-    held.iter()
-        .step_by(held.len().div_ceil(TABLETS_SAMPLED).max(1))
-        .filter_map(range)
-        .collect()
+    let mut ranges: Vec<SpaceRange> = Vec::new();
+    for (first, tablet) in map.ranges().filter(|(_, tablet)| is_complete(tablet)) {
+        let (_, rest) = spaces.split_at(spaces.partition_point(|one| one.last < first));
+        for stored in rest.iter().take_while(|one| one.first <= tablet.last_token) {
+            let range = SpaceRange {
+                space: stored.space,
+                first: stored.first.max(first),
+                last: stored.last.min(tablet.last_token),
+            };
+            let precedes = |previous: &&mut SpaceRange| {
+                previous.space == range.space
+                    && previous.last.unsigned().checked_add(1) == Some(range.first.unsigned())
+            };
+            if let Some(previous) = ranges.last_mut().filter(precedes) {
+                previous.last = range.last;
+            } else {
+                ranges.push(range);
+            }
+        }
+    }
+    ranges
 }
 
-/// The bytes that all tokens would have, at the density of these.
+/// The bytes that all tokens would have, at the density of some of these.
+///
+/// A sample does not end with its tablet. The size of a table with few partitions would then depend
+/// on where its tablets end, and each split would change it enough to cause a merge, and back.
 fn estimate(storage: &Storage, ranges: &[SpaceRange], bytes_max: u64) -> Result<u64, StorageError> {
     let (mut bytes, mut tokens) = (0_u64, 0_u128);
-    for range in ranges {
-        let found = storage
-            .sample_range(*range, bytes_max)?
-            .estimate(range.first, range.last);
-        bytes = bytes.saturating_add(found.partitions.saturating_mul(found.partition_bytes));
-        tokens += u128::from(range.last.unsigned() - range.first.unsigned()) + 1;
+    for sample in ranges.chunks(ranges.len().div_ceil(SAMPLES).max(1)) {
+        let (mut partitions, mut bytes_left) = (0_u64, bytes_max);
+        for range in sample.iter().take(SAMPLE_RANGES_MAX) {
+            let found = storage
+                .sample_range(*range, bytes_left.max(SAMPLE_READ_MIN))?
+                .estimate(range.first, range.last);
+            let found_bytes = found.partitions.saturating_mul(found.partition_bytes);
+            bytes = bytes.saturating_add(found_bytes);
+            tokens += u128::from(range.last.unsigned() - range.first.unsigned()) + 1;
+            partitions = partitions.saturating_add(found.partitions);
+            bytes_left = bytes_left.saturating_sub(found_bytes);
+            if partitions >= SAMPLE_PARTITIONS
+                || (bytes_left == 0 && partitions >= SAMPLE_PARTITIONS_MIN)
+            {
+                break;
+            }
+        }
     }
     let all = (u128::from(bytes) << 64).checked_div(tokens).unwrap_or(0);
     Ok(u64::try_from(all).unwrap_or(u64::MAX))

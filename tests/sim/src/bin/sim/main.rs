@@ -430,6 +430,14 @@ mod tests {
     }
 
     #[test]
+    fn a_table_of_few_partitions_is_not_split_and_merged_forever() {
+        let workload = "healing-strong-cas-list";
+        let config = config_of(workload, 27);
+        let counts = run(workload, &config).unwrap_or_else(|why| panic!("{why}"));
+        assert!(counts.contains_key("splits"), "no splits in {counts:?}");
+    }
+
+    #[test]
     fn strongly_consistent_tables_keep_their_guarantees() {
         let mut counts = Counts::new();
         for (seed, workload) in (0..).zip(STRONG_WORKLOADS) {
