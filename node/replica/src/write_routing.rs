@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cql_mutation::Mutation;
+use cql_mutation::{Mutation, PARTITION_END};
 use cql_types::ShardId;
 use node_storage::WriteBatch;
 
@@ -62,6 +62,14 @@ pub fn group_by_shard(
     Ok(parts.into_iter().collect())
 }
 
+/// The most bytes that a mutation takes in a frame. A Paxos commit is logged as two mutations, its
+/// data and its state row, and neither is larger than the whole.
+fn logged_bytes_max(mutation: &Mutation) -> usize {
+    let last = mutation.update.rows.last();
+    let is_commit = last.is_some_and(|(key, _)| key.as_bytes() == PARTITION_END);
+    WriteBatch::bytes_of([mutation]) * (1 + usize::from(is_commit))
+}
+
 /// Divides what is too large for one frame: tablets may lie otherwise than when the batch came, and logs may be smaller.
 pub(crate) fn split_into_frames(parts: Vec<ShardWrite>, max: usize) -> Vec<ShardWrite> {
     let mut frames: Vec<ShardWrite> = Vec::with_capacity(parts.len());
@@ -69,7 +77,7 @@ pub(crate) fn split_into_frames(parts: Vec<ShardWrite>, max: usize) -> Vec<Shard
         let mut frame = Vec::new();
         let mut bytes = 0;
         for mutation in mutations {
-            let more = WriteBatch::bytes_of([&mutation]);
+            let more = logged_bytes_max(&mutation);
             if bytes + more > max && !frame.is_empty() {
                 frames.push((shard, std::mem::take(&mut frame)));
                 bytes = 0;

@@ -430,6 +430,15 @@ mod tests {
     }
 
     #[test]
+    fn hints_of_many_paxos_commits_do_not_hold_up_a_decommission() {
+        let config = ScenarioConfig {
+            engines: Engines::Mixed,
+            ..config_of("healing-cas", 73)
+        };
+        run("healing-cas", &config).unwrap_or_else(|why| panic!("{why}"));
+    }
+
+    #[test]
     fn a_table_of_few_partitions_is_not_split_and_merged_forever() {
         let workload = "healing-strong-cas-list";
         let config = config_of(workload, 27);
