@@ -128,4 +128,18 @@ mod tests {
             10
         );
     }
+
+    #[test]
+    fn a_frame_leaves_room_for_the_state_rows_of_paxos_commits() {
+        let table = Table::builder("k", "t").partition_key("p", CqlType::Blob);
+        let mut row = RowBuilder::new();
+        row.liveness(Liveness::non_expiring(WriteTime(1)));
+        let update = PartitionUpdate::of_row(ClusteringKey::new(PARTITION_END), row.take());
+        let key = PartitionKey::from_components(&[b"p"]).unwrap();
+        let commit = Mutation::new(&table.build().unwrap(), key, update);
+        let max = 4 * WriteBatch::bytes_of([&commit]);
+        let frames = split_into_frames(vec![(ShardId(0), vec![commit; 4])], max);
+        let lengths = Vec::from_iter(frames.iter().map(|(_, frame)| frame.len()));
+        assert_eq!(lengths, [2, 2]);
+    }
 }
