@@ -27,6 +27,9 @@ const PERIOD: Duration = Duration::from_millis(250);
 /// Keys among which each tablet's is sought. A scan reaches those that have none.
 const KEYS: i32 = 32;
 
+/// Health promises no latency, and over a slow link more than one handshake in four times out.
+const SLOW_LINK_RETRIES: usize = 8;
+
 pub(crate) const CHECKS: &str = "checks of health";
 
 #[derive(Default)]
@@ -84,10 +87,12 @@ async fn probe(world: &World, node: usize) -> Result<(), String> {
         .map(|key| format!("INSERT INTO k.t (p) VALUES ({key})"));
     for statement in writes.chain(["SELECT p FROM k.t".to_owned()]) {
         let mut response = world.request(node, Quorum, &statement).await;
-        // Health promises no latency, and the first attempt may have had to open a connection.
-        let code = response.as_ref().err().and_then(ClientError::code);
-        let is_timeout = matches!(code, Some(ErrorCode::WriteTimeout | ErrorCode::ReadTimeout));
-        if is_timeout && world.has_slow_links.get() {
+        for _ in 0..SLOW_LINK_RETRIES {
+            let code = response.as_ref().err().and_then(ClientError::code);
+            let is_timeout = matches!(code, Some(ErrorCode::WriteTimeout | ErrorCode::ReadTimeout));
+            if !is_timeout || !world.has_slow_links.get() {
+                break;
+            }
             response = world.request(node, Quorum, &statement).await;
         }
         response.map_err(|error| format!("{statement}: {error}"))?;
