@@ -11,8 +11,8 @@ use cql_types::{Consistency, HostId, Seconds, ShardId, TableId, Token};
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
 use node_env::{
-    BackgroundBudget, Deadline, InjectedBugs, Injections, NodeClock, Published, Reader, Rng,
-    SeededRng, Setting, injected_bug,
+    BackgroundBudget, Deadline, FastPaths, InjectedBugs, Injections, NodeClock, Published, Reader,
+    Rng, SeededRng, Setting, injected_bug,
 };
 use node_replica::{
     LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
@@ -347,6 +347,13 @@ impl Coordinator {
     #[must_use]
     pub fn local_shards(&self) -> &LocalShards {
         &self.local
+    }
+
+    /// Whether requests take their fast paths, which only a simulation disables.
+    #[must_use]
+    #[inline]
+    pub fn fast_paths(&self) -> FastPaths {
+        self.local.replica().fast_paths()
     }
 
     /// Hinted handoff.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crate::clock::{Clock, SimClock, SystemClock};
 use crate::deadline::Deadline;
 use crate::fail_stop::FailStop;
+use crate::fast_paths::FastPaths;
 use crate::files::{Crash, Files, RealFiles, SimFiles};
 use crate::injected_bug::InjectedBugs;
 use crate::injection::Injections;
@@ -36,6 +37,8 @@ pub struct Env {
     pub fail_stop: FailStop,
     /// The bug that a simulation has switched on, if any.
     pub bugs: InjectedBugs,
+    /// Whether requests take their fast paths, which only a simulation disables.
+    pub fast_paths: FastPaths,
     rng: SeededRng,
 }
 
@@ -73,6 +76,7 @@ impl Env {
             background: BackgroundBudget::default(),
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
+            fast_paths: FastPaths::ENABLED,
             rng,
         }
     }

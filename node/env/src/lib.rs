@@ -23,6 +23,7 @@ pub mod clock;
 mod deadline;
 mod env;
 mod fail_stop;
+mod fast_paths;
 pub mod files;
 mod injected_bug;
 pub mod injection;
@@ -49,6 +50,7 @@ pub use clock::{Clock, SimClock, SystemClock};
 pub use deadline::{Deadline, DeadlinePassed, Stopwatch};
 pub use env::{Env, SimMachine};
 pub use fail_stop::FailStop;
+pub use fast_paths::FastPaths;
 pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SimFiles, SyncPoint};
 #[cfg(feature = "simulation")]
 pub use injected_bug::InjectedBug;

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use cql_types::{ShardId, length_usize};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, Drain, VersionHold};
-use node_env::{Env, Injections, NodeClock, Reader, Rng as _, injected_bug};
+use node_env::{Env, FastPaths, Injections, NodeClock, Reader, Rng as _, injected_bug};
 use node_storage::ShardStore;
 use tokio::sync::{Notify, Semaphore};
 
@@ -134,6 +134,13 @@ impl Replica {
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.store
+    }
+
+    /// Whether requests take their fast paths, which only a simulation disables.
+    #[must_use]
+    #[inline]
+    pub fn fast_paths(&self) -> FastPaths {
+        self.store.fast_paths()
     }
 
     /// The view updates that are pending here.

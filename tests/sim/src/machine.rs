@@ -29,7 +29,8 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{
-    Clock as _, Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup,
+    Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Pause, SeededRng, SimMachine,
+    TaskGroup,
 };
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 use node_query::{QueryLimits, QueryOptions};
@@ -67,6 +68,8 @@ pub struct Machine {
     pub stall: Pause,
     /// A rule that its nodes do not keep.
     pub bugs: InjectedBugs,
+    /// Whether its nodes take their fast paths.
+    pub fast_paths: FastPaths,
     /// Those of its next node, which can be set before that has started.
     pub injections: Injections,
 }
@@ -177,6 +180,7 @@ impl Machine {
         Self {
             stall: delays.stall.clone(),
             bugs: InjectedBugs::NONE,
+            fast_paths: FastPaths::ENABLED,
             injections: Injections::new(),
             sim: SimMachine::new(seed, delays),
             engine: EngineKind::from_env().unwrap_or(EngineKind::Sstable),
@@ -305,6 +309,7 @@ impl Machine {
     pub async fn boot_on(&mut self, shards: u32, factory: &dyn Factory) -> Result<Node, BootError> {
         let mut env = self.sim.boot();
         env.bugs = self.bugs;
+        env.fast_paths = self.fast_paths;
         env.injections = std::mem::take(&mut self.injections);
         env.clock.set_jump_timeout(self.clock_jump_timeout);
         let mut options = self.options.clone();

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use node_env::InjectedBugs;
+use node_env::{FastPaths, InjectedBugs};
 
 use super::ShardStore;
 use crate::commitlog::LogError;
@@ -161,5 +161,12 @@ impl ShardStore {
     #[inline]
     pub fn bugs(&self) -> InjectedBugs {
         self.shard.node.env.bugs
+    }
+
+    /// Whether requests take their fast paths, which only a simulation disables.
+    #[must_use]
+    #[inline]
+    pub fn fast_paths(&self) -> FastPaths {
+        self.shard.node.env.fast_paths
     }
 }

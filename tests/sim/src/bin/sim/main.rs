@@ -21,6 +21,7 @@ mod cas_list;
 mod churn;
 mod counter;
 mod ddl;
+mod fast_paths;
 mod faults;
 mod healing;
 mod health;
@@ -187,19 +188,20 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
     } = config;
     let bug = rules().find(|rule| InjectedBugs::only(rule.bug) == config.bugs);
     let bug = bug.map_or_else(String::new, |rule| format!(" --bug {:?}", rule.bug));
+    let fast_paths = fast_paths::name(config.fast_paths);
     let report = |why: String, flags: String| {
         let why = Vec::from_iter(why.lines().map(str::trim)).join(" ");
         format!(
-            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed} --engine {engines}{bug} {flags}"
+            "{workload} seed {seed}: {why}\n  cargo run -p messina-sim -- --workload {workload} --seed {seed} --engine {engines} --fast-paths {fast_paths}{bug} {flags}"
         )
     };
     if workload == OPERATIONS {
         let plan = Plan::of(*seed);
-        let played = on_large_stack(|| operations::run(&plan, *engines, config.bugs));
+        let played = on_large_stack(|| operations::run(&plan, config));
         return played.map_err(|why| report(why, format!("# {plan}")));
     }
     if workload == STORAGE {
-        let played = on_large_stack(|| storage::run(*seed, engines.of_node(1), config.bugs));
+        let played = on_large_stack(|| storage::run(config));
         return played.map_err(|why| report(why, String::new()));
     }
     let scenario_result = match workload
@@ -258,6 +260,7 @@ fn main() -> ExitCode {
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
         arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need four; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations` takes its nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
+        arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--with <WORDS> "Run only those seeds of `operations` whose plans have all of these comma-separated words").value_delimiter(',').value_parser(Plan::vocabulary()),
         arg!(--bug <NAME> "Switch on one of the injected bugs that --rules lists").value_parser(bug_named),
@@ -322,6 +325,11 @@ fn main() -> ExitCode {
                 config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
                 config.engines = *arguments.get_one("engine").unwrap_or(&config.engines);
                 config.faults = arguments.get_many("faults").unwrap().cloned().collect();
+                let forced = arguments.get_one::<String>("fast-paths");
+                config.fast_paths =
+                    forced.map_or(config.fast_paths, |name| fast_paths::named(name));
+                *counts.entry(fast_paths::SEEDS_WITHOUT).or_default() +=
+                    u64::from(!config.fast_paths.is_enabled());
                 match run(workload, &config) {
                     Ok(more) => add(&mut counts, more),
                     Err(why) => {

@@ -22,15 +22,14 @@ mod steps;
 use std::rc::Rc;
 use std::time::Duration;
 
-use messina_sim::engines::Engines;
 use messina_sim::machine::Machine;
-use node_env::{Clock as _, InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use node_env::{Clock as _, Rng as _, SeededRng, TaskGroup};
 use node_storage::Reserve;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::churn::Operator;
-use crate::scenario::catch_violation;
+use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::strong;
 use crate::world::{Counts, Host, Variant, World, random_duration, until};
 use clients::Clients;
@@ -47,10 +46,10 @@ const SKEW_MICROS: i64 = 6_000_000;
 const WRONG_CLOCK_TIME_MAX: Duration = Duration::from_secs(40);
 
 /// Gives what has happened, or the first thing that went wrong.
-pub(crate) fn run(plan: &Plan, engines: Engines, bugs: InjectedBugs) -> Result<Counts, String> {
+pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String> {
     let set_up = |mut machine: Machine| {
-        machine.bugs = bugs;
-        machine.choose_engine(engines);
+        (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
+        machine.choose_engine(config.engines);
         machine.choose_relays(plan.seed);
         machine.set_num_tokens(1);
         machine.options.balancing.load_interval = 2 * SECOND;

@@ -5,7 +5,7 @@
 
 use backend_memory::EngineKind;
 use messina_sim::engines::Engines;
-use node_env::{InjectedBug, InjectedBugs};
+use node_env::{FastPaths, InjectedBug, InjectedBugs};
 
 use crate::scenario::ScenarioConfig;
 use crate::{OPERATIONS, STORAGE, config_of, run, seeds_of};
@@ -156,6 +156,8 @@ impl Rule {
         let violation = |seed, bugs| {
             let config = ScenarioConfig {
                 bugs,
+                // Some bugs are in a fast path, and the recorded seeds were found with them.
+                fast_paths: FastPaths::ENABLED,
                 engines: Engines::All(engine),
                 ..config_of(workload, seed)
             };

@@ -9,7 +9,7 @@ use cql_types::Consistency;
 use futures_util::future::join_all;
 use messina_sim::engines::Engines;
 use messina_sim::machine::Machine;
-use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use node_env::{FastPaths, InjectedBugs, Rng as _, SeededRng, TaskGroup};
 use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
@@ -33,6 +33,7 @@ pub(crate) struct ScenarioConfig {
     pub(crate) engines: Engines,
     pub(crate) faults: Vec<String>,
     pub(crate) bugs: InjectedBugs,
+    pub(crate) fast_paths: FastPaths,
     /// Whether nodes come and go, and tablets move.
     pub(crate) has_churn: bool,
     /// Whether the keyspace is strongly consistent.
@@ -51,6 +52,7 @@ impl ScenarioConfig {
             engines: Engines::of_seed(seed),
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
+            fast_paths: crate::fast_paths::of_seed(seed),
             has_churn: false,
             is_strong: false,
             is_healing: false,
@@ -152,7 +154,7 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Count
         node_env::simulation::runtime(config.seed).block_on(async {
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
-                machine.bugs = config.bugs;
+                (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
                 machine.choose_engine(config.engines);
                 machine.set_num_tokens(NUM_TOKENS);
                 if W::MAY_HAVE_RELAYS {

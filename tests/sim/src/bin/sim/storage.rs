@@ -8,17 +8,17 @@ mod model;
 
 use std::time::Duration;
 
-use backend_memory::{EngineKind, Fault, Operation};
+use backend_memory::{Fault, Operation};
 use cql_types::{ShardId, WriteTime};
 use messina_sim::machine::{Client, Machine, Node};
 use messina_sim::tablets::tablets;
 use messina_tests::client::ClientError;
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use node_env::{Rng as _, SeededRng, TaskGroup};
 use tokio::time::{sleep, timeout};
 
-use crate::scenario::catch_violation;
+use crate::scenario::{ScenarioConfig, catch_violation};
 use crate::world::{Counts, STATEMENTS, TIMEOUT, random_duration};
 use client::{Checker, GRACE_S, TABLES};
 
@@ -29,10 +29,10 @@ const RUNS: u64 = 4;
 const BURSTS: u64 = 12;
 
 /// Gives what has happened, or the first thing that went wrong.
-pub(crate) fn run(seed: u64, engine: EngineKind, bugs: InjectedBugs) -> Result<Counts, String> {
+pub(crate) fn run(config: &ScenarioConfig) -> Result<Counts, String> {
     catch_violation(|| {
-        node_env::simulation::runtime(seed).block_on(async {
-            let mut scenario = Scenario::new(seed, engine, bugs);
+        node_env::simulation::runtime(config.seed).block_on(async {
+            let mut scenario = Scenario::new(config);
             for run in 0..RUNS {
                 let ended = timeout(100 * TIMEOUT, scenario.run_node(run)).await;
                 assert!(ended.is_ok(), "run {run} hangs");
@@ -52,7 +52,8 @@ struct Scenario {
 }
 
 impl Scenario {
-    fn new(seed: u64, engine: EngineKind, bugs: InjectedBugs) -> Self {
+    fn new(config: &ScenarioConfig) -> Self {
+        let seed = config.seed;
         let mut rng = SeededRng::new(seed).fork("storage");
         // Slow threads let jobs overlap.
         let slowest = Duration::from_micros([500, 5_000, 30_000][rng.index(3)]);
@@ -62,7 +63,8 @@ impl Scenario {
             ..SimSpawnOptions::default()
         };
         let mut machine = Machine::with_delays(seed, delays);
-        (machine.engine, machine.bugs) = (engine, bugs);
+        machine.engine = config.engines.of_node(1);
+        (machine.bugs, machine.fast_paths) = (config.bugs, config.fast_paths);
         machine.set_num_tokens(2);
         machine.options.storage.part_bytes = [300, node_storage::PART_BYTES][rng.index(2)];
         machine.disk.miss_cache_every(rng.one_in(3).then_some(5));
