@@ -20,6 +20,7 @@
 
 mod ballot_floors;
 pub mod batchlog_entry;
+mod counters;
 mod error;
 mod fencing;
 mod full_disk;
@@ -47,6 +48,7 @@ mod view;
 mod view_updates;
 mod write_routing;
 
+pub use counters::ReplicaCounters;
 pub use error::{
     ApplyError, FetchError, MessageError, NoResponse, ReadCause, ReadError, ReplicaBehind,
     ResponseCounts, Unavailable, WriteCause, WriteError,

@@ -19,6 +19,7 @@ use node_storage::ShardStore;
 use tokio::sync::{Notify, Semaphore};
 
 use crate::ballot_floors::BallotFloors;
+use crate::counters::ReplicaCounters;
 use crate::orphans::Orphans;
 use crate::partition_locks::PartitionLocks;
 use crate::pending_tablets::{PendingTablets, ShardAddress};
@@ -56,6 +57,7 @@ pub struct Replica {
     view_reads: Semaphore,
     view_backlog: Rc<ViewBacklog>,
     deletions: DeletionProgress,
+    counters: ReplicaCounters,
     orphans: Rc<Orphans>,
     undecided: Undecided,
     ballot_floors: BallotFloors,
@@ -106,6 +108,7 @@ impl Replica {
             injections: env.injections.clone(),
             locks: Rc::default(),
             deletions: DeletionProgress::default(),
+            counters: ReplicaCounters::default(),
             orphans,
             undecided: Undecided::default(),
             ballot_floors: BallotFloors::new(if injected_bug!(env.bugs, BallotFloorFromClock) {
@@ -141,6 +144,12 @@ impl Replica {
     #[inline]
     pub fn fast_paths(&self) -> FastPaths {
         self.store.fast_paths()
+    }
+
+    /// The counters of this shard's replica.
+    #[must_use]
+    pub fn counters(&self) -> &ReplicaCounters {
+        &self.counters
     }
 
     /// The view updates that are pending here.
@@ -201,7 +210,12 @@ impl Replica {
     pub fn stats(&self) -> ShardStats {
         ShardStats {
             shard: self.shard,
-            metrics: [self.store.metrics(), self.view_backlog.metrics()].concat(),
+            metrics: [
+                self.store.metrics(),
+                self.view_backlog.metrics(),
+                self.counters.counts(),
+            ]
+            .concat(),
             has_pending_view_updates: self.view_backlog.has_pending(),
             status: self.store.status(),
         }

@@ -10,6 +10,7 @@ use super::service::ReplicaService;
 use crate::error::ReadError;
 use crate::messages::read::{ReadRequest, decode, encode_digest};
 use crate::messages::response::encode_read;
+use crate::read_routing::read_owner;
 use crate::truncation::refers_to_dropped_table;
 
 pub(super) fn serve_rows(service: &Rc<ReplicaService>, request: Request) -> Reply {
@@ -71,7 +72,10 @@ fn serve_as(
             Ok(Some((rows, position))) => {
                 return Reply::WhenDurable(position.0, encode_read(Ok(rows), encode));
             }
-            Ok(None) => {}
+            Ok(None) => {
+                let owner = read_owner(table, &command, |token| state.owner(table.id, token));
+                service.count_forwarded(owner);
+            }
             Err(error) => return now(Err(error)),
         }
     }

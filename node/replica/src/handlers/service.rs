@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_mutation::Mutation;
 use cql_schema::Table;
-use cql_types::{TableId, WriteTime};
+use cql_types::{ShardId, TableId, WriteTime};
 use node_env::{Deadline, InjectedBugs, NodeClock, injected_bug};
 
 use crate::error::{ReadCause, ReadError, ReplicaBehind, WriteError};
@@ -27,6 +27,13 @@ pub struct ReplicaService {
 }
 
 impl ReplicaService {
+    /// Counts a request as forwarded if its partitions have one `owner`, and that is another shard.
+    pub(super) fn count_forwarded(&self, owner: Option<ShardId>) {
+        if owner.is_some_and(|owner| owner != self.local.shard()) {
+            self.local.replica().counters().forwarded.add(1);
+        }
+    }
+
     /// Waits until this node knows the tables of a write, and the truncation that it names.
     pub(super) async fn admit_write(
         &self,

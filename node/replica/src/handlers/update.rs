@@ -36,6 +36,7 @@ pub(super) fn serve(
             Reply::WhenDurable(position.0, encode_response(Ok(updated)))
         }
         Ok(None) => {
+            service.count_forwarded(service.local.state().owner(update.table.id, update.token));
             let local = Rc::clone(&service.local);
             later(async move { local.update(&Arc::new(update), deadline).await })
         }

@@ -42,7 +42,8 @@ pub(super) fn serve(
         level,
         ..fence.into()
     };
-    if local_owner(&state, &mutations) == Some(local.shard())
+    let owner = local_owner(&state, &mutations);
+    if owner == Some(local.shard())
         && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
         && unknown_batch.is_none()
         && local.replica().can_admit(&mutations)
@@ -53,6 +54,7 @@ pub(super) fn serve(
             Err(error) => return failed(error.into()),
         };
     }
+    service.count_forwarded(owner);
     let service = Rc::clone(service);
     Reply::later(async move {
         if let Some((truncation, batch)) = unknown_batch
