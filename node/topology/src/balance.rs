@@ -1,9 +1,9 @@
 //! Balances the tablets of a node over its shards, after a start with another shard count.
 
 use cql_types::{HostId, Token};
-use node_cluster::{
-    ClusterFeature, ClusterState, Tablet, TabletMap, TabletReplica, shard_for_tablet,
-};
+use node_cluster::{ClusterFeature, ClusterState, Tablet, TabletMap, Topology, shard_for_tablet};
+
+use crate::alignment::aligned_shards;
 
 /// Whether the tablets of a table may be given to other shards of their nodes. A node without the
 /// feature would delete the Raft state of a strongly consistent one.
@@ -15,8 +15,14 @@ pub fn moves_between_shards(state: &ClusterState, map: &TabletMap) -> bool {
 /// The same tablets, split if there are too few, with those of `host` spread over its shards so that their counts differ by
 /// one at most. `None` if they are balanced, or if they were and an operator has moved some since, or while some are in
 /// transition. Tablets with Raft groups are not split, because new groups need more rows than those of replicas.
+/// Within those counts, a replica gets the shard that is aligned with the other replicas.
 #[must_use]
-pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<TabletMap> {
+pub fn balance_shards(
+    topology: &Topology,
+    map: &TabletMap,
+    host: HostId,
+    shards: u32,
+) -> Option<TabletMap> {
     if map.has_transitions() {
         return None;
     }
@@ -42,13 +48,14 @@ pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<Tabl
     while may_split && tablets.iter().filter(|tablet| is_local(tablet)).count() < counts.len() {
         tablets = split(&tablets);
     }
-    let mut owned: Vec<&mut TabletReplica> = tablets
-        .iter_mut()
-        .filter_map(|tablet| tablet.replicas.iter_mut().find(|one| one.host == host))
-        .collect();
-    let count = owned.len();
-    for (index, replica) in owned.iter_mut().enumerate() {
-        replica.shard = shard_for_tablet(index, count, shards);
+    let own = Vec::from_iter(tablets.iter().filter(|tablet| is_local(tablet)));
+    let in_order = own.iter().enumerate();
+    let in_order =
+        in_order.map(|(index, tablet)| (*tablet, shard_for_tablet(index, own.len(), shards)));
+    let chosen = aligned_shards(topology, (host, shards), &Vec::from_iter(in_order));
+    let replicas = tablets.iter_mut().flat_map(|tablet| &mut tablet.replicas);
+    for (replica, shard) in replicas.filter(|one| one.host == host).zip(chosen) {
+        replica.shard = shard;
     }
     match TabletMap::new(tablets) {
         Ok(balanced) => Some(balanced),
@@ -86,6 +93,11 @@ mod tests {
     use crate::balancer::model::transition;
 
     const HOST: HostId = HostId(Uuid::from_u128(7));
+
+    /// Balances the tablets of a node that is alone.
+    fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<TabletMap> {
+        super::balance_shards(&Topology::default(), map, host, shards)
+    }
 
     /// How many tablets each shard keeps.
     fn counts(map: &TabletMap, shards: u32) -> Vec<usize> {

@@ -2,11 +2,12 @@
 //!
 //! ```text
 //! heal ─► rebuild ─► drain ─► reach the factor ─► cut at the ring ─► cut by load ─► go home ─► relieve hot shards
-//!         ─► relieve nodes ─► split, merge ─► even out shards
+//!         ─► relieve nodes ─► split, merge ─► even out shards ─► align shards
 //! ```
 //!
 //! It remembers nothing, so a new leader continues where the last one stopped. `docs/internals/balancer.md` has the rules.
 
+mod align;
 pub(crate) mod counts;
 mod heal;
 pub(crate) mod homes;
@@ -18,10 +19,13 @@ mod rates;
 mod replicas;
 mod resize;
 pub(crate) mod rules;
+mod shard_choice;
 pub(crate) mod small;
 mod spread;
 pub(crate) mod view;
 
+#[cfg(test)]
+mod align_tests;
 #[cfg(test)]
 mod load_tests;
 #[cfg(test)]
@@ -31,13 +35,14 @@ mod scale_tests;
 #[cfg(test)]
 mod tests;
 
-use node_cluster::load_profiles;
+use node_cluster::{Tablet, load_profiles};
 
 use self::homes::is_home;
 use self::hot::Scope;
 use self::planner::Planner;
 use self::view::TableView;
-use crate::plan::Plan;
+use crate::alignment::misaligned_pairs;
+use crate::plan::{Action, Plan};
 
 pub use heal::{Blocker, unhealed_replicas};
 pub use load::BalancerInput;
@@ -100,4 +105,26 @@ pub fn plan(input: &BalancerInput<'_>) -> Plan {
         spread::even_out_shards(&mut planner, &tables);
     }
     planner.finish()
+}
+
+/// A few moves between shards that give the replicas of tablets the same shard number, as far as
+/// the balance allows. They come last, so ask only when [`plan`] has no actions for this input.
+#[must_use]
+pub fn plan_alignment(input: &BalancerInput<'_>) -> Vec<Action> {
+    let (state, topology) = (input.state, &*input.state.topology);
+    let is_aligned = |tablet: &Tablet| misaligned_pairs(topology, &tablet.replicas) == 0;
+    let mut maps = state.user_tablets();
+    if topology.is_balancing_disabled
+        || state.tablets.has_transitions()
+        || maps.all(|(_, map)| map.tablets().iter().all(is_aligned))
+    {
+        return Vec::new();
+    }
+    let keyspaces = view::keyspace_views(state);
+    let profiles = load_profiles(&state.system_cache);
+    let (sizes, target_bytes) = (load::table_sizes(input), input.target_tablet_bytes);
+    let tables = view::table_views(state, &keyspaces, &sizes, &profiles, target_bytes);
+    let mut planner = Planner::new(*input, &tables);
+    align::align(&mut planner, &tables);
+    planner.finish().actions
 }

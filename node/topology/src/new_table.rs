@@ -14,6 +14,7 @@ use node_cluster::{
 };
 use system_tables::types::NodeState;
 
+use crate::alignment::align_new_tablets;
 use crate::balancer::counts::{Counts, TABLETS_MIN, table_tablets_max};
 use crate::balancer::homes::{Homes, has_replica, ring_cuts};
 use crate::balancer::rules::{Rules, goal_of};
@@ -123,6 +124,7 @@ pub fn tablets_for_new_table(
     if has_few {
         rotate_shards(&mut tablets, topology, table.id);
     }
+    align_new_tablets(state, &mut tablets);
     warnings.extend(topology.format_addresses(avoided).map(|nodes| {
         format!("the table has no replicas on nodes that are down ({nodes}); they get their share when they return")
     }));
@@ -330,7 +332,11 @@ fn fixed_tablets(
         fitting,
     );
     warnings.extend(initial_warning(keyspace, count));
-    let map = place_tablets(&nodes, replication, count)?;
+    let mut tablets = place_tablets(&nodes, replication, count)?
+        .tablets()
+        .to_vec();
+    align_new_tablets(state, &mut tablets);
+    let map = TabletMap::new(tablets)?;
     warnings.extend(state.topology.format_addresses(excluded).map(|nodes| {
         format!("the table has no replicas on nodes that are down ({nodes}), and will get none when they return")
     }));

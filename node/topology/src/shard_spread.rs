@@ -2,11 +2,13 @@
 //!
 //! There a node has only a few tablets of each small table. To split them until each shard has one,
 //! as [`balance_shards`](crate::balance_shards) does, would give every table thousands. So the
-//! tables take the shards in turn.
+//! tables take the shards in turn, except that a replica prefers to be aligned with the others.
 
 use cql_types::{HostId, ShardId, TableId, length_u32};
-use node_cluster::{Tablet, TabletMap, Tablets, shard_for_tablet};
+use node_cluster::{Tablet, TabletMap, Tablets, Topology, shard_for_tablet};
 use system_tables::catalog;
+
+use crate::alignment::aligned_shards;
 
 /// The tablets that get another shard of `host`, for the tables that `may_move`.
 ///
@@ -14,6 +16,7 @@ use system_tables::catalog;
 /// do not depend on the old ones, so a node that asks again after applying them gets no more.
 #[must_use]
 pub fn spread_over_shards(
+    topology: &Topology,
     tablets: &Tablets,
     (host, shards): (HostId, u32),
     may_move: impl Fn(TableId, &TabletMap) -> bool,
@@ -29,7 +32,7 @@ pub fn spread_over_shards(
     if !has_idle_shard && !has_lost_shards {
         return Vec::new();
     }
-    let (mut moved, mut is_due, mut next) = (Vec::new(), has_idle_shard, 0);
+    let (mut in_turn, mut origins, mut next) = (Vec::new(), Vec::new(), 0);
     for (table, map) in tablets.iter() {
         if !map.has_host(host) || catalog::find(table).is_some() || !may_move(table, map) {
             continue;
@@ -41,18 +44,23 @@ pub fn spread_over_shards(
         for (index, &(tablet, old)) in own.iter().enumerate() {
             // Neighbours share a shard, so that they can merge.
             let offset = shard_for_tablet(index, own.len().max(shards as usize), shards);
-            let new = ShardId((next + offset.0) % shards);
-            if new == old || tablet.transition.is_some() || tablet.merge().is_some() {
-                continue;
-            }
-            is_due |= old.0 >= shards;
-            let mut tablet = tablet.clone();
-            for replica in tablet.replicas.iter_mut().filter(|one| one.host == host) {
-                replica.shard = new;
-            }
-            moved.push((table, tablet));
+            in_turn.push((tablet, ShardId((next + offset.0) % shards)));
+            origins.push((table, tablet, old));
         }
         next = (next + length_u32(own.len())) % shards;
+    }
+    let chosen = aligned_shards(topology, (host, shards), &in_turn);
+    let (mut moved, mut is_due) = (Vec::new(), has_idle_shard);
+    for ((table, tablet, old), new) in origins.into_iter().zip(chosen) {
+        if new == old || tablet.transition.is_some() || tablet.merge().is_some() {
+            continue;
+        }
+        is_due |= old.0 >= shards;
+        let mut tablet = tablet.clone();
+        for replica in tablet.replicas.iter_mut().filter(|one| one.host == host) {
+            replica.shard = new;
+        }
+        moved.push((table, tablet));
     }
     // Tablets that must stay on a shard that is gone are no reason to move others at every start.
     if is_due { moved } else { Vec::new() }
@@ -66,6 +74,15 @@ mod tests {
     use super::*;
 
     const HOST: HostId = HostId(Uuid::from_u128(7));
+
+    /// Spreads the tablets of a node that is alone.
+    fn spread_over_shards(
+        tablets: &Tablets,
+        node: (HostId, u32),
+        may_move: impl Fn(TableId, &TabletMap) -> bool,
+    ) -> Vec<(TableId, Tablet)> {
+        super::spread_over_shards(&Topology::default(), tablets, node, may_move)
+    }
 
     /// Twelve tables with two tablets each, on two shards.
     fn small_tables() -> Tablets {

@@ -106,9 +106,12 @@ pub(crate) fn balanced_tablet_rows(
     if state.feature_enabled(ClusterFeature::TabletMigration)
         && state.topology.present().nth(BALANCED_NODES_MAX).is_some()
     {
-        let moved = spread_over_shards(&state.tablets, (host, shards), |id, map| {
-            !is_busy(id) && moves_between_shards(state, map)
-        });
+        let moved = spread_over_shards(
+            &state.topology,
+            &state.tablets,
+            (host, shards),
+            |id, map| !is_busy(id) && moves_between_shards(state, map),
+        );
         return spread_rows(&moved, (frame_max / 2).min(COMMAND_MAX), at);
     }
     let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
@@ -117,7 +120,8 @@ pub(crate) fn balanced_tablet_rows(
         // The tablets of system tables are balanced at every start, and are not replicated.
         let (Some(table), Some(balanced)) = (
             state.schema.table_by_id(id),
-            balance_shards(map, host, shards).filter(|_| moves_between_shards(state, map)),
+            balance_shards(&state.topology, map, host, shards)
+                .filter(|_| moves_between_shards(state, map)),
         ) else {
             continue;
         };

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use cql_types::HostId;
 use node_cluster::TabletReplica;
 
+use super::align::with_followers;
 use super::homes::has_replica;
 use super::planner::Planner;
 use super::rules::rack_gain;
@@ -117,8 +118,13 @@ fn relieve_shard(
             planner.name(from.host)
         );
         if to.host == from.host {
-            let moved = |one: &TabletReplica| if one.host == to.host { to } else { *one };
-            planner.reassign(view, view.replicas().iter().map(moved).collect(), &reason);
+            // The other replicas get the same requests, so their shards are often hot too.
+            let replicas = with_followers(planner, view, to, |(old, new)| {
+                let ignores_bytes = view.table.is_small || rates.is_hot(old);
+                rates.fits(view, new)
+                    && (ignores_bytes || planner.shards().tolerates(view, (old, new), None))
+            });
+            planner.reassign(view, replicas, &reason);
         } else {
             planner.begin(view, Some(from.host), Some(to.host), |_| reason);
         }

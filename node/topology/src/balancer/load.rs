@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_types::{HostId, ShardId, TableId, Token};
 use node_cluster::{ClusterState, NodeLoad, TabletReplica};
 
+use super::rules::Domain;
+use crate::alignment::SHARDS_MAX;
+
 /// A reported table size above this is a fault.
 const TABLE_BYTES_MAX: u64 = 1 << 56;
 
@@ -18,9 +21,6 @@ const SHARD_SLOTS: u32 = 2 * STREAM_SLOTS;
 
 /// Tablets that move together share their barriers and the flush of their source, so small ones take fewer slots.
 const SLOT_BYTES: u64 = 16 << 20;
-
-/// Bounds what a shard count from another node allocates.
-const SHARDS_MAX: u32 = 4_096;
 
 /// What the balancer decides on.
 #[derive(Debug, Clone, Copy)]
@@ -83,9 +83,24 @@ pub(super) struct NodeUsage {
     pub(super) bytes: u64,
     pub(super) capacity: f64,
     pub(super) shards: Vec<ShardUsage>,
+    /// Its share of the bytes of all tables, by its capacity.
+    pub(super) expected: f64,
     /// Unknown without a report.
     available: Option<u64>,
     arriving: u64,
+}
+
+impl NodeUsage {
+    /// The mean bytes of its shards. While tablets arrive, the shards fill one after the other, so
+    /// it is the mean that they are going to have.
+    pub(super) fn shard_mean(&self) -> f64 {
+        let expected = if self.arriving > 0 {
+            self.expected
+        } else {
+            0.0
+        };
+        expected.max(self.bytes as f64) / self.shards.len() as f64
+    }
 }
 
 /// The usage of all nodes, as if all transitions had ended.
@@ -108,6 +123,7 @@ impl Usage {
                 bytes: 0,
                 capacity: capacity.unwrap_or(usual) as f64,
                 shards: vec![ShardUsage::default(); node.shards.clamp(1, SHARDS_MAX) as usize],
+                expected: 0.0,
                 available: load.map(|load| load.available_bytes),
                 arriving: 0,
             };
@@ -115,6 +131,18 @@ impl Usage {
         });
         Self {
             nodes: nodes.collect(),
+        }
+    }
+
+    /// Shares out the replicas that a domain is to have of tables with so many bytes.
+    pub(super) fn share_out(&mut self, domain: &Domain<'_>, bytes: f64) {
+        let nodes = domain.nodes.iter().filter_map(|(host, _)| self.node(*host));
+        let capacity: f64 = nodes.map(|node| node.capacity).sum();
+        for (host, _) in &domain.nodes {
+            if let Some(node) = self.nodes.get_mut(host) {
+                let copies = domain.reachable() as f64 * node.capacity / capacity;
+                node.expected += bytes * copies.min(1.0);
+            }
         }
     }
 
@@ -128,7 +156,13 @@ impl Usage {
         replica.shard_of(cql_types::length_u32(shards))
     }
 
-    fn shard(&self, replica: TabletReplica) -> ShardUsage {
+    /// The same replica on [the shard that keeps it now](Usage::shard_of).
+    pub(super) fn running(&self, replica: TabletReplica) -> TabletReplica {
+        let shard = self.shard_of(replica);
+        TabletReplica { shard, ..replica }
+    }
+
+    pub(super) fn shard(&self, replica: TabletReplica) -> ShardUsage {
         let node = self.node(replica.host);
         let shard = node.and_then(|node| node.shards.get(self.shard_of(replica).index()));
         shard.copied().unwrap_or_default()

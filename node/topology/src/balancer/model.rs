@@ -229,14 +229,25 @@ impl Model {
             })
     }
 
-    pub(crate) fn plan(&self) -> Plan {
-        super::plan(&super::BalancerInput {
+    fn input(&self) -> super::BalancerInput<'_> {
+        super::BalancerInput {
             state: &self.state,
             loads: &self.loads,
             down: &self.down,
             target_tablet_bytes: self.target_tablet_bytes,
             hot_requests: HOT_REQUESTS,
-        })
+        }
+    }
+
+    pub(crate) fn plan(&self) -> Plan {
+        super::plan(&self.input())
+    }
+
+    pub(crate) fn plan_alignment(&self) -> Plan {
+        Plan {
+            actions: super::plan_alignment(&self.input()),
+            ..Plan::default()
+        }
     }
 
     /// Applies a plan, and checks the contracts of its actions. Its transitions stay in flight.

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::{HostId, ShardId, TableId, Token};
+use cql_types::{HostId, TableId, Token};
 use node_cluster::{TabletReplica, Topology};
 
 use super::homes::{has_replica, is_home};
 use super::load::{BalancerInput, Usage};
 use super::rates::Rates;
+use super::shard_choice::{ReplicaCounts, ShardChoice};
 use super::view::{TableView, TabletView};
 use crate::plan::{Action, Plan, ReplicaChange, TabletChange};
 
@@ -49,8 +50,7 @@ pub(super) struct Planner<'a> {
     transitions: usize,
     transitions_max: usize,
     tokens: usize,
-    /// The replicas on each shard, of the tables for which a shard was chosen.
-    spread: BTreeMap<TableId, BTreeMap<TabletReplica, usize>>,
+    counts: ReplicaCounts,
     /// How many tablets wait, and for which nodes.
     waiting: BTreeMap<Obstacle, (usize, BTreeSet<HostId>)>,
 }
@@ -78,9 +78,16 @@ impl<'a> Planner<'a> {
             transitions: 0,
             transitions_max: transitions_max(&input.state.topology),
             tokens: 0,
-            spread: BTreeMap::new(),
+            counts: ReplicaCounts::default(),
             waiting: BTreeMap::new(),
         };
+        for tables in tables.chunk_by(|a, b| std::ptr::eq(a.keyspace, b.keyspace)) {
+            let bytes: f64 = tables.iter().map(|table| table.bytes as f64).sum();
+            let first = tables.first().into_iter();
+            for domain in first.flat_map(|table| &table.keyspace.rules.domains) {
+                planner.usage.share_out(domain, bytes);
+            }
+        }
         for view in tables.iter().flat_map(TableView::tablets) {
             if view.bytes > 0 {
                 for replica in view.replicas() {
@@ -124,8 +131,13 @@ impl<'a> Planner<'a> {
         self.claimed.insert((view.table.table.id, view.last()));
     }
 
+    pub(super) fn actions_left(&self) -> usize {
+        let actions_max = self.transitions_max.min(ACTIONS_MAX);
+        actions_max.saturating_sub(self.actions.len())
+    }
+
     pub(super) fn can_act(&self) -> bool {
-        self.actions.len() < self.transitions_max.min(ACTIONS_MAX)
+        self.actions_left() > 0
     }
 
     pub(super) fn can_begin(&self) -> bool {
@@ -175,40 +187,29 @@ impl<'a> Planner<'a> {
         self.wait(Obstacle::DiskFull, &full);
     }
 
-    /// The least loaded shard of a node, among those with room for the tablet's requests. A small table counts its own
-    /// tablets first, since its bytes say nothing.
-    fn arrival(&mut self, view: TabletView<'_>, host: HostId) -> TabletReplica {
-        let (table, requests) = (view.table, view.requests());
-        let (usage, rates) = (&self.usage, &self.rates);
-        let spread = self.spread.entry(table.table.id).or_insert_with(|| {
-            let mut spread = BTreeMap::new();
-            for replica in table.tablets().flat_map(TabletView::replicas) {
-                let shard = usage.shard_of(*replica);
-                *spread
-                    .entry(TabletReplica { shard, ..*replica })
-                    .or_default() += 1;
-            }
-            spread
-        });
-        let shards = (0..)
-            .map(ShardId)
-            .zip(usage.node(host).into_iter().flat_map(|node| &node.shards));
-        let least = shards.min_by_key(|(shard, load)| {
-            let shard = *shard;
-            let replica = TabletReplica { host, shard };
-            let tablets = spread.get(&replica).copied().unwrap_or(0);
-            (
-                rates.excess(replica, requests),
-                if table.is_small { 0 } else { load.bytes },
-                tablets,
-                load.bytes,
-                load.slots_in,
-            )
-        });
-        TabletReplica {
-            host,
-            shard: least.map_or(ShardId(0), |(shard, _)| shard),
+    /// The loads of all shards, for choosing among them.
+    pub(super) fn shards(&self) -> ShardChoice<'_> {
+        ShardChoice {
+            topology: self.topology,
+            usage: &self.usage,
+            rates: &self.rates,
+            counts: &self.counts,
         }
+    }
+
+    /// Lets [`Planner::shards`] know how many replicas of a table each shard has.
+    pub(super) fn count_replicas(&mut self, table: &TableView<'_>) {
+        self.counts.include(table, &self.usage);
+    }
+
+    fn arrival(
+        &mut self,
+        view: TabletView<'_>,
+        host: HostId,
+        others: &[TabletReplica],
+    ) -> TabletReplica {
+        self.count_replicas(view.table);
+        self.shards().arrival(view, host, others)
     }
 
     /// Begins a transition that takes the replica of `from` away and gives one to `to`, which has no [`Planner::obstacle`].
@@ -248,7 +249,7 @@ impl<'a> Planner<'a> {
         if !self.can_begin() || !self.usage.can_send(sources, view.bytes) {
             return false;
         }
-        let arriving = to.map(|host| self.arrival(view, host));
+        let arriving = to.map(|host| self.arrival(view, host, &staying));
         let receivers = if arriving.is_some() || sources.is_empty() {
             arriving.as_slice()
         } else {
@@ -286,7 +287,11 @@ impl<'a> Planner<'a> {
         // A node that is marked out may still have rows of it from before.
         let topology = self.topology;
         let hosts = view.home().iter().filter(|host| !topology.is_out(**host));
-        let to = Vec::from_iter(hosts.map(|host| self.arrival(view, *host)));
+        let mut to = Vec::new();
+        for host in hosts {
+            let replica = self.arrival(view, *host, &to);
+            to.push(replica);
+        }
         if to.is_empty() {
             return self.wait(Obstacle::Down, view.home());
         }
@@ -316,17 +321,7 @@ impl<'a> Planner<'a> {
             self.usage.add(*replica, view.bytes);
         }
         self.rates.change(view, &to);
-        if let Some(spread) = self.spread.get_mut(&table) {
-            for (replicas, change) in [(from, -1), (&to[..], 1)] {
-                for replica in replicas {
-                    let shard = self.usage.shard_of(*replica);
-                    let count = spread
-                        .entry(TabletReplica { shard, ..*replica })
-                        .or_default();
-                    *count = count.saturating_add_signed(change);
-                }
-            }
-        }
+        self.counts.change(view, &to, &self.usage);
         self.claim(view);
         self.actions.push(Action {
             table,

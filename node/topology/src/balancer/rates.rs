@@ -141,6 +141,12 @@ impl Rates {
         self.fits(view, self.coolest(host))
     }
 
+    /// Whether tablets with so many requests in all fit on a shard of a node.
+    pub(super) fn is_cool(&self, host: HostId, rate: u64) -> bool {
+        let node = self.0.get(&host);
+        node.is_none_or(|node| rate <= node.fits_up_to)
+    }
+
     pub(super) fn is_hot(&self, shard: TabletReplica) -> bool {
         let node = self.0.get(&shard.host);
         node.is_some_and(|node| self.of(shard) > node.hot_above)

@@ -11,10 +11,12 @@ use cql_types::{HostId, ShardId};
 use node_cluster::{ClusterNode, TabletReplica};
 use node_env::injected_bug;
 
+use super::align::with_followers;
 use super::homes::has_replica;
 use super::planner::Planner;
 use super::rules::rack_gain;
 use super::view::{TableView, TabletView};
+use crate::alignment::misaligned_pairs;
 use crate::balance::moves_between_shards;
 
 /// A tablet goes home while that leaves the node within this multiple of the mean utilisation.
@@ -22,6 +24,9 @@ const HOME_LIMIT: f64 = 1.05;
 
 /// A node or shard above this multiple of the mean gives tablets away.
 pub(super) const RELIEF_LIMIT: f64 = 1.10;
+
+/// Of the tablets that could leave a full shard, so many of the largest are compared by alignment.
+const CANDIDATES_MAX: usize = 16;
 
 /// The mean utilisation of each data center.
 pub(super) type Means<'a> = BTreeMap<&'a str, f64>;
@@ -154,17 +159,26 @@ pub(super) fn relieve<'v>(
     let mut tablets = tablets_on(planner, movable, sources.iter().map(|(_, host, _)| *host));
     for (_, host, node) in sources {
         let mut views = tablets.remove(&host).unwrap_or_default();
-        views.sort_by_cached_key(|view| (view.home().contains(&host), Reverse(view.bytes)));
-        relieve_node(planner, (host, node), mean_at(means, node), &views);
+        views.sort_by_key(|view| Reverse(view.bytes));
+        let (at_home, away): (Vec<TabletView<'_>>, Vec<_>) = views
+            .into_iter()
+            .partition(|view| view.home().contains(&host));
+        let mean = mean_at(means, node);
+        for views in [away, at_home] {
+            let misaligned = relieve_node(planner, (host, node), mean, &views, true);
+            relieve_node(planner, (host, node), mean, &misaligned, false);
+        }
     }
 }
 
-fn relieve_node(
+/// With `needs_alignment`, returns the tablets that would arrive misaligned instead of moving them.
+fn relieve_node<'v>(
     planner: &mut Planner<'_>,
     (from, source): (HostId, &ClusterNode),
     mean: f64,
-    views: &[TabletView<'_>],
-) {
+    views: &[TabletView<'v>],
+    needs_alignment: bool,
+) -> Vec<TabletView<'v>> {
     let topology = planner.topology;
     let is_target =
         |node: &ClusterNode| node.accepts_tablets() && node.data_center == source.data_center;
@@ -176,7 +190,7 @@ fn relieve_node(
         targets.sort_by(|a, b| a.0.total_cmp(&b.0));
         targets
     };
-    let mut targets = by_utilisation(planner);
+    let (mut targets, mut misaligned) = (by_utilisation(planner), Vec::new());
     for &view in views {
         let utilisation = planner.usage.utilisation(from, 0.0);
         if utilisation <= RELIEF_LIMIT * mean || !planner.can_begin() {
@@ -219,10 +233,19 @@ fn relieve_node(
                 (utilisation / mean - 1.0) * 100.0
             )
         };
-        if found.is_some_and(|(to, _)| planner.begin(view, Some(from), Some(to), reason)) {
+        let Some((to, _)) = found else {
+            continue;
+        };
+        // A tablet whose streams are busy waits anyway, so its shard is not worth choosing yet.
+        let own = replicas.iter().find(|one| one.host == from);
+        let can_send = planner.usage.can_send(own.copied().as_slice(), view.bytes);
+        if needs_alignment && can_send && !planner.shards().arrives_aligned(view, from, to) {
+            misaligned.push(view);
+        } else if planner.begin(view, Some(from), Some(to), reason) {
             targets = by_utilisation(planner);
         }
     }
+    misaligned
 }
 
 type ShardBytes = (u64, ShardId);
@@ -230,7 +253,7 @@ type ShardBytes = (u64, ShardId);
 /// The shards of a node that are far above its mean, the fullest first, and its emptiest shard; each with its bytes.
 fn uneven_shards(planner: &Planner<'_>, host: HostId) -> Option<(Vec<ShardBytes>, ShardBytes)> {
     let node = planner.usage.node(host)?;
-    let limit = RELIEF_LIMIT * node.bytes as f64 / node.shards.len() as f64;
+    let limit = RELIEF_LIMIT * node.shard_mean();
     let shards = node
         .shards
         .iter()
@@ -239,6 +262,24 @@ fn uneven_shards(planner: &Planner<'_>, host: HostId) -> Option<(Vec<ShardBytes>
     let mut full = Vec::from_iter(shards.clone().filter(|(bytes, _)| *bytes as f64 > limit));
     full.sort_by_key(|shard| Reverse(*shard));
     (!full.is_empty()).then_some(full).zip(shards.min())
+}
+
+/// The tablet whose move to a shard does the most for alignment, the first among equals; with its
+/// new replicas.
+fn best_aligned<'v>(
+    planner: &Planner<'_>,
+    views: impl Iterator<Item = TabletView<'v>>,
+    to: TabletReplica,
+) -> Option<(TabletView<'v>, Vec<TabletReplica>)> {
+    let shards = planner.shards();
+    let moves = views.take(CANDIDATES_MAX).map(|view| {
+        let replicas = with_followers(planner, view, to, |step| shards.tolerates(view, step, None));
+        (view, replicas)
+    });
+    moves.min_by_key(|(view, replicas)| {
+        let before = misaligned_pairs(planner.topology, view.replicas());
+        misaligned_pairs(planner.topology, replicas).cast_signed() - before.cast_signed()
+    })
 }
 
 /// Moves tablets between the shards of each node.
@@ -255,7 +296,8 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
     let movable = tables
         .iter()
         .filter(|table| !table.is_small && moves_between_shards(state, table.map));
-    for (host, views) in tablets_on(planner, movable, hosts) {
+    for (host, mut views) in tablets_on(planner, movable, hosts) {
+        views.sort_by_key(|view| view.bytes);
         let mut on_shard: BTreeMap<ShardId, Vec<TabletView<'_>>> = BTreeMap::new();
         for view in views {
             for replica in view
@@ -274,29 +316,22 @@ pub(super) fn even_out_shards<'v>(planner: &mut Planner<'_>, tables: &'v [TableV
         {
             // A larger tablet would do little more than swap the two shards.
             let found = full.into_iter().find_map(|(bytes, from)| {
-                let views = on_shard.get(&from)?.iter().copied();
+                let views = on_shard.get(&from)?.iter().rev().copied();
                 let to = TabletReplica { host, shard };
                 let views = views.filter(|view| planner.rates.fits(*view, to));
                 let fitting = views
                     .filter(|view| view.bytes <= (bytes - least) / 3 * 2 && planner.is_free(*view));
-                Some((from, fitting.max_by_key(|view| view.bytes)?))
+                Some((from, best_aligned(planner, fitting, to)?))
             });
-            let Some((from, view)) = found else {
+            let Some((from, (view, replicas))) = found else {
                 break;
-            };
-            let moved = |one: &TabletReplica| {
-                if one.host == host {
-                    TabletReplica { host, shard }
-                } else {
-                    *one
-                }
             };
             let reason = format!(
                 "shard {} of node {} has more than its share",
                 from.0,
                 planner.name(host)
             );
-            planner.reassign(view, view.replicas().iter().map(moved).collect(), &reason);
+            planner.reassign(view, replicas, &reason);
         }
     }
 }
