@@ -1,5 +1,6 @@
 //! Runs the balancer on the leader of group 0, off the control thread, and commits what it plans.
 
+mod alignment_pace;
 pub mod load;
 mod merge_attempts;
 mod options;
@@ -16,10 +17,13 @@ use node_cluster::{ClusterFeature, ClusterState};
 use node_env::spawn::offload;
 use node_env::{Deadline, Env, Published, Stopwatch};
 use node_group0::Group0Handle;
-use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
+use node_topology::{
+    Action, BalancerInput, Plan, TopologyStep, plan, plan_alignment, request_steps,
+};
 use tokio::time::sleep;
 
 use crate::LOGGER;
+use alignment_pace::AlignmentPace;
 use merge_attempts::MergeAttempts;
 use pace::{Begun, Pace, Size, Urgent};
 use rollbacks::Rollbacks;
@@ -47,16 +51,22 @@ pub struct BalancerContext {
     pub balancing: Published<BalancerOptions>,
 }
 
+/// All that the leader plans at once.
+struct Planned {
+    plan: Plan,
+    steps: Vec<TopologyStep>,
+    /// The moves that align shards; none unless there is nothing else to do.
+    alignment: Vec<Action>,
+}
+
 impl BalancerContext {
     /// What the balancer would do now; `None` before the cluster has enabled it, or while the node stops.
     pub fn plan(&self) -> impl Future<Output = Option<Plan>> + Send + use<> {
-        let planning = self.plan_with_steps();
-        async { planning.await.map(|(plan, _)| plan) }
+        let planning = self.plan_all(false);
+        async { planning.await.map(|planned| planned.plan) }
     }
 
-    fn plan_with_steps(
-        &self,
-    ) -> impl Future<Output = Option<(Plan, Vec<TopologyStep>)>> + Send + use<> {
+    fn plan_all(&self, may_align: bool) -> impl Future<Output = Option<Planned>> + Send + use<> {
         let (state, down, loads) = (
             self.published.load(),
             self.down.load(),
@@ -82,15 +92,25 @@ impl BalancerContext {
                     let is_enabled = options.healing_delay_in(&state.topology) > 0;
                     Arc::make_mut(&mut state.topology).healing.is_enabled = is_enabled;
                 }
-                let plan = plan(&BalancerInput {
+                let input = BalancerInput {
                     state: &state,
                     loads: &loads,
                     down: &down,
                     target_tablet_bytes: options.target_tablet_bytes,
                     hot_requests: options.hot_requests,
-                });
+                };
+                let plan = plan(&input);
                 let steps = request_steps(&state, &plan);
-                (plan, steps)
+                let alignment = if may_align && plan.actions.is_empty() && steps.is_empty() {
+                    plan_alignment(&input)
+                } else {
+                    Vec::new()
+                };
+                Planned {
+                    plan,
+                    steps,
+                    alignment,
+                }
             };
             offload(&spawn, "plan tablet moves", planning).await.ok()
         }
@@ -109,6 +129,7 @@ pub async fn run(node: BalancerContext) {
     let mut rollbacks = Rollbacks::default();
     let mut pace: Option<Pace> = None;
     let mut merges = MergeAttempts::default();
+    let mut alignment_pace = AlignmentPace::default();
     loop {
         let state = Arc::clone(states.load());
         let inputs = (
@@ -127,7 +148,7 @@ pub async fn run(node: BalancerContext) {
                 || !topology.replication_changes.is_empty()
                 || state.has_idle_session());
         let mut is_deferred = false;
-        if has_work && settled.as_ref() != Some(&inputs) {
+        if has_work && (settled.as_ref() != Some(&inputs) || alignment_pace.is_due()) {
             // A rollback is over within a few commands, so it must not wait for the next plan.
             let failed = rollbacks.observe(&state);
             let size = Size::of(&state);
@@ -139,7 +160,7 @@ pub async fn run(node: BalancerContext) {
                     .is_some_and(|pace| !pace.is_due(&urgent, size));
             if !is_deferred {
                 let (is_settled, begun) =
-                    balance_once(&node, &rollbacks, &mut merges, failed).await;
+                    balance_once(&node, &rollbacks, &mut merges, &mut alignment_pace, failed).await;
                 settled = is_settled.then_some(inputs);
                 let size = size.after(begun, Size::of(&node.published.load()));
                 pace = Some(Pace::after_plan(urgent, begun, size));
@@ -174,11 +195,19 @@ async fn balance_once(
     node: &BalancerContext,
     rollbacks: &Rollbacks,
     merges: &mut MergeAttempts,
+    alignment_pace: &mut AlignmentPace,
     failed: Vec<TopologyStep>,
 ) -> (bool, Begun) {
     let throttle = node.env.background.throttle(TIME_PERCENT);
     let began = Stopwatch::start();
-    let Some((mut plan, steps)) = node.plan_with_steps().await else {
+    let may_align = !alignment_pace.is_paused();
+    let Some(Planned {
+        mut plan,
+        steps,
+        alignment,
+    }) = node.plan_all(may_align).await
+    else {
+        alignment_pace.admit(false);
         return (true, Begun::Nothing);
     };
     let (is_settled, pause) = (
@@ -190,6 +219,10 @@ async fn balance_once(
     plan.actions.retain(|action| !rollbacks.delays(action));
     merges.limit(&mut plan.actions, &node.published.load());
     let begun = Begun::by(&plan.actions);
+    // Other work begins the pause anew. These moves do not count as begun, so they hasten no plan.
+    if (may_align || !is_settled) && alignment_pace.admit(!alignment.is_empty()) {
+        plan.actions = alignment;
+    }
     let committed = async {
         for step in failed.into_iter().chain(steps) {
             node.group0.take_step(step).await?;
