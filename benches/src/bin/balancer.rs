@@ -2,13 +2,16 @@
 //!
 //! Each event is followed by plans until one is empty; their transitions end at once. Goal: a plan for 100 nodes and 10,000
 //! tablets within 1 s.
+//!
+//! It also prints the share of the pairs of replicas that have the same shard number: after the
+//! moves of an event, and after the plans that only align shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Table};
-use cql_types::{CqlType, HostId, Uuid};
+use cql_types::{CqlType, HostId, ShardId, Uuid};
 use messina_benches::BenchResult;
 use messina_benches::arguments::{Arguments, option};
 use messina_benches::stats::{self, Samples, ms};
@@ -17,12 +20,14 @@ use node_cluster::{
     ClusterFeature, ClusterNode, ClusterState, JoinOptions, LocalNode, NodeLoad, Tablet, TabletMap,
 };
 use node_topology::{
-    Action, BalancerInput, PlacementLimits, TabletChange, allocate_tokens, plan,
+    Action, BalancerInput, PlacementLimits, TabletChange, allocate_tokens, plan, plan_alignment,
     tablets_for_new_table,
 };
 use system_tables::types::{NodeRequest, NodeState};
 
 const TABLE_BYTES: u64 = 1 << 40;
+
+const SHARDS: u32 = 32;
 
 /// More plans than this for one event mean that the balancer oscillates.
 const PLANS_MAX: usize = 10_000;
@@ -31,7 +36,7 @@ fn main() -> BenchResult {
     let arguments = Arguments::parse(
         "Time to choose tokens and to plan the moves of tablets",
         [
-            option::<u32>("nodes", "Nodes, of 8 shards each, in 3 racks").default_value("100"),
+            option::<u32>("nodes", "Nodes, of 32 shards each, in 3 racks").default_value("100"),
             option::<usize>("tablets", "Tablets of all tables, at least").default_value("10000"),
         ],
     );
@@ -46,27 +51,36 @@ fn run(nodes: u32, tablets: usize) -> BenchResult {
         cluster.join(number)?;
         joins.add(watch.elapsed());
     }
-    let mut table = stats::Table::new(&["event", "runs", "actions", "median ms", "max ms"]);
-    let mut row = |event: &str, (mut samples, actions): (Samples, usize)| {
-        let [median, max] = [500, 1_000].map(|rank| format!("{:.1}", ms(samples.percentile(rank))));
-        table.row([
-            event.to_owned(),
-            samples.count().to_string(),
-            actions.to_string(),
-            median,
-            max,
-        ]);
-    };
-    row("choosing tokens", (joins, 0));
+    let mut table = stats::Table::new(&[
+        "event",
+        "runs",
+        "actions",
+        "median ms",
+        "max ms",
+        "aligned %",
+    ]);
+    table.row(cells("choosing tokens", (joins, 0), None));
     cluster.create_tables(tablets)?;
-    row("new tables", cluster.settle()?);
-    row("nothing changes", cluster.settle()?);
+    table.row(cells(
+        "creating tables",
+        (Samples::default(), 0),
+        Some(cluster.aligned_percent()),
+    ));
+    let mut settle = |event: &str, cluster: &mut Cluster| -> BenchResult {
+        let moves = cluster.settle(|input| plan(input).actions)?;
+        table.row(cells(event, moves, Some(cluster.aligned_percent())));
+        let moves = cluster.settle(plan_alignment)?;
+        table.row(cells("  aligning", moves, Some(cluster.aligned_percent())));
+        Ok(())
+    };
+    settle("the tables grow", &mut cluster)?;
+    settle("nothing changes", &mut cluster)?;
     cluster.join(nodes)?;
-    row("a node joins", cluster.settle()?);
+    settle("a node joins", &mut cluster)?;
     for load in cluster.loads.values_mut().step_by(10) {
         load.available_bytes /= 2;
     }
-    row("a tenth of the disks are halved", cluster.settle()?);
+    settle("a tenth of the disks are halved", &mut cluster)?;
     for node in Arc::make_mut(&mut cluster.state.topology)
         .nodes
         .values_mut()
@@ -74,9 +88,33 @@ fn run(nodes: u32, tablets: usize) -> BenchResult {
     {
         node.request = Some(NodeRequest::Leave);
     }
-    row("those nodes leave", cluster.settle()?);
+    settle("those nodes leave", &mut cluster)?;
+    cluster.misalign()?;
+    settle("each node numbers its shards differently", &mut cluster)?;
     table.print();
     Ok(())
+}
+
+/// A row of the results, from the times and the actions of some plans.
+fn cells(
+    event: &str,
+    (mut samples, actions): (Samples, usize),
+    aligned: Option<f64>,
+) -> [String; 6] {
+    let runs = samples.count();
+    let [median, max] = [500, 1_000].map(|rank| {
+        let time = (runs > 0).then(|| ms(samples.percentile(rank)));
+        time.map_or_else(String::new, |time| format!("{time:.1}"))
+    });
+    let aligned = aligned.map_or_else(String::new, |percent| format!("{percent:.1}"));
+    [
+        event.to_owned(),
+        runs.to_string(),
+        actions.to_string(),
+        median,
+        max,
+        aligned,
+    ]
 }
 
 fn host(number: u32) -> HostId {
@@ -101,7 +139,7 @@ impl Cluster {
             storage_port: 7000,
             rpc_address: address,
             native_port: 9042,
-            shards: 8,
+            shards: SHARDS,
             ignore_msb: 12,
             join: JoinOptions::default(),
         };
@@ -123,7 +161,7 @@ impl Cluster {
             data_center: "dc".to_owned(),
             rack: (number % 3).to_string(),
             release: String::new(),
-            shards: 8,
+            shards: SHARDS,
             features: BTreeSet::new(),
             addresses: None,
             tokens: Vec::new(),
@@ -176,8 +214,42 @@ impl Cluster {
         Ok(())
     }
 
+    /// The share of the pairs of replicas that have the same shard number. The requests between
+    /// them take no second hop.
+    fn aligned_percent(&self) -> f64 {
+        let (mut aligned, mut all) = (0_usize, 0_usize);
+        for tablet in self.state.user_tablets().flat_map(|(_, map)| map.tablets()) {
+            for (index, one) in tablet.replicas.iter().enumerate() {
+                let others = tablet.replicas.iter().take(index);
+                aligned += others.filter(|other| other.shard == one.shard).count();
+                all += index;
+            }
+        }
+        100.0 * aligned as f64 / all.max(1) as f64
+    }
+
+    /// Shifts the shard numbers of each node by another amount, which keeps their balance.
+    fn misalign(&mut self) -> BenchResult {
+        let shifts = BTreeMap::from_iter(self.loads.keys().copied().zip(0_u32..));
+        let maps = self.state.user_tablets();
+        for (table, mut tablets) in
+            Vec::from_iter(maps.map(|(id, map)| (id, map.tablets().to_vec())))
+        {
+            for replica in tablets.iter_mut().flat_map(|tablet| &mut tablet.replicas) {
+                let shift = shifts.get(&replica.host).ok_or("a replica has no node")?;
+                replica.shard = ShardId((replica.shard.0 + shift) % SHARDS);
+            }
+            let map = TabletMap::new(tablets)?;
+            self.state.tablets.set(table, Some(map), host(0));
+        }
+        Ok(())
+    }
+
     /// The time of each plan until one is empty, and the actions of all.
-    fn settle(&mut self) -> BenchResult<(Samples, usize)> {
+    fn settle(
+        &mut self,
+        plan: fn(&BalancerInput<'_>) -> Vec<Action>,
+    ) -> BenchResult<(Samples, usize)> {
         let (mut samples, mut count) = (Samples::default(), 0);
         while samples.count() < PLANS_MAX {
             let input = BalancerInput {
@@ -188,12 +260,13 @@ impl Cluster {
                 hot_requests: 5_000,
             };
             let watch = Stopwatch::start();
-            let actions = plan(&input).actions;
+            let mut actions = plan(&input);
             samples.add(watch.elapsed());
             if actions.is_empty() {
                 return Ok((samples, count));
             }
             count += actions.len();
+            actions.sort_by_key(|action| action.table);
             for table in actions.chunk_by(|a, b| a.table == b.table) {
                 self.apply(table)?;
             }
