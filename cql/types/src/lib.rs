@@ -72,7 +72,7 @@ pub use key::{
     split_partition_key,
 };
 pub use length::{length_u32, length_usize};
-pub use literal::{parse_scalar, to_literal};
+pub use literal::{parse_scalar, parse_scalar_into, to_literal};
 pub use location::{ShardId, Space};
 pub use normalize::normalize;
 pub use partition_key::{Components, KeyError, MAX_KEY_BYTES, PartitionKey};

@@ -27,62 +27,65 @@ use crate::{decimal, temporal};
 /// # Errors
 /// Text that the type does not have; any text for a type that is not a scalar.
 pub fn parse_scalar(ty: &CqlType, text: &str) -> Result<Vec<u8>, ValueError> {
+    let mut out = Vec::new();
+    parse_scalar_into(ty, text, &mut out)?;
+    Ok(out)
+}
+
+/// Appends the value that [`parse_scalar`] returns to `out`.
+///
+/// # Errors
+/// As [`parse_scalar`]; nothing is appended then.
+pub fn parse_scalar_into(ty: &CqlType, text: &str, out: &mut Vec<u8>) -> Result<(), ValueError> {
     let kind = ty.kind_name();
     let error = |what: &'static str| ValueError::text(kind, text, what);
     if text.is_empty() && !matches!(ty, CqlType::Boolean) && ty.is_scalar() {
-        validate(ty, &[]).map_err(|_| error("the type has no empty value"))?;
-        return Ok(Vec::new());
+        return validate(ty, &[]).map_err(|_| error("the type has no empty value"));
     }
-    let bytes = match ty {
-        CqlType::Text => text.as_bytes().to_vec(),
-        CqlType::Ascii => {
-            if text.is_ascii() {
-                text.as_bytes().to_vec()
-            } else {
-                return Err(error("non-ASCII character"));
-            }
+    match ty {
+        CqlType::Ascii if !text.is_ascii() => return Err(error("non-ASCII character")),
+        CqlType::Ascii | CqlType::Text => out.extend_from_slice(text.as_bytes()),
+        CqlType::TinyInt => out.extend_from_slice(&integer::<i8>(kind, text)?.to_be_bytes()),
+        CqlType::SmallInt => out.extend_from_slice(&integer::<i16>(kind, text)?.to_be_bytes()),
+        CqlType::Int => out.extend_from_slice(&integer::<i32>(kind, text)?.to_be_bytes()),
+        CqlType::BigInt | CqlType::Counter => {
+            out.extend_from_slice(&integer::<i64>(kind, text)?.to_be_bytes());
         }
-        CqlType::TinyInt => integer::<i8>(kind, text)?.to_be_bytes().to_vec(),
-        CqlType::SmallInt => integer::<i16>(kind, text)?.to_be_bytes().to_vec(),
-        CqlType::Int => integer::<i32>(kind, text)?.to_be_bytes().to_vec(),
-        CqlType::BigInt | CqlType::Counter => integer::<i64>(kind, text)?.to_be_bytes().to_vec(),
         CqlType::Varint => {
             let value = decimal::parse_integer(text, "expected an integer").map_err(error)?;
-            value.to_signed_bytes_be()
+            out.extend_from_slice(&value.to_signed_bytes_be());
         }
         CqlType::Decimal => {
             let (scale, unscaled) = decimal::parse(text)?;
-            let mut out = Vec::new();
-            decimal::write(scale, &unscaled, &mut out);
-            out
+            decimal::write(scale, &unscaled, out);
         }
-        CqlType::Float => canonical_f32(float(kind, text)?).to_be_bytes().to_vec(),
-        CqlType::Double => canonical_f64(float(kind, text)?).to_be_bytes().to_vec(),
-        CqlType::Boolean => match text {
-            "" => vec![0],
-            _ if text.eq_ignore_ascii_case("false") => vec![0],
-            _ if text.eq_ignore_ascii_case("true") => vec![1],
+        CqlType::Float => out.extend_from_slice(&canonical_f32(float(kind, text)?).to_be_bytes()),
+        CqlType::Double => out.extend_from_slice(&canonical_f64(float(kind, text)?).to_be_bytes()),
+        CqlType::Boolean => out.push(match text {
+            "" => 0,
+            _ if text.eq_ignore_ascii_case("false") => 0,
+            _ if text.eq_ignore_ascii_case("true") => 1,
             _ => return Err(error("expected true or false")),
-        },
+        }),
         CqlType::Blob | CqlType::Custom(_) => {
-            hex(text).ok_or_else(|| error("expected an even number of hex digits"))?
+            hex(text, out).ok_or_else(|| error("expected an even number of hex digits"))?;
         }
-        CqlType::Date => temporal::parse_date(text)?.to_be_bytes().to_vec(),
-        CqlType::Time => temporal::parse_time(text)?.to_be_bytes().to_vec(),
-        CqlType::Timestamp => temporal::parse_timestamp(text)?.to_be_bytes().to_vec(),
-        CqlType::Duration => {
-            let mut out = Vec::new();
-            CqlDuration::parse(text)?.write(&mut out);
-            out
+        CqlType::Date => out.extend_from_slice(&temporal::parse_date(text)?.to_be_bytes()),
+        CqlType::Time => out.extend_from_slice(&temporal::parse_time(text)?.to_be_bytes()),
+        CqlType::Timestamp => {
+            out.extend_from_slice(&temporal::parse_timestamp(text)?.to_be_bytes());
         }
-        CqlType::Inet => inet(text).ok_or_else(|| error("expected an IPv4 or IPv6 address"))?,
-        CqlType::Uuid => uuid(kind, text)?.into_bytes().to_vec(),
+        CqlType::Duration => CqlDuration::parse(text)?.write(out),
+        CqlType::Inet => {
+            inet(text, out).ok_or_else(|| error("expected an IPv4 or IPv6 address"))?;
+        }
+        CqlType::Uuid => out.extend_from_slice(uuid(kind, text)?.as_bytes()),
         CqlType::TimeUuid => {
             let uuid = uuid(kind, text)?;
             if uuid.get_version_num() != 1 {
                 return Err(error("TimeUUID supports only version 1 UUIDs"));
             }
-            uuid.into_bytes().to_vec()
+            out.extend_from_slice(uuid.as_bytes());
         }
         CqlType::List { .. }
         | CqlType::Set { .. }
@@ -95,8 +98,8 @@ pub fn parse_scalar(ty: &CqlType, text: &str) -> Result<Vec<u8>, ValueError> {
                 found: "constant",
             });
         }
-    };
-    Ok(bytes)
+    }
+    Ok(())
 }
 
 /// The CQL literal of a serialized value: `'it''s'`, `0xcafe`, `{1: 'a'}`, `{name: 'x', age: null}`.
@@ -246,7 +249,7 @@ fn float<T: FromStr>(kind: &'static str, text: &str) -> Result<T, ValueError> {
     }
 }
 
-fn hex(text: &str) -> Option<Vec<u8>> {
+fn hex(text: &str, out: &mut Vec<u8>) -> Option<()> {
     let digits = text
         .strip_prefix("0x")
         .or_else(|| text.strip_prefix("0X"))
@@ -261,18 +264,19 @@ fn hex(text: &str) -> Option<Vec<u8>> {
     digits
         .bytes()
         .fold(true, is_hex)
-        .then(|| pairs.iter().map(byte).collect())
+        .then(|| out.extend(pairs.iter().map(byte)))
 }
 
 /// An IPv4 address written as IPv6 is stored as IPv4.
-fn inet(text: &str) -> Option<Vec<u8>> {
+fn inet(text: &str, out: &mut Vec<u8>) -> Option<()> {
     match text.parse().ok()? {
-        IpAddr::V4(v4) => Some(v4.octets().to_vec()),
+        IpAddr::V4(v4) => out.extend_from_slice(&v4.octets()),
         IpAddr::V6(v6) => match v6.to_ipv4_mapped() {
-            Some(v4) => Some(v4.octets().to_vec()),
-            None => Some(v6.octets().to_vec()),
+            Some(v4) => out.extend_from_slice(&v4.octets()),
+            None => out.extend_from_slice(&v6.octets()),
         },
     }
+    Some(())
 }
 
 /// Only the form with hyphens.
