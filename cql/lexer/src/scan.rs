@@ -77,6 +77,38 @@ impl<'a, K: Keywords> Lexer<'a, K> {
         })
     }
 
+    /// Moves past white space, punctuation and words without making tokens of them, and returns the
+    /// offset that it has reached.
+    ///
+    /// It stops at the start of a token or comment: before all that may be a constant, a minus
+    /// sign, a quoted name or a mistake, and before each word for which `is_wanted` holds.
+    #[inline]
+    pub fn skip_to_constant(&mut self, is_wanted: impl Fn(&[u8]) -> bool) -> usize {
+        loop {
+            match self.peek(0) {
+                Some(b' ' | b'\t' | b'\n' | b'\r' | 0x0c) => self.at += 1,
+                // The second character of `..`, `<=`, `>=` and `+=` is skipped in the same way.
+                Some(
+                    b'(' | b')' | b'[' | b']' | b'{' | b'}' | b',' | b';' | b':' | b'.' | b'?'
+                    | b'=' | b'<' | b'>' | b'+' | b'*' | b'%',
+                ) => self.at += 1,
+                Some(first @ (b'a'..=b'z' | b'A'..=b'Z')) => {
+                    let rest = self.rest(0);
+                    let length = word_length(rest);
+                    // Durations and uuids can start with a letter.
+                    if first == b'P'
+                        || uuid_prefix(rest).is_some()
+                        || is_wanted(rest.get(..length).unwrap_or(&[]))
+                    {
+                        return self.at;
+                    }
+                    self.at += length;
+                }
+                Some(_) | None => return self.at,
+            }
+        }
+    }
+
     #[expect(
         clippy::cast_possible_truncation,
         reason = "`new` refuses texts longer than a u32 can count"

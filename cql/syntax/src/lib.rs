@@ -7,7 +7,7 @@
 //! ```
 //!
 //! * Pure: no schema, no clock, nothing but the text. Names are folded to lower case, not resolved; literals stay text.
-//! * Fast: a simple statement costs one or two microseconds, as unprepared statements are parsed at every request. Why a text fails is found out in a second pass, only when it failed.
+//! * Fast: a simple statement costs one or two microseconds, as unprepared statements are parsed whenever their [shape](scan_shape) has no cached plan. Why a text fails is found out in a second pass, only when it failed.
 //! * Safe: any text gives a tree or an error; nesting is bounded by [`DEPTH_MAX`]. The caller bounds the length of the text.
 //! * Complete: statements that the database lacks are parsed too, so that the planner can refuse them by name.
 //! * Printing a tree gives a text that parses to the same tree, apart from spans.
@@ -34,6 +34,7 @@ mod normalize;
 mod parse;
 mod print;
 mod secret;
+mod shape;
 mod token;
 
 pub use ast::*;
@@ -47,3 +48,4 @@ pub use parse::{
 };
 pub use print::{print_name, print_string};
 pub use secret::without_passwords;
+pub use shape::{LiteralToken, scan_shape};
