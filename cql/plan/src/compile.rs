@@ -17,6 +17,7 @@ mod list;
 mod mask;
 mod modify;
 mod nearest;
+mod parameterize;
 mod prepare;
 mod relation;
 mod resolve;
@@ -28,4 +29,5 @@ mod view;
 
 pub use counter::BatchContents;
 pub use explain::PlanSummary;
+pub use parameterize::prepare_parameterized;
 pub use prepare::prepare;

@@ -12,6 +12,7 @@ mod compile;
 mod constant;
 mod functions;
 mod label;
+mod literals;
 mod markers;
 mod masked;
 mod number;
@@ -21,12 +22,13 @@ mod term;
 mod typed;
 mod values;
 
+pub use literals::{LiteralTypes, LiteralValues};
 pub use markers::{Variable, check_count};
 pub use values::{BindContext, BindValues, KeyLimits};
 
 pub(crate) use aggregate::{Accumulator, Aggregate};
 pub(crate) use compile::{Compiler, Names, cast, named_call};
-pub(crate) use constant::{default_type, is_open};
+pub(crate) use constant::{default_type, is_open, takes_constant};
 pub(crate) use functions::{
     ELEMENT, ELEMENT_METADATA_OF_SLICE, FIELD, Function, GREATEST, JSON_ROW, LIST, METADATA,
     METADATA_OF_PART, METADATA_OF_SLICE, ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,

@@ -23,9 +23,11 @@ pub use bind::{
     APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
     Groups, ListUpdates, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
 };
-pub use compile::{BatchContents, PlanSummary, prepare};
+pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
-pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
+pub use expr::{
+    BindContext, BindValues, KeyLimits, LiteralTypes, LiteralValues, Variable, check_count,
+};
 pub use plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,
     ResultColumn, WritePlan,

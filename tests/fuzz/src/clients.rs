@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 
 use bytes::BytesMut;
-use cql_plan::{BindContext, KeyLimits, Paging, PreparedKind, Writes};
+use cql_plan::{BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, Writes};
 use cql_protocol::{Compression, FrameDecoder, Limits, Peer, Request, Segments};
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
 use cql_types::{
@@ -39,6 +39,22 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     Schema::from_parts(vec![keyspace], Uuid::nil())
 });
 
+const CONTEXT: BindContext = BindContext {
+    timestamp: WriteTime(1),
+    node_time: 1,
+    now: Seconds(1),
+    unique: 1,
+    statement: 0,
+    key_limits: KeyLimits::DEFAULT,
+};
+
+const PAGING: Paging<'static> = Paging {
+    rows: None,
+    state: None,
+    bytes: 1 << 20,
+    tombstones: 1,
+};
+
 fn chosen<'b, T: Clone>(forms: &[T], bytes: &'b [u8]) -> Option<(T, &'b [u8])> {
     let (first, rest) = bytes.split_first()?;
     Some((forms.get(usize::from(*first))?.clone(), rest))
@@ -73,6 +89,7 @@ pub(crate) fn segments(bytes: &[u8]) {
 pub(crate) fn cql(bytes: &[u8]) {
     let text = &String::from_utf8_lossy(bytes);
     drop(cql_syntax::without_passwords(text));
+    parameterized(text);
     let Ok(statement) = cql_syntax::parse_statement(text) else {
         return;
     };
@@ -80,34 +97,63 @@ pub(crate) fn cql(bytes: &[u8]) {
         return drop(node_auth::plan(&statement.kind, Some("k")));
     }
     let values = &vec![Bound::Value(&[0, 0, 0, 1][..]); statement.markers().len()][..];
-    let ctx = &BindContext {
-        timestamp: WriteTime(1),
-        node_time: 1,
-        now: Seconds(1),
-        unique: 1,
-        statement: 0,
-        key_limits: KeyLimits::DEFAULT,
-    };
-    let paging = &Paging {
-        rows: None,
-        state: None,
-        bytes: 1 << 20,
-        tombstones: 1,
-    };
-    let bound =
-        cql_plan::prepare(&statement, &SCHEMA, Some("k")).and_then(|prepared| {
-            match prepared.kind {
-                PreparedKind::Write(plan) => plan.bind(values, ctx, &mut Writes::default()),
-                PreparedKind::Batch(plan) => plan.bind(values, ctx, &mut Writes::default()),
-                PreparedKind::Read(plan) if plan.is_aggregate() => plan
-                    .groups(values, ctx, paging)?
-                    .finish(&plan, &plan.row_context(values, ctx))
-                    .map(drop),
-                PreparedKind::Read(plan) => plan.bind(values, ctx, paging).map(drop),
-                _ => Ok(()),
-            }
-        });
+    let (ctx, paging) = (&CONTEXT, &PAGING);
+    let bound = cql_plan::prepare(&statement, &SCHEMA, Some("k")).and_then(|prepared| {
+        match prepared.kind {
+            // `parameterized` binds conditions.
+            PreparedKind::Write(plan) if plan.is_conditional() => Ok(()),
+            PreparedKind::Batch(plan) if plan.is_conditional() => Ok(()),
+            PreparedKind::Write(plan) => plan.bind(values, ctx, &mut Writes::default()),
+            PreparedKind::Batch(plan) => plan.bind(values, ctx, &mut Writes::default()),
+            PreparedKind::Read(plan) if plan.is_aggregate() => plan
+                .groups(values, ctx, paging)?
+                .finish(&plan, &plan.row_context(values, ctx))
+                .map(drop),
+            PreparedKind::Read(plan) => plan.bind(values, ctx, paging).map(drop),
+            _ => Ok(()),
+        }
+    });
     drop(bound.map_err(|error| error.render(text)));
+}
+
+/// Any text is scanned for its shape. With the literals that the scan has found, the parameterized
+/// plan of a valid statement does what its own plan does.
+fn parameterized(text: &str) -> Option<()> {
+    let (mut literals, mut values) = (Vec::new(), LiteralValues::default());
+    if !cql_syntax::scan_shape(text, &mut Vec::new(), &mut literals) {
+        return None;
+    }
+    let statement = cql_syntax::parse_statement(text).ok()?;
+    let exact = cql_plan::prepare(&statement, &SCHEMA, Some("k")).ok()?;
+    let expected = effects(&exact.kind, &values);
+    let (prepared, types) =
+        cql_plan::prepare_parameterized(statement, &literals, &SCHEMA, Some("k"))?;
+    if types.convert(text, &literals, &mut values) {
+        assert_eq!(effects(&prepared.kind, &values), expected);
+    }
+    Some(())
+}
+
+/// What a plan would read or write.
+fn effects(kind: &PreparedKind, values: &LiteralValues) -> Result<String, PlanError> {
+    let mut writes = Writes::default();
+    match kind {
+        PreparedKind::Read(plan) => {
+            return Ok(format!("{:?}", plan.bind(values, &CONTEXT, &PAGING)?));
+        }
+        PreparedKind::Write(plan) if plan.is_conditional() => {
+            let bound = plan.bind_conditional(values, &CONTEXT)?;
+            return Ok(format!("{:?}", bound.update));
+        }
+        PreparedKind::Batch(plan) if plan.is_conditional() => {
+            let bound = plan.bind_conditional(values, &CONTEXT)?;
+            return Ok(format!("{:?}", bound.update));
+        }
+        PreparedKind::Write(plan) => plan.bind(values, &CONTEXT, &mut writes)?,
+        PreparedKind::Batch(plan) => plan.bind(values, &CONTEXT, &mut writes)?,
+        _ => {}
+    }
+    Ok(format!("{:?}", writes.mutations))
 }
 
 /// A value that is taken equals itself, and has a text and JSON.

@@ -27,8 +27,18 @@ pub fn prepare(
     schema: &Schema,
     keyspace: Option<&str>,
 ) -> Result<Prepared, PlanError> {
+    prepare_with_markers(statement, statement.markers().len(), schema, keyspace)
+}
+
+/// Resolves a statement whose tree has `marker_count` markers, which need not be in its text.
+pub(super) fn prepare_with_markers(
+    statement: &Statement,
+    marker_count: usize,
+    schema: &Schema,
+    keyspace: Option<&str>,
+) -> Result<Prepared, PlanError> {
     let scope = Scope { schema, keyspace };
-    let mut variables = Variables::new(statement.markers().len());
+    let mut variables = Variables::new(marker_count);
     let takes_no_markers = |kind: &StatementKind| {
         matches!(
             kind,

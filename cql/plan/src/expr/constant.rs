@@ -33,7 +33,7 @@ pub(super) fn constant<C>(
         ))
         .at(span));
     }
-    if *to.ty == CqlType::Timestamp && text.eq_ignore_ascii_case("now") {
+    if is_now(to.ty, text) {
         return Ok(current_timestamp());
     }
     let bytes = match to.ty {
@@ -45,8 +45,14 @@ pub(super) fn constant<C>(
         .map_err(|error| PlanError::invalid(error.to_string()).at(span))
 }
 
+/// Whether a constant stands for the time of each request, and so has no value of its own.
+#[inline]
+pub(super) fn is_now(ty: &CqlType, text: &str) -> bool {
+    matches!(ty, CqlType::Timestamp) && text.eq_ignore_ascii_case("now")
+}
+
 /// Which kinds of constant a type is written with.
-fn takes_constant(ty: &CqlType, literal: &Literal) -> bool {
+pub(crate) fn takes_constant(ty: &CqlType, literal: &Literal) -> bool {
     use CqlType as Ty;
     match literal {
         _ if matches!(ty, Ty::Custom(_)) => true,

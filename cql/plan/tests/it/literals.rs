@@ -5,14 +5,24 @@
 #[path = "../../../types/tests/it/generate.rs"]
 mod generate;
 
-use cql_mutation::ColumnRef;
-use cql_plan::{BindContext, PreparedKind, Writes};
+use cql_mutation::{ColumnRef, Mutation};
+use cql_plan::{BindContext, LiteralValues, Prepared, PreparedKind, Writes, prepare_parameterized};
 use cql_schema::ColumnNumber;
+use cql_syntax::{LiteralToken, parse_statement, scan_shape};
 use cql_types::{Bound, CqlType, Seconds, WriteTime, to_literal};
 use proptest::prelude::*;
 
 use crate::support::{Outcome, Session};
 use generate::Generator;
+
+const CONTEXT: BindContext = BindContext {
+    timestamp: WriteTime(1),
+    node_time: 1,
+    now: Seconds(1),
+    unique: 1,
+    statement: 0,
+    key_limits: cql_plan::KeyLimits::DEFAULT,
+};
 
 /// A type whose name says all about it.
 fn is_plain(ty: &CqlType) -> bool {
@@ -43,17 +53,9 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
     let PreparedKind::Write(plan) = &prepared.kind else {
         panic!("{insert} is no write");
     };
-    let ctx = BindContext {
-        timestamp: WriteTime(1),
-        node_time: 1,
-        now: Seconds(1),
-        unique: 1,
-        statement: 0,
-        key_limits: cql_plan::KeyLimits::DEFAULT,
-    };
     let none: &[Bound<&[u8]>] = &[];
     let mut writes = Writes::default();
-    if let Err(error) = plan.bind(none, &ctx, &mut writes) {
+    if let Err(error) = plan.bind(none, &CONTEXT, &mut writes) {
         return Some(Err(error.render(&insert)));
     }
     let (_, row) = writes.mutations[0].update.rows.first().unwrap();
@@ -63,7 +65,63 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
     }
 }
 
+fn scanned(text: &str) -> (Vec<u8>, Vec<LiteralToken>) {
+    let (mut shape, mut literals) = (Vec::new(), Vec::new());
+    assert!(scan_shape(text, &mut shape, &mut literals), "{text}");
+    (shape, literals)
+}
+
+fn mutations(prepared: &Prepared, values: &LiteralValues) -> Result<Vec<Mutation>, String> {
+    let PreparedKind::Write(plan) = &prepared.kind else {
+        panic!("an INSERT is a write");
+    };
+    let mut writes = Writes::default();
+    let bound = plan.bind(values, &CONTEXT, &mut writes);
+    bound.map_err(|error| error.message)?;
+    Ok(writes.mutations)
+}
+
+/// Parameterizes the first INSERT. Each one that has its key must write what its own plan writes.
+fn check_parameterized(ty: &CqlType, inserts: &[String]) {
+    let mut session = Session::new();
+    session.run(&format!("CREATE TABLE t (p int PRIMARY KEY, v {ty})"));
+    let first = &inserts[0];
+    if let Outcome::Forbidden(..) = session.run(first) {
+        return;
+    }
+    let (statement, literals) = (parse_statement(first).unwrap(), scanned(first).1);
+    let (parameterized, types) =
+        prepare_parameterized(statement, &literals, &session.schema, Some("ks")).unwrap();
+    let key = |text: &str| {
+        let (mut key, literals) = scanned(text);
+        types.push_constants(text, &literals, &mut key);
+        key
+    };
+    let mut values = LiteralValues::default();
+    assert!(types.convert(first, &literals, &mut values), "{first}");
+    for insert in inserts {
+        if key(insert) == key(first) && types.convert(insert, &scanned(insert).1, &mut values) {
+            let exact = mutations(&session.prepare(insert), &LiteralValues::default());
+            assert_eq!(mutations(&parameterized, &values), exact, "{insert}");
+        }
+    }
+}
+
 proptest! {
+    #[test]
+    fn a_parameterized_plan_writes_the_literals_of_each_text(
+        bytes in prop::collection::vec(any::<u8>(), 0..200),
+    ) {
+        let mut draw = Generator(&bytes);
+        let ty = draw.ty(2);
+        prop_assume!(is_plain(&ty));
+        let inserts = [-1, 0, 1, 2].map(|key| {
+            let literal = to_literal(&ty, &draw.value(&ty));
+            format!("INSERT INTO t (p, v) VALUES ({key}, {literal})")
+        });
+        check_parameterized(&ty, &inserts);
+    }
+
     #[test]
     fn the_literal_of_a_value_writes_it(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
         let mut draw = Generator(&bytes);
