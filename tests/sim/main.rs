@@ -44,6 +44,7 @@ mod machine;
 mod model;
 mod paging;
 mod partition_model;
+mod plan_cache;
 mod query;
 mod reads;
 mod resharding;

@@ -12,7 +12,7 @@ use node_coordinator::{AuditRecord, Coordinator};
 use parking_lot::Mutex;
 
 use crate::policy::Audit;
-use crate::statement::{Statement, redacted};
+use crate::statement::{Statement, described, redacted};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -35,9 +35,11 @@ impl AuditTrail {
     }
 
     /// A statement that is executed at a level, or without one prepared. One that is denied is of interest to `AUTH`, too.
+    /// `sent` is the client's text, if the statement is parameterized.
     pub(crate) fn record_statement(
         &self,
         statement: &Statement,
+        sent: Option<&str>,
         level: Option<Consistency>,
         is_denied: bool,
     ) {
@@ -50,7 +52,9 @@ impl AuditTrail {
             // An attempt is of interest wherever it aims.
             let subjects = statement.kind.subjects().into_iter();
             for (keyspace, table) in subjects.filter(|subject| is_denied || self.covers(*subject)) {
-                self.record(category, statement.redacted(), level, keyspace, table);
+                let sent = sent.map(described);
+                let text = sent.as_deref().unwrap_or_else(|| statement.redacted());
+                self.record(category, text, level, keyspace, table);
             }
         }
     }

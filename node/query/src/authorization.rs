@@ -74,11 +74,13 @@ impl Caller {
         }
     }
 
-    /// Authorizes a statement, and records it for the audit.
+    /// Authorizes a statement, and records it for the audit. `sent` is the client's text, if the
+    /// statement is parameterized.
     #[inline]
     pub(crate) fn admit(
         &self,
         statement: &Statement,
+        sent: Option<&str>,
         level: Consistency,
         state: &ClusterState,
     ) -> Result<(), ErrorBody> {
@@ -108,7 +110,7 @@ impl Caller {
         if is_cached {
             Ok(())
         } else {
-            self.authorize_and_audit(statement, level, state)
+            self.authorize_and_audit(statement, sent, level, state)
         }
     }
 
@@ -116,20 +118,21 @@ impl Caller {
     fn authorize_and_audit(
         &self,
         statement: &Statement,
+        sent: Option<&str>,
         level: Consistency,
         state: &ClusterState,
     ) -> Result<(), ErrorBody> {
         let result = self.authorize(&statement.kind, state);
         if let Some(trail) = &self.trail {
-            trail.record_statement(statement, Some(level), result.is_err());
+            trail.record_statement(statement, sent, Some(level), result.is_err());
         }
-        result.map_err(|error| failure::access(&error, &statement.text))
+        result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
     pub(crate) fn admit_prepare(&self, statement: &Statement) -> Result<(), ErrorBody> {
         if let Some(trail) = &self.trail {
-            trail.record_statement(statement, None, false);
+            trail.record_statement(statement, None, None, false);
         }
         self.check(User::check_login)
             .map_err(|error| failure::access(&error, &statement.text))

@@ -26,6 +26,10 @@ counters! {
         shed: Counter = "messina_requests_shed_total",
         /// Latency of client requests, from the start of execution until the response is written.
         latencies: Latencies = "messina_request_seconds",
+        /// Unprepared statements that found their plan in the plan cache.
+        plan_cache_hits: Counter = "messina_plan_cache_hits_total",
+        /// Unprepared statements that the shard had to parse and plan.
+        plan_cache_misses: Counter = "messina_plan_cache_misses_total",
         /// Conditional writes whose conditions held.
         lwt_applied: Counter = "messina_lwt_applied_total",
         /// Conditional writes whose conditions did not hold.

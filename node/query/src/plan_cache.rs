@@ -1,94 +1,301 @@
-//! The plans of statements that are not prepared, but come again with other values for their markers. Each shard has its own.
+//! The plans of reads and writes that are not prepared. Each shard has its own.
+//!
+//! A statement with bound values is found by its text. Any other is found by its shape, which is
+//! its text without its literals, and these become the values of a plan that has markers in their
+//! place. On a miss, the text is planned as it is, so the cache changes no error.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::cell::{Ref, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cql_plan::{LiteralTypes, LiteralValues};
 use cql_protocol::ErrorBody;
+use cql_syntax::{LiteralToken, scan_shape};
 use cql_types::Uuid;
+use hashbrown::DefaultHashBuilder;
 use node_cluster::ClusterState;
+use node_env::FastPaths;
+use quick_cache::Weighter;
+use quick_cache::unsync::{Cache, DefaultLifecycle};
 
+use crate::counters::RequestCounters;
 use crate::statement::{Statement, StatementKind};
 
-/// Some hundreds of usual statements. More empty it.
-const CACHE_BYTES: usize = 1 << 20;
-const STATEMENT_BYTES_MAX: usize = CACHE_BYTES / 32;
+/// The size of the cache, which holds some hundreds of usual statements.
+const CACHE_BYTES: u64 = 1 << 20;
 
-#[derive(Default)]
-pub(crate) struct PlanCache(RefCell<Plans>);
+/// The size of the largest entry.
+const ENTRY_BYTES_MAX: u64 = CACHE_BYTES / 8;
 
-/// A plan, and the keyspace that its names were resolved in.
-type Planned = (Option<Box<str>>, Rc<Statement>);
+/// The bytes that an entry takes beside its key and its plan.
+const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-#[derive(Default)]
-struct Plans {
-    /// The version that all were planned against.
-    schema: Uuid,
-    by_text: BTreeMap<Arc<str>, Planned>,
-    bytes: usize,
+/// The cache remembers the hashes of half as many evicted entries, and prefers those that return.
+const ESTIMATED_ENTRIES: usize = 2_048;
+
+/// The longest text that is looked up, which bounds the buffers of a look-up.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+/// The longest key that is stored.
+const KEY_BYTES_MAX: usize = 16 << 10;
+
+/// The first byte of a key, which tells what follows the keyspace.
+#[derive(Clone, Copy)]
+enum KeyKind {
+    Text,
+    Shape,
+}
+
+/// What the cache knows about a key.
+enum Entry {
+    /// The plan of a text with markers.
+    Exact(Rc<Statement>),
+    /// A shape that has come once. It gets a plan if it comes again, so that a stream of new shapes
+    /// is not planned twice.
+    Seen,
+    /// A shape whose plans depend on some of its literals. They have longer keys, with those added.
+    Variants(LiteralTypes),
+    /// The plan of a shape, with markers in place of its literals.
+    Parameterized(Rc<Statement>, LiteralTypes),
+    /// A key whose plan is too large, or cannot serve other literals.
+    Uncacheable,
+}
+
+/// Weighs an entry by its estimated memory.
+struct EntryBytes;
+
+impl Weighter<Box<[u8]>, Entry> for EntryBytes {
+    fn weight(&self, key: &Box<[u8]>, entry: &Entry) -> u64 {
+        let bytes = match entry {
+            Entry::Seen | Entry::Uncacheable => 0,
+            Entry::Exact(statement) => statement.bytes,
+            Entry::Variants(types) => types.bytes(),
+            // The constants of the key are in the plan too, and may name columns of the result.
+            Entry::Parameterized(statement, types) => {
+                statement.bytes + types.bytes() + 2 * key.len()
+            }
+        };
+        (ENTRY_OVERHEAD_BYTES + key.len() + bytes) as u64
+    }
+}
+
+/// What the cache does after a miss, if the text turns out to be a valid read or write.
+enum Miss {
+    Ignore,
+    StoreExact,
+    StoreSeen,
+    /// The first `shape_bytes` of the key end with the shape.
+    Parameterize {
+        shape_bytes: usize,
+    },
+}
+
+/// The plan for the text of a request.
+pub(crate) struct Planned<'c> {
+    pub(crate) statement: Rc<Statement>,
+    /// The values of the text's literals, if the statement is parameterized.
+    /// The next look-up needs their buffer, so they must be dropped before it.
+    pub(crate) literals: Option<Ref<'c, LiteralValues>>,
+}
+
+impl Planned<'_> {
+    /// Plans a text as it is, without the cache.
+    pub(crate) fn exact(
+        state: &ClusterState,
+        keyspace: Option<&str>,
+        text: &str,
+    ) -> Result<Self, ErrorBody> {
+        Ok(Self {
+            statement: Rc::new(Statement::plan(state, keyspace, text)?),
+            literals: None,
+        })
+    }
+}
+
+/// The plan cache of one shard.
+pub(crate) struct PlanCache {
+    plans: RefCell<Plans>,
+    values: RefCell<LiteralValues>,
+    counters: Arc<RequestCounters>,
+    fast_paths: FastPaths,
 }
 
 impl PlanCache {
+    pub(crate) fn new(counters: Arc<RequestCounters>, fast_paths: FastPaths) -> Self {
+        let entries = Cache::with(
+            ESTIMATED_ENTRIES,
+            CACHE_BYTES,
+            EntryBytes,
+            DefaultHashBuilder::default(),
+            DefaultLifecycle::default(),
+        );
+        Self {
+            plans: RefCell::new(Plans {
+                schema: Uuid::nil(),
+                entries,
+                key: Vec::new(),
+                literals: Vec::new(),
+            }),
+            values: RefCell::default(),
+            counters,
+            fast_paths,
+        }
+    }
+
+    /// Finds or makes the plan of a text. `has_values` says whether the client has bound any.
+    ///
+    /// # Errors
     /// As [`Statement::plan`].
     pub(crate) fn plan(
         &self,
         state: &ClusterState,
         keyspace: Option<&str>,
         text: &str,
-    ) -> Result<Rc<Statement>, ErrorBody> {
-        let (mut plans, schema) = (self.0.borrow_mut(), state.schema.version());
-        if let Some((used, statement)) = plans.by_text.get(text)
-            && plans.schema == schema
-            && used.as_deref() == keyspace
-        {
-            return Ok(Rc::clone(statement));
+        has_values: bool,
+    ) -> Result<Planned<'_>, ErrorBody> {
+        let mut plans = self.plans.borrow_mut();
+        if plans.schema != state.schema.version() {
+            plans.schema = state.schema.version();
+            plans.entries.clear();
         }
-        let statement = Rc::new(Statement::plan(state, keyspace, text)?);
+        let found = if !self.fast_paths.is_enabled() || text.len() > TEXT_BYTES_MAX {
+            Err(Miss::Ignore)
+        } else if has_values {
+            plans.find_text(keyspace, text)
+        } else {
+            plans.find_shape(keyspace, text, &mut self.values.borrow_mut())
+        };
+        match found {
+            Ok(statement) => {
+                self.counters.plan_cache_hits.add(1);
+                Ok(Planned {
+                    statement,
+                    literals: (!has_values).then(|| self.values.borrow()),
+                })
+            }
+            Err(miss) => {
+                self.counters.plan_cache_misses.add(1);
+                let planned = Planned::exact(state, keyspace, text)?;
+                plans.store(miss, &planned.statement, state, keyspace);
+                Ok(planned)
+            }
+        }
+    }
+}
+
+/// The entries, and the buffers of the look-up at hand.
+struct Plans {
+    /// The version that all were planned against.
+    schema: Uuid,
+    /// The hasher has a random key. A simulation is deterministic all the same, because nothing
+    /// iterates over the table, and eviction goes by the order of use.
+    entries: Cache<Box<[u8]>, Entry, EntryBytes, DefaultHashBuilder>,
+    key: Vec<u8>,
+    literals: Vec<LiteralToken>,
+}
+
+impl Plans {
+    fn begin_key(&mut self, kind: KeyKind, keyspace: Option<&str>) {
+        self.key.clear();
+        self.key.push(kind as u8);
+        self.key
+            .extend_from_slice(keyspace.unwrap_or_default().as_bytes());
+        // No name has this byte, since it is not UTF-8.
+        self.key.push(0xff);
+    }
+
+    fn find_text(&mut self, keyspace: Option<&str>, text: &str) -> Result<Rc<Statement>, Miss> {
+        self.begin_key(KeyKind::Text, keyspace);
+        self.key.extend_from_slice(text.as_bytes());
+        match self.entries.get(self.key.as_slice()) {
+            None => Err(Miss::StoreExact),
+            Some(Entry::Exact(statement)) => Ok(Rc::clone(statement)),
+            Some(Entry::Uncacheable) => Err(Miss::Ignore),
+            Some(Entry::Seen | Entry::Variants(_) | Entry::Parameterized(..)) => {
+                unreachable!("the key of a text has the entry of a shape")
+            }
+        }
+    }
+
+    /// On a hit, `values` are those of the text's literals.
+    fn find_shape(
+        &mut self,
+        keyspace: Option<&str>,
+        text: &str,
+        values: &mut LiteralValues,
+    ) -> Result<Rc<Statement>, Miss> {
+        self.begin_key(KeyKind::Shape, keyspace);
+        if !scan_shape(text, &mut self.key, &mut self.literals) {
+            return Err(Miss::Ignore);
+        }
+        let shape_bytes = self.key.len();
+        let mut entry = self.entries.get(self.key.as_slice());
+        if let Some(Entry::Variants(types)) = entry {
+            types.push_constants(text, &self.literals, &mut self.key);
+            entry = self.entries.get(self.key.as_slice());
+        }
+        match entry {
+            None => Err(Miss::StoreSeen),
+            Some(Entry::Seen) => Err(Miss::Parameterize { shape_bytes }),
+            Some(Entry::Parameterized(statement, types))
+                if types.convert(text, &self.literals, values) =>
+            {
+                Ok(Rc::clone(statement))
+            }
+            Some(Entry::Parameterized(..) | Entry::Uncacheable) => Err(Miss::Ignore),
+            Some(Entry::Exact(_) | Entry::Variants(_)) => {
+                unreachable!("the whole key of a shape has the entry of another key")
+            }
+        }
+    }
+
+    /// Learns from the last look-up, which has missed. `statement` is the plan of its text.
+    #[inline(never)]
+    fn store(
+        &mut self,
+        miss: Miss,
+        statement: &Rc<Statement>,
+        state: &ClusterState,
+        keyspace: Option<&str>,
+    ) {
         // Other kinds can hold passwords.
-        let is_of_rows = matches!(
+        if !matches!(
             statement.kind,
             StatementKind::Read(_) | StatementKind::Write(_)
-        );
-        if is_of_rows && statement.bytes <= STATEMENT_BYTES_MAX {
-            if plans.schema != schema || plans.bytes + statement.bytes > CACHE_BYTES {
-                *plans = Plans {
-                    schema,
-                    ..Plans::default()
-                };
-            }
-            plans.bytes += statement.bytes;
-            let entry = (keyspace.map(Box::from), Rc::clone(&statement));
-            let replaced = plans.by_text.insert(Arc::clone(&statement.text), entry);
-            plans.bytes -= replaced.map_or(0, |(_, replaced)| replaced.bytes);
+        ) {
+            return;
         }
-        Ok(statement)
+        match miss {
+            Miss::Ignore => {}
+            Miss::StoreExact => self.insert(Entry::Exact(Rc::clone(statement))),
+            Miss::StoreSeen => self.insert(Entry::Seen),
+            Miss::Parameterize { shape_bytes } => {
+                let text = &*statement.text;
+                let planned = Statement::parameterized(state, keyspace, text, &self.literals);
+                let Some((parameterized, types)) = planned else {
+                    return self.insert(Entry::Uncacheable);
+                };
+                self.key.truncate(shape_bytes);
+                if types.has_constants() {
+                    self.insert(Entry::Variants(types.clone()));
+                    types.push_constants(text, &self.literals, &mut self.key);
+                }
+                self.insert(Entry::Parameterized(Rc::new(parameterized), types));
+            }
+        }
+    }
+
+    /// Stores an entry under the key at hand.
+    fn insert(&mut self, entry: Entry) {
+        if self.key.len() > KEY_BYTES_MAX {
+            return;
+        }
+        let key: Box<[u8]> = Box::from(self.key.as_slice());
+        let fits = EntryBytes.weight(&key, &entry) <= ENTRY_BYTES_MAX;
+        self.entries
+            .insert(key, if fits { entry } else { Entry::Uncacheable });
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tests::empty_cluster;
-
-    #[test]
-    fn a_plan_is_kept_for_its_keyspace_and_within_the_limit() {
-        let (state, cache) = (empty_cluster(), PlanCache::default());
-        let text = "SELECT key FROM local WHERE key = ?";
-        let first = cache.plan(&state, Some("system"), text).unwrap();
-        assert!(Rc::ptr_eq(
-            &first,
-            &cache.plan(&state, Some("system"), text).unwrap()
-        ));
-        assert!(cache.plan(&state, Some("system_schema"), text).is_err());
-        assert!(cache.plan(&state, None, text).is_err());
-        for limit in 1..1_000 {
-            cache
-                .plan(&state, Some("system"), &format!("{text} LIMIT {limit}"))
-                .unwrap();
-            let plans = cache.0.borrow();
-            let bytes: usize = plans.by_text.values().map(|(_, one)| one.bytes).sum();
-            assert!(bytes == plans.bytes && bytes <= CACHE_BYTES);
-        }
-    }
-}
+mod tests;

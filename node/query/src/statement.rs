@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_plan::{
-    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, PlanSummary, Prepared, PreparedKind,
-    ReadPlan, ResultColumn, Variable, WritePlan,
+    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, PlanSummary, Prepared,
+    PreparedKind, ReadPlan, ResultColumn, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
-use cql_syntax::without_passwords;
+use cql_syntax::{LiteralToken, without_passwords};
 use cql_types::{CqlType, TableId, Uuid};
 use node_auth::{AccessChange, AccessList, AccessStatement};
 use node_cluster::ClusterState;
@@ -22,7 +22,7 @@ use crate::stats::{Description, RequestClass, Subject};
 /// A statement that was parsed and planned, with its metadata in the form in which it is sent.
 #[derive(Debug)]
 pub(crate) struct Statement {
-    /// The text it was made from.
+    /// The text it was made from, without its literals if it is parameterized.
     pub(crate) text: Arc<str>,
     /// The markers, in the order of their indexes.
     pub(crate) markers: Vec<Variable>,
@@ -191,6 +191,23 @@ impl Statement {
             access,
             state.schema.version(),
         ))
+    }
+
+    /// Plans a valid read or write with markers in place of its `literals`; `None` if it cannot
+    /// serve other ones. It is shared by all clients, so it keeps only the normalized text, and the
+    /// spans of its errors do not fit that.
+    pub(crate) fn parameterized(
+        state: &ClusterState,
+        keyspace: Option<&str>,
+        text: &str,
+        literals: &[LiteralToken],
+    ) -> Option<(Self, LiteralTypes)> {
+        let (parsed, digest) = cql_syntax::parse_with_digest(text).ok()?;
+        let (prepared, types) =
+            cql_plan::prepare_parameterized(parsed, literals, &state.schema, keyspace)?;
+        let normalized = cql_syntax::normalized(text.trim_end());
+        let statement = Self::new(&normalized, digest, prepared, None, state.schema.version());
+        Some((statement, types))
     }
 
     fn new(
@@ -475,7 +492,7 @@ pub(crate) fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
 }
 
 /// As [`redacted`], but made of the whole text, so that no padding pushes its words out.
-fn described(text: &str) -> String {
+pub(crate) fn described(text: &str) -> String {
     beginning(&without_passwords(text)).to_owned()
 }
 

@@ -1,6 +1,6 @@
 //! Bound values of a request, seen as the planner wants them.
 
-use cql_plan::{BindValues, PlanError, Variable, check_count};
+use cql_plan::{BindValues, LiteralValues, PlanError, Variable, check_count};
 use cql_protocol::Values;
 use cql_types::Bound;
 
@@ -13,6 +13,8 @@ pub(crate) enum MarkerValues<'r> {
     Positional(&'r Values<'r>),
     /// Sent by name, and put into that order.
     Named(Vec<Bound<&'r [u8]>>),
+    /// The literals of the text, for a parameterized statement.
+    Literals(&'r LiteralValues),
 }
 
 impl<'r> MarkerValues<'r> {
@@ -34,6 +36,7 @@ impl BindValues for MarkerValues<'_> {
         match self {
             Self::Positional(values) => values.len(),
             Self::Named(values) => values.len(),
+            Self::Literals(values) => values.len(),
         }
     }
 
@@ -42,6 +45,7 @@ impl BindValues for MarkerValues<'_> {
         match self {
             Self::Positional(values) => values.get(index).unwrap_or(Bound::Unset),
             Self::Named(values) => BindValues::get(values.as_slice(), index),
+            Self::Literals(values) => values.get(index),
         }
     }
 }

@@ -320,6 +320,32 @@ fn hanging_up_hides_nothing_from_the_audit() {
 }
 
 #[test]
+fn a_cached_plan_is_authorized_and_audited_for_each_text() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let node = &members[0].node;
+        let (mut ann, mut admin) = (
+            node.log_in(0, "ann").await.unwrap(),
+            node.connect(0).await.unwrap(),
+        );
+        audit(&members[0], "DML", Some("k.t"));
+        let inserts = [1, 2, 3, 4, 5].map(|key| format!("INSERT INTO k.t (p) VALUES ({key})"));
+        for insert in &inserts[..4] {
+            ann.query(insert).await.unwrap();
+        }
+        admin.query("REVOKE MODIFY ON k.t FROM ann").await.unwrap();
+        let hits = &node.shards[0].service.counters.plan_cache_hits;
+        let before = hits.get();
+        let denial = ann.query(&inserts[4]).await.unwrap_err();
+        assert_eq!(denial.code(), Some(ErrorCode::Unauthorized));
+        assert!(hits.get() > before);
+        let mut recorded = texts(&mut admin, "SELECT operation FROM system.audit_log").await;
+        recorded.sort();
+        assert_eq!(recorded, inserts);
+    });
+}
+
+#[test]
 fn neither_padding_nor_a_wider_statement_hides_from_the_audit_of_a_table() {
     for (category, role, statement) in [
         ("DML", "ann", INSERT),

@@ -23,9 +23,10 @@ use crate::exec::outcome::Outcome;
 use crate::exec::schema_sync::SchemaSync;
 use crate::exec::write::{StatementDraft, WriteExecution};
 use crate::failure;
+use crate::plan_cache::{PlanCache, Planned};
 use crate::response::Response;
 use crate::session::Session;
-use crate::statement::{Statement, StatementKind, WriteStatement};
+use crate::statement::{StatementKind, WriteStatement};
 use crate::statement_cache::{LastStatement, StatementCache};
 use crate::stats::RequestClass;
 use crate::values::MarkerValues;
@@ -49,6 +50,10 @@ pub(super) struct BatchBinder {
     writes: Writes,
     drafts: Vec<StatementDraft>,
     last_statement: LastStatement,
+    plans: Rc<PlanCache>,
+    /// Whether a parameterized statement has failed to bind. The batch then starts again without
+    /// the plan cache, so that the error points into the client's text.
+    bypasses_plans: bool,
     kind: BatchKind,
     contents: BatchContents,
     serial_consistency: Option<Consistency>,
@@ -62,7 +67,7 @@ pub(super) struct BatchBinder {
 #[derive(PartialEq, Eq)]
 enum Added {
     Bound,
-    /// It is the first conditional one, and the batch starts again.
+    /// It is the first conditional one, or needs the plan of its own text. The batch starts again.
     Restart,
 }
 
@@ -70,6 +75,7 @@ impl BatchBinder {
     #[inline]
     pub(super) fn new(
         writing: WriteExecution,
+        plans: Rc<PlanCache>,
         session: &Session,
         batch: &Batch<'_>,
         context: BindContext,
@@ -85,6 +91,8 @@ impl BatchBinder {
             writes: Writes::default(),
             drafts: Vec::new(),
             last_statement: LastStatement::default(),
+            plans,
+            bypasses_plans: false,
             kind: batch.kind,
             contents: BatchContents::default(),
             serial_consistency: batch.serial_consistency,
@@ -164,17 +172,25 @@ impl BatchBinder {
         let reject =
             |text: &str| recorder.begin_unplanned(text, self.keyspace.as_deref(), &state.schema);
         let planned;
-        let statement = match one.source {
+        let (statement, parameterized) = match one.source {
             StatementSource::Text(text) => {
-                planned = Statement::plan(state, self.keyspace.as_deref(), text)
+                let (keyspace, has_values) = (self.keyspace.as_deref(), !one.values.is_empty());
+                let found = if self.bypasses_plans {
+                    Planned::exact(state, keyspace, text)
+                } else {
+                    self.plans.plan(state, keyspace, text, has_values)
+                };
+                planned = found
                     .inspect_err(|error| caller.audit_denial(text, error))
                     .inspect_err(|_| reject(text))?;
-                &planned
+                let literals = planned.literals.as_deref();
+                (&*planned.statement, literals.map(|values| (text, values)))
             }
-            StatementSource::Prepared(id) => self.last_statement.current(cache, state, id)?,
+            StatementSource::Prepared(id) => (self.last_statement.current(cache, state, id)?, None),
         };
+        let sent = parameterized.map(|(text, _)| text);
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {
-            reject(&statement.text);
+            reject(sent.unwrap_or(&statement.text));
             return Err(failure::invalid(
                 "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
             ));
@@ -185,7 +201,7 @@ impl BatchBinder {
             recorder.begin(subject, true, || statement.describe(&state.schema, true));
         }
         if index >= self.admitted {
-            caller.admit(statement, self.writing.reply.terms.level, state)?;
+            caller.admit(statement, sent, self.writing.reply.terms.level, state)?;
         }
         let failed = |error| failure::plan(&error, &statement.text);
         self.contents
@@ -202,18 +218,32 @@ impl BatchBinder {
             self.writing.reply.is_masked = caller.sees_masks(plan.table());
             return Ok(Added::Restart);
         }
-        let values = MarkerValues::new(&one.values, &statement.markers).map_err(failed)?;
+        let values = match parameterized {
+            Some((_, literals)) => MarkerValues::Literals(literals),
+            None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
+        };
         let (context, writes) = (
             &self.context.of_statement(index).map_err(failed)?,
             &mut self.writes,
         );
-        if let Some(binder) = &mut self.conditional {
-            return binder
-                .add(plan, &values, context)
-                .map(|()| Added::Bound)
-                .map_err(failed);
+        let bound = match &mut self.conditional {
+            Some(binder) => binder.add(plan, &values, context),
+            None => plan.bind(&values, context, writes),
+        };
+        if let Err(error) = bound {
+            if parameterized.is_none() {
+                return Err(failed(error));
+            }
+            if let Some(binder) = &mut self.conditional {
+                **binder = ConditionalBinder::for_batch();
+            }
+            (self.writes, self.drafts) = Default::default();
+            (self.admitted, self.bypasses_plans) = (self.admitted.max(index + 1), true);
+            return Ok(Added::Restart);
         }
-        plan.bind(&values, context, writes).map_err(failed)?;
+        if self.conditional.is_some() {
+            return Ok(Added::Bound);
+        }
         caller.conceal(&mut writes.read_before_writes, &statement.text)?;
         self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
         self.writing.reply.is_limited = writes.is_limited;

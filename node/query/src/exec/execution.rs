@@ -58,10 +58,25 @@ impl<'r> Execution<'r> {
         parameters: &'r QueryParameters<'r>,
         context: BindContext,
     ) -> Result<Self, ErrorBody> {
-        caller.admit(statement, parameters.consistency, state)?;
+        caller.admit(statement, None, parameters.consistency, state)?;
         let values = MarkerValues::new(&parameters.values, &statement.markers)
             .map_err(|error| failure::plan(&error, &statement.text))?;
-        Ok(Self {
+        Ok(Self::admitted(
+            responder, caller, statement, parameters, values, context,
+        ))
+    }
+
+    /// An execution of a statement that its caller was admitted to, with a value for each marker.
+    #[inline]
+    pub(super) fn admitted(
+        responder: Responder,
+        caller: &'r Caller,
+        statement: &'r Statement,
+        parameters: &'r QueryParameters<'r>,
+        values: MarkerValues<'r>,
+        context: BindContext,
+    ) -> Self {
+        Self {
             responder,
             caller,
             statement,
@@ -74,6 +89,6 @@ impl<'r> Execution<'r> {
                     .map_or(context.now, |now| Seconds(now.into())),
                 ..context
             },
-        })
+        }
     }
 }

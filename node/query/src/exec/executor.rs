@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_plan::BindContext;
-use cql_protocol::{Batch, ErrorBody, Execute, Prepare, Query};
+use cql_protocol::{Batch, ErrorBody, ErrorKind, Execute, Prepare, Query};
 use cql_syntax::DescribeTarget;
+use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, ShardView};
 use node_env::{Setting, Spawn};
 use node_group0::Group0Handle;
@@ -39,6 +40,7 @@ use crate::statement::{
 };
 use crate::statement_id::StatementId;
 use crate::stats::{Recorder, RequestClass};
+use crate::values::MarkerValues;
 
 /// Runs the requests of all connections of one shard. A clone does the same.
 #[derive(Clone)]
@@ -76,6 +78,7 @@ impl Executor {
             Setting::from(&clients.limits),
             Arc::clone(coordinator.clock()),
         ));
+        let plans = PlanCache::new(Arc::clone(&counters), coordinator.fast_paths());
         Self {
             completer: Completer {
                 recorder: Rc::clone(&recorder),
@@ -90,7 +93,7 @@ impl Executor {
             limits: Setting::from(&clients.limits),
             offload,
             conditionals: Rc::new(Conditionals::new(counters)),
-            plans: Rc::default(),
+            plans: Rc::new(plans),
             prunes: Arc::new(Semaphore::new(1)),
         }
     }
@@ -148,28 +151,50 @@ impl Executor {
         check_keyspace(&state, parameters.keyspace).inspect_err(rejected)?;
         self.coordinator
             .note(|| "Parsing and planning the statement".to_owned());
-        let (planned, cached);
-        // A text with its values in it seldom comes again.
-        let statement = if parameters.values.is_empty() {
-            planned = Statement::plan(&state, keyspace, query.text).inspect_err(rejected)?;
-            &planned
-        } else {
-            cached = self
-                .plans
-                .plan(&state, keyspace, query.text)
-                .inspect_err(rejected)?;
-            &*cached
-        };
+        let planned = self
+            .plans
+            .plan(&state, keyspace, query.text, !parameters.values.is_empty())
+            .inspect_err(rejected)?;
+        let (statement, caller) = (&*planned.statement, &session.caller);
         self.begin(statement, keyspace, &state);
-        let execution = Execution::new(
-            responder,
-            &session.caller,
-            &state,
-            statement,
-            parameters,
-            self.context(),
-        )?;
-        self.run(&mut session.keyspace, state, execution, out)
+        let context = self.context();
+        let Some(literals) = planned.literals.as_deref() else {
+            let execution =
+                Execution::new(responder, caller, &state, statement, parameters, context)?;
+            return self.run(&mut session.keyspace, state, execution, out);
+        };
+        caller.admit(statement, Some(query.text), parameters.consistency, &state)?;
+        let values = MarkerValues::Literals(literals);
+        let execution =
+            Execution::admitted(responder, caller, statement, parameters, values, context);
+        match self.run(&mut session.keyspace, Rc::clone(&state), execution, out) {
+            Err(error) if error.kind == ErrorKind::Invalid => {
+                let exact = self.bind_text(session, responder, &state, query, context);
+                Err(exact.err().unwrap_or(error))
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Plans and binds the text of a query whose parameterized statement was invalid, and executes
+    /// nothing. If that statement failed to bind, this fails with the place in the client's text.
+    #[cold]
+    fn bind_text(
+        &self,
+        session: &Session,
+        responder: Responder,
+        state: &ClusterState,
+        query: &Query<'_>,
+        context: BindContext,
+    ) -> Result<(), ErrorBody> {
+        let (caller, parameters) = (&session.caller, &query.parameters);
+        let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
+        let statement = Statement::plan(state, keyspace, query.text)?;
+        let values = MarkerValues::Positional(&parameters.values);
+        let execution =
+            Execution::admitted(responder, caller, &statement, parameters, values, context);
+        execution.bind(&statement.kind, &self.limits.get())?;
+        Ok(())
     }
 
     /// EXECUTE.
@@ -214,7 +239,8 @@ impl Executor {
         let context = self.context();
         let state = self.coordinator.state();
         check_keyspace(&state, batch.keyspace)?;
-        let binder = BatchBinder::new(self.writing(state, reply), session, batch, context);
+        let (writing, plans) = (self.writing(state, reply), Rc::clone(&self.plans));
+        let binder = BatchBinder::new(writing, plans, session, batch, context);
         binder.run(
             &self.clients.statements,
             &self.schema_sync,
