@@ -28,6 +28,7 @@ mod gc;
 mod limits;
 mod merge;
 mod open;
+pub mod page_cache;
 mod properties;
 mod published;
 mod range_options;

@@ -7,8 +7,8 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use backend::Error;
 use backend::directory::{DatabaseDirectory, sync_directory};
+use backend::{Error, page_cache};
 
 use crate::file_system::{FileSystem, ReadFile, WriteFile};
 
@@ -167,28 +167,8 @@ impl ReadFile for RealReadFile {
         self.0.read_exact_at(out, offset)
     }
 
-    #[cfg(target_os = "linux")]
     fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        use rustix::io::{Errno, ReadWriteFlags, preadv2};
-        let length = out.len();
-        match preadv2(
-            &self.0,
-            &mut [io::IoSliceMut::new(out)],
-            offset,
-            ReadWriteFlags::NOWAIT,
-        ) {
-            Ok(read) if read == length => Ok(()),
-            // The blocking read then finds out whether the file is too short.
-            Ok(_) | Err(Errno::INTR) => Err(io::ErrorKind::WouldBlock.into()),
-            // The file system cannot tell what is cached. Sending all its reads to other threads would cost more.
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => self.read_at(offset, out),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    fn read_cached_at(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.read_at(offset, out)
+        page_cache::read_at(&self.0, offset, out)
     }
 }
 
@@ -220,7 +200,7 @@ mod tests {
         let (file, mut bytes) = (files.open(&path("b")).unwrap(), [1; 6]);
         files.remove(&path("b")).unwrap();
         assert!(!files.is_linked(&path("a")).unwrap());
-        file.read_cached_at(0, &mut bytes).unwrap();
+        file.read_at(0, &mut bytes).unwrap();
         assert_eq!(&bytes, b"axc\0\0\0");
         assert_eq!(
             file.read_at(1, &mut bytes).unwrap_err().kind(),

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
+use backend::page_cache;
 use lsm_tree::CompressionType;
 use lsm_tree::table::block::BlockType;
 use lsm_tree::table::{Block, BlockHandle};
@@ -20,7 +21,7 @@ pub(super) fn read_block(
 ) -> io::Result<Option<Block>> {
     let mut bytes = vec![0; handle.size() as usize];
     let read = if nonblocking {
-        read_cached(file, &mut bytes, *handle.offset())
+        page_cache::read_at(file, *handle.offset(), &mut bytes)
     } else {
         file.read_exact_at(&mut bytes, *handle.offset())
     };
@@ -32,22 +33,4 @@ pub(super) fn read_block(
         Err(error) if nonblocking && error.kind() == io::ErrorKind::WouldBlock => Err(error),
         Err(_) => Ok(None),
     }
-}
-
-#[cfg(target_os = "linux")]
-fn read_cached(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-    use rustix::io::{Errno, ReadWriteFlags, preadv2};
-    let buffers = &mut [io::IoSliceMut::new(bytes)];
-    match preadv2(file, buffers, offset, ReadWriteFlags::NOWAIT) {
-        Ok(read) if read < bytes.len() => Err(io::ErrorKind::WouldBlock.into()),
-        Ok(_) => Ok(()),
-        // The file system cannot tell what is cached. Sending all its reads to other threads would cost more.
-        Err(Errno::OPNOTSUPP | Errno::NOSYS) => file.read_exact_at(bytes, offset),
-        Err(error) => Err(error.into()),
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_cached(file: &File, bytes: &mut [u8], offset: u64) -> io::Result<()> {
-    file.read_exact_at(bytes, offset)
 }
