@@ -13,8 +13,8 @@
 //! - **Reads never wait** (C16): the tree's own read path takes a lock that an install holds over several syncs. A
 //!   view is our own list of its immutable tables, replaced whole after each install; taking a snapshot
 //!   is a reference count. Nothing here is ever read through the tree.
-//! - **Nonblocking reads** (C33) take a block from the page cache by `RWF_NOWAIT`. A reverse scan asks only for its first
-//!   block that way, and a file system without the flag is always waited for.
+//! - **Nonblocking reads** (C33) take a block from the page cache by `RWF_NOWAIT`. They open no file, and never use the
+//!   tree's reader.
 //! - **Nothing is poisoned** (C14, C15): after a failed install the manifest is checked and rolled back, what was half
 //!   written is removed, and the next call tries again.
 //! - **Damage costs what it damages**: a table with a damaged block is rewritten without it, so that compactions and

@@ -6,7 +6,7 @@ use backend::{Bytes, Direction, Entry, ReadOptions, Visitor};
 use lsm_tree::{InternalValue, UserKey};
 
 use crate::losses::Loss;
-use crate::table::{Opened, TableCursor, TableReader};
+use crate::table::{Opened, ReverseCursor, TableCursor, TableReader, check_may_block};
 use crate::view::Run;
 
 type TableIter = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
@@ -82,7 +82,8 @@ fn borrowed(bound: &Bound<UserKey>) -> Bound<&[u8]> {
 /// Stands on an entry of a table.
 enum TableScan {
     Cursor(TableCursor),
-    /// The tree's reader: for reverse scans, and where the index is not pinned.
+    Reverse(Box<ReverseCursor>),
+    /// The tree's reader, for blocking scans where the index is not pinned.
     Iter(TableIter, InternalValue),
 }
 
@@ -98,25 +99,20 @@ fn next_item(
 
 impl TableScan {
     fn open(reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<Option<Self>> {
-        if bounds.direction == Direction::Forward {
-            match TableCursor::open(
-                reader,
-                borrowed(&bounds.start),
-                borrowed(&bounds.end),
-                bounds.options,
-            )? {
+        let (start, end) = (borrowed(&bounds.start), borrowed(&bounds.end));
+        match bounds.direction {
+            Direction::Forward => match TableCursor::open(reader, start, end, bounds.options)? {
                 Opened::Cursor(cursor) => return Ok(Some(Self::Cursor(cursor))),
                 Opened::Empty => return Ok(None),
-                Opened::Unpinned => {}
-            }
-        } else if bounds.options.nonblocking {
-            // Only its first block tells whether a reverse scan needs the disk.
-            let last = match &bounds.end {
-                Bound::Included(key) | Bound::Excluded(key) => key,
-                Bound::Unbounded => reader.table().metadata.key_range.max(),
-            };
-            reader.load_path(last, bounds.options)?;
+                Opened::LeftToTree => {}
+            },
+            Direction::Reverse => match ReverseCursor::open(reader, start, end, bounds.options)? {
+                Opened::Cursor(cursor) => return Ok(Some(Self::Reverse(Box::new(cursor)))),
+                Opened::Empty => return Ok(None),
+                Opened::LeftToTree => {}
+            },
         }
+        check_may_block(bounds.options)?;
         let mut iter: TableIter = Box::new(
             reader
                 .table()
@@ -131,6 +127,7 @@ impl TableScan {
     fn advance(&mut self, reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<bool> {
         match self {
             Self::Cursor(cursor) => cursor.advance(reader, borrowed(&bounds.end)),
+            Self::Reverse(cursor) => cursor.advance(reader, borrowed(&bounds.start)),
             Self::Iter(iter, head) => {
                 while let Some(item) = reader.checked(next_item(iter, bounds.direction))? {
                     if item.key.user_key != head.key.user_key {
@@ -222,6 +219,7 @@ impl RunScan {
     pub(crate) fn key(&self) -> &[u8] {
         match &self.scan {
             TableScan::Cursor(cursor) => cursor.key(),
+            TableScan::Reverse(cursor) => cursor.key(),
             TableScan::Iter(_, head) => &head.key.user_key,
         }
     }
@@ -231,6 +229,7 @@ impl RunScan {
     pub(crate) fn value(&self) -> Option<&[u8]> {
         match &self.scan {
             TableScan::Cursor(cursor) => cursor.value(),
+            TableScan::Reverse(cursor) => cursor.value(),
             TableScan::Iter(_, head) => (!head.key.is_tombstone()).then_some(&head.value),
         }
     }
@@ -240,6 +239,9 @@ impl RunScan {
     pub(crate) fn entry(&self) -> Option<Entry> {
         match &self.scan {
             TableScan::Cursor(cursor) => cursor
+                .shared_value()
+                .map(|value| (Bytes::copy_from_slice(cursor.key()), value)),
+            TableScan::Reverse(cursor) => cursor
                 .shared_value()
                 .map(|value| (Bytes::copy_from_slice(cursor.key()), value)),
             TableScan::Iter(_, head) => (!head.key.is_tombstone())

@@ -1,4 +1,4 @@
-//! Point reads and forward scans of one table file.
+//! Point reads and scans of one table file.
 //!
 //! ```text
 //! top-level filter index ─► filter partition
@@ -18,10 +18,12 @@ mod data_block;
 mod last_blocks;
 mod pin_budget;
 mod reader;
+mod reverse_cursor;
 
 pub(crate) use cache_counters::{CacheCounters, FileCounters};
 pub(crate) use cursor::{Opened, TableCursor};
 pub(crate) use data_block::prefetch_restart_points;
 pub(crate) use last_blocks::LastBlocks;
 pub(crate) use pin_budget::PinBudget;
-pub(crate) use reader::{Lookup, TableReader};
+pub(crate) use reader::{Lookup, TableReader, check_may_block};
+pub(crate) use reverse_cursor::ReverseCursor;

@@ -15,7 +15,9 @@ use crate::error::translate;
 use crate::filter_limit;
 use crate::losses::Loss;
 use crate::opener::{OpenTree, Opener};
-use crate::table::{FileCounters, LastBlocks, Lookup, TableReader, prefetch_restart_points};
+use crate::table::{
+    FileCounters, LastBlocks, Lookup, TableReader, check_may_block, prefetch_restart_points,
+};
 
 /// Reads see all of a view: its tables are those of one version.
 const EVERYTHING: SeqNo = SeqNo::MAX;
@@ -179,6 +181,7 @@ impl View {
             OnLoss::IsAbsent => None,
         };
         if let Some(loss) = loss {
+            check_may_block(options).map_err(|error| self.failed("read a value", error))?;
             return self.get_after(loss, key);
         }
         let readers = self.runs.iter().filter_map(|run| table_for(run, key));

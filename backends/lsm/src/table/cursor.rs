@@ -23,7 +23,7 @@ pub(crate) struct TableCursor {
     value: Option<Range<usize>>,
 }
 
-fn is_before(key: &[u8], end: Bound<&[u8]>) -> bool {
+pub(super) fn is_before(key: &[u8], end: Bound<&[u8]>) -> bool {
     match end {
         Bound::Included(end) => key <= end,
         Bound::Excluded(end) => key < end,
@@ -32,11 +32,11 @@ fn is_before(key: &[u8], end: Bound<&[u8]>) -> bool {
 }
 
 /// How a scan of a table begins.
-pub(crate) enum Opened {
-    Cursor(TableCursor),
+pub(crate) enum Opened<C> {
+    Cursor(C),
     Empty,
-    /// The index is not pinned there, so the tree's reader is faster, if it may wait and fill the cache.
-    Unpinned,
+    /// The tree's reader takes the scan.
+    LeftToTree,
 }
 
 impl TableCursor {
@@ -45,15 +45,13 @@ impl TableCursor {
         start: Bound<&[u8]>,
         end: Bound<&[u8]>,
         options: ReadOptions,
-    ) -> lsm_tree::Result<Opened> {
+    ) -> lsm_tree::Result<Opened<Self>> {
         let first = match start {
             Bound::Included(key) | Bound::Excluded(key) => key,
             Bound::Unbounded => &[],
         };
-        if !reader.is_partitioned()
-            || options == ReadOptions::default() && reader.pinned_index(first, options).is_none()
-        {
-            return Ok(Opened::Unpinned);
+        if reader.is_left_to_tree(first, options) {
+            return Ok(Opened::LeftToTree);
         }
         let Some(index) = reader.index_partition(first, options)? else {
             return Ok(Opened::Empty);

@@ -68,6 +68,14 @@ impl Lookup {
     }
 }
 
+/// Comes before whatever cannot tell if it waits for the disk: the tree's reader, and opening a file.
+pub(crate) fn check_may_block(options: ReadOptions) -> lsm_tree::Result<()> {
+    if options.nonblocking {
+        return Err(std::io::Error::from(std::io::ErrorKind::WouldBlock).into());
+    }
+    Ok(())
+}
+
 impl TableReader {
     /// Reads nothing yet.
     pub(crate) fn new(
@@ -142,6 +150,7 @@ impl TableReader {
         last_blocks: Option<&LastBlocks>,
     ) -> lsm_tree::Result<Lookup> {
         if !self.is_partitioned() {
+            check_may_block(options)?;
             return self.get_unpartitioned(key, hash);
         }
         if self.uses_filter && !self.may_contain(key, hash, options)? {
@@ -163,8 +172,15 @@ impl TableReader {
         found
     }
 
-    pub(super) const fn is_partitioned(&self) -> bool {
+    const fn is_partitioned(&self) -> bool {
         self.files.is_some()
+    }
+
+    /// Whether a scan from `key` is left to the tree's reader. That one is faster where the index is
+    /// not pinned, but it waits for the disk and fills the cache.
+    pub(super) fn is_left_to_tree(&self, key: &[u8], options: ReadOptions) -> bool {
+        !self.is_partitioned()
+            || options == ReadOptions::default() && self.pinned_index(key, options).is_none()
     }
 
     /// The data block that may have `key`, if the index is pinned there.
@@ -188,15 +204,17 @@ impl TableReader {
         }
     }
 
-    /// Loads the blocks that lead to `key`, so that the tree's reader, which always waits for the disk, finds them cached.
-    pub(crate) fn load_path(&self, key: &[u8], options: ReadOptions) -> lsm_tree::Result<()> {
-        let key = key.min(self.table.metadata.key_range.max());
-        if self.is_partitioned()
-            && let Some(handle) = self.find_block(key, options)?
-        {
-            self.load(&handle, BlockType::Data, options)?;
-        }
-        Ok(())
+    /// The last key before the index partition that may have `key`; `None` in the first partition.
+    pub(super) fn key_before_partition(
+        &self,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> lsm_tree::Result<Option<Vec<u8>>> {
+        let before = |top: &BlockIndex| Some(top.end_key(top.find(key).checked_sub(1)?).to_vec());
+        Ok(match self.index.get() {
+            Some(Partitioned { top, .. }) => before(top),
+            None => before(&self.load_index(&self.table.regions.tli, options)?),
+        })
     }
 
     /// A data block, unless it would have to be read from the file.
@@ -249,11 +267,7 @@ impl TableReader {
     }
 
     /// The index partition that may have `key`; `None` if it cannot be pinned, or the table ends before.
-    pub(super) fn pinned_index(
-        &self,
-        key: &[u8],
-        options: ReadOptions,
-    ) -> Option<&Arc<BlockIndex>> {
+    fn pinned_index(&self, key: &[u8], options: ReadOptions) -> Option<&Arc<BlockIndex>> {
         let index = self.pin_top(&self.index, self.table.regions.tli, options)?;
         let at = index.top.find(key);
         self.pin(
@@ -428,6 +442,7 @@ impl TableReader {
         let file = match files.access_for_table(&self.id) {
             Some(file) => file,
             None => {
+                check_may_block(options)?;
                 let file = Arc::new(self.checked(File::open(&*table.path).map_err(Into::into))?);
                 files.insert_for_table(self.id, Arc::clone(&file));
                 file
@@ -440,6 +455,7 @@ impl TableReader {
             options.nonblocking,
         );
         let Some(block) = self.checked(read.map_err(Into::into))? else {
+            check_may_block(options)?;
             let (path, cache) = (&table.path, &table.cache);
             let block = load_block(self.id, path, files, cache, handle, block_type, compression);
             return self.checked(block);

@@ -97,6 +97,42 @@ fn a_nonblocking_read_fails_until_its_blocks_are_in_memory() {
     assert!(refused.count() > 0);
 }
 
+fn reverse_keys(snapshot: &dyn Snapshot, end: u32) -> Result<Vec<Vec<u8>>, backend::Error> {
+    let end = key(end);
+    let mut scan = snapshot.scan(Bound::Unbounded, Bound::Excluded(&end), Direction::Reverse)?;
+    let mut keys = Vec::new();
+    while let Some((found, _)) = scan.next()? {
+        keys.push(found.to_vec());
+    }
+    Ok(keys)
+}
+
+#[test]
+fn a_nonblocking_reverse_scan_fails_beyond_its_cached_blocks() {
+    let (folder, engine) = filled(16 << 20);
+    let snapshot = engine.snapshot_with(NONBLOCKING);
+    // It opens the file, and caches the block in which the scan begins.
+    assert!(engine.get(&key(KEYS - 2)).unwrap().is_some());
+    if evict(folder.path()) {
+        assert!(reverse_keys(&*snapshot, KEYS).unwrap_err().is_would_block());
+    }
+    let expected = Vec::from_iter((0..KEYS / 2).rev().map(|half| key(2 * half)));
+    assert!(reverse_keys(&*engine.snapshot(), KEYS).unwrap() == expected);
+    evict(folder.path());
+    assert!(reverse_keys(&*snapshot, KEYS).unwrap() == expected);
+}
+
+#[test]
+fn a_nonblocking_read_opens_no_file() {
+    let (folder, engine) = filled(16 << 20);
+    engine.close().unwrap();
+    drop(engine);
+    let options = OpenOptions::new(folder.path());
+    let engine = LsmFactory::default().open(&options, Arc::new(KeepAll));
+    let snapshot = engine.as_ref().unwrap().snapshot_with(NONBLOCKING);
+    assert!(snapshot.get(&key(0)).unwrap_err().is_would_block());
+}
+
 #[test]
 fn reads_find_the_same_without_memory_for_pinning() {
     let (_folder, engine) = filled(64 << 10);
@@ -112,6 +148,8 @@ fn reads_find_the_same_without_memory_for_pinning() {
     }
     for from in [0, 10_000, KEYS - 2, KEYS] {
         assert_eq!(count(&*snapshot, from).unwrap(), (KEYS - from) / 2);
+        let expected = Vec::from_iter((0..from / 2).rev().map(|half| key(2 * half)));
+        assert!(reverse_keys(&*snapshot, from).unwrap() == expected);
     }
 }
 
