@@ -7,9 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
     Bytes, Changes, CompactionGoal, Damage, DiskBudget, Engine, Error, Health, Ingest, Progress,
-    Reclaimed, Snapshot, Stats, VerifyReport,
+    ReadOptions, Reclaimed, Snapshot, Stats, VerifyReport,
 };
 use backend_lsm::in_place::bytes_between;
+use backend_lsm::nonblocking::NonblockingSnapshot;
 use backend_lsm::salvage::{Loss, verify_tables_with_progress};
 use fjall::{AbstractTree as _, Keyspace};
 
@@ -103,6 +104,15 @@ impl Engine for FjallEngine {
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         let view = self.view().ok();
         Arc::new(FjallSnapshot { view })
+    }
+
+    fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
+        let (true, Ok(map)) = (options.nonblocking, self.state.map()) else {
+            return self.snapshot();
+        };
+        let (tree, losses, owner) = (&map.keyspace.tree, self.state.losses(), Arc::clone(&map));
+        let snapshot = NonblockingSnapshot::new(tree, losses, owner, options.bypass_cache);
+        Arc::new(snapshot)
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {

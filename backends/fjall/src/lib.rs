@@ -15,6 +15,7 @@
 //!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a directory.
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
 //!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
+//! - **Nonblocking reads.** fjall always waits for the disk, so these read its tables as `lsm` does.
 //! - **Salvage.** A table with a damaged block is replaced by its readable part, while the database is closed.
 //! - **Checkpoints.** An empty database gets links to the table files.
 //! - **A way out of a full disk.** While there is no room for its merges, the worker is off and files are rewritten in place.

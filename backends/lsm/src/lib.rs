@@ -44,6 +44,7 @@ pub mod in_place;
 mod ingest;
 mod losses;
 mod manifest;
+pub mod nonblocking;
 mod opener;
 mod run_scan;
 pub mod salvage;

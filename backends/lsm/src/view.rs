@@ -40,7 +40,7 @@ pub(crate) struct View {
     losses: Arc<[Loss]>,
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
-    _directory: Arc<Directory>,
+    _directory: Arc<dyn Send + Sync>,
 }
 
 /// The reference of one thread to a view. Its count has a cache line of its own.
@@ -96,9 +96,26 @@ impl View {
             filter_memory: FilterMemory::default(),
             losses: losses.list(),
             damaged: losses.damaged.clone(),
-            _directory: open.directory.clone(),
+            _directory: Arc::<Directory>::clone(&open.directory),
         }
         .with_filter_limit(filter_limit_bytes)
+    }
+
+    /// Some tables of a tree that another engine drives. `directory` keeps their directory in use.
+    pub(crate) fn of_runs(
+        runs: Vec<Run>,
+        losses: Arc<[Loss]>,
+        damaged: Arc<AtomicBool>,
+        directory: Arc<dyn Send + Sync>,
+    ) -> Self {
+        Self {
+            runs,
+            filter_limit_bytes: u64::MAX,
+            filter_memory: FilterMemory::default(),
+            losses,
+            damaged,
+            _directory: directory,
+        }
     }
 
     /// The same tables, with no more than `bytes` of filters in use. Later views inherit the limit.

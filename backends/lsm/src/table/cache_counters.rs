@@ -48,24 +48,24 @@ impl CacheCounters {
     }
 }
 
-/// Counts for one file. Most files have few prefixes, which it finds without a lock.
-#[derive(Clone)]
+/// Counts for one file. Most files have few prefixes, which it finds without a lock. The default counts nothing.
+#[derive(Clone, Default)]
 pub(crate) struct FileCounters {
-    all: Arc<CacheCounters>,
+    all: Option<Arc<CacheCounters>>,
     known: [OnceLock<(Prefix, Arc<Counts>)>; 4],
 }
 
 impl FileCounters {
     pub(crate) fn new(all: &Arc<CacheCounters>) -> Self {
         Self {
-            all: Arc::clone(all),
+            all: Some(Arc::clone(all)),
             known: Default::default(),
         }
     }
 
     #[inline]
     pub(super) fn count(&self, key: &[u8], is_hit: bool) {
-        let Some(prefix) = key.first_chunk() else {
+        let (Some(all), Some(prefix)) = (&self.all, key.first_chunk()) else {
             return;
         };
         let add = |counts: &Counts| {
@@ -74,10 +74,10 @@ impl FileCounters {
         let mut known = self
             .known
             .iter()
-            .map(|slot| slot.get_or_init(|| (*prefix, self.all.of(*prefix))));
+            .map(|slot| slot.get_or_init(|| (*prefix, all.of(*prefix))));
         match known.find(|(known, _)| known == prefix) {
             Some((_, counts)) => add(counts),
-            None => add(&self.all.of(*prefix)),
+            None => add(&all.of(*prefix)),
         };
     }
 }
