@@ -8,7 +8,7 @@ use node_layout::long_keys::Reader;
 use node_layout::space::SpaceRange;
 use node_layout::space::{space_of, wanted_ranges};
 
-use super::catalog::Indexes;
+use super::catalog::{Indexes, ThreadIndexes};
 use super::layout::{IndexId, RowKey};
 use super::mark::Mark;
 use super::memtable::PostingSet;
@@ -137,7 +137,19 @@ impl Segment {
     }
 }
 
-/// The posting sets of a shard's memtables and the snapshot of the engine, taken in one turn.
+/// The posting sets of a shard's memtables, taken in the same poll as a snapshot of the engine.
+///
+/// Taking them reads nothing, so the search can begin on another thread.
+pub struct UnflushedPostings {
+    /// In the order of the command.
+    segments: Vec<Segment>,
+    lookups: Vec<Lookup>,
+    /// For each index that is looked up, its number and how many of the first segments have its sets.
+    segments_with_sets: Vec<(u32, usize)>,
+    indexes: ThreadIndexes,
+}
+
+/// The posting sets of a shard's memtables, and the snapshot of the engine that goes with them.
 pub struct IndexSnapshot {
     pub(super) reader: Reader,
     /// In the order of the command.
@@ -148,23 +160,23 @@ pub struct IndexSnapshot {
     pub is_building: bool,
 }
 
-impl IndexSnapshot {
+impl UnflushedPostings {
     /// `indexes` must be loaded after the snapshot was taken: the postings of a dropped index go at any time.
     pub fn new(
         (table, command, owned_ranges): (&Table, &ReadCommand, &[SpaceRange]),
         lookups: &[Lookup],
-        (memtables, reader): (&[&impl IndexedMemtable], Reader),
-        indexes: &Indexes,
+        memtables: &[&impl IndexedMemtable],
+        indexes: ThreadIndexes,
     ) -> Result<Self, StorageError> {
-        let mut snapshot = Self {
-            reader,
+        let mut postings = Self {
             segments: Vec::new(),
             lookups: Vec::new(),
-            is_building: false,
+            segments_with_sets: Vec::new(),
+            indexes,
         };
         let mut takes_ranges = true;
         match &command.partitions {
-            Partitions::Keys(keys) if keys.len() > KEYS_MAX => return Ok(snapshot),
+            Partitions::Keys(keys) if keys.len() > KEYS_MAX => return Ok(postings),
             Partitions::Keys(keys) => {
                 // Each partition would cost all postings of a range.
                 takes_ranges = keys.len() == 1;
@@ -181,51 +193,71 @@ impl IndexSnapshot {
                         first: token,
                         last: token,
                     };
-                    snapshot
+                    postings
                         .segments
                         .push(Segment::new(tokens, Some(key), command));
                 }
             }
             Partitions::Range { .. } => {
                 let ranges = wanted_ranges(command, owned_ranges).into_iter();
-                snapshot
+                postings
                     .segments
                     .extend(ranges.map(|tokens| Segment::new(tokens, None, command)));
             }
         }
-        let mut known: Vec<(u32, bool)> = Vec::new();
         for lookup in lookups
             .iter()
             .filter(|lookup| takes_ranges || matches!(lookup.terms, TermSet::Exact(_)))
         {
-            if !known.iter().any(|(number, _)| *number == lookup.index) {
-                known.push((
-                    lookup.index,
-                    snapshot.add_index(lookup, memtables, indexes)?,
-                ));
+            let mut earlier = postings.lookups.iter();
+            if !earlier.any(|earlier| earlier.index == lookup.index) {
+                let mut segments = postings.segments.iter_mut();
+                let lacking = segments.position(|segment| {
+                    let id = segment.index(lookup);
+                    !segment.add_sets(id, memtables)
+                });
+                let count = lacking.unwrap_or(usize::MAX);
+                postings.segments_with_sets.push((lookup.index, count));
             }
-            if known.contains(&(lookup.index, true)) {
-                snapshot.lookups.push(lookup.clone());
+            postings.lookups.push(lookup.clone());
+        }
+        Ok(postings)
+    }
+
+    /// Reads in the snapshot how far the indexes are built.
+    pub fn with_snapshot(self, reader: Reader) -> Result<IndexSnapshot, StorageError> {
+        let mut snapshot = IndexSnapshot {
+            reader,
+            segments: self.segments,
+            lookups: self.lookups,
+            is_building: false,
+        };
+        for (number, with_sets) in self.segments_with_sets {
+            if !snapshot.is_complete(number, with_sets, &self.indexes)? {
+                snapshot.lookups.retain(|lookup| lookup.index != number);
             }
         }
         Ok(snapshot)
     }
+}
 
+impl IndexSnapshot {
     /// Whether any lookup can be searched.
     pub fn has_lookups(&self) -> bool {
         !self.lookups.is_empty()
     }
 
-    /// Returns whether the index is complete in all segments.
-    fn add_index(
+    /// Whether an index is complete in all segments, of which the first `with_sets` have its sets.
+    fn is_complete(
         &mut self,
-        lookup: &Lookup,
-        memtables: &[&impl IndexedMemtable],
+        number: u32,
+        with_sets: usize,
         indexes: &Indexes,
     ) -> Result<bool, StorageError> {
         let mut built = None;
-        for segment in &mut self.segments {
-            let id = segment.index(lookup);
+        for (at, segment) in self.segments.iter().enumerate() {
+            let space = segment.space;
+            let id = IndexId { space, number };
             if indexes.definition(id).is_none() {
                 return Ok(false);
             }
@@ -238,7 +270,7 @@ impl IndexSnapshot {
                     return Ok(false);
                 }
             }
-            if !segment.add_sets(id, memtables) {
+            if at >= with_sets {
                 return Ok(false);
             }
         }

@@ -38,9 +38,6 @@ use crate::error::StorageError;
 use crate::index::catalog::IndexCatalog;
 use crate::index::memtable::{IndexedMemtable, MemtablePostings};
 use crate::layout::key::SpaceToken;
-use crate::layout::long_keys::Reader;
-use crate::layout::metadata_keys::MetadataKey;
-use crate::layout::value::decode_number;
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
 
@@ -369,15 +366,27 @@ impl Memtable {
         self.flush_purges.store(true, Ordering::SeqCst);
     }
 
-    /// Whether it must not be read beside a snapshot: that has its flush, and may lack a tombstone that hid a write of it.
+    /// Its commit log, if its flush drops tombstones.
     #[inline]
-    pub(crate) fn is_outdated_by(&self, snapshot: &Reader) -> Result<bool, StorageError> {
-        let (true, Origin::Log(log)) = (self.flush_purges.load(Ordering::SeqCst), self.origin)
-        else {
-            return Ok(false);
-        };
-        let flushed = snapshot.get(&MetadataKey::Flushed(log).encode())?;
-        Ok(flushed.as_deref().map(decode_number).transpose()? >= Some(self.last.0))
+    pub(crate) fn purging_log(&self) -> Option<LogId> {
+        match (self.flush_purges.load(Ordering::SeqCst), self.origin) {
+            (true, Origin::Log(log)) => Some(log),
+            (false, Origin::Log(_)) | (_, Origin::Import | Origin::Replay) => None,
+        }
+    }
+
+    /// Whether it must not be read beside a snapshot: that has its flush, and may lack a tombstone that hid a write of it.
+    ///
+    /// `flushed` gives the position up to which the snapshot has a commit log.
+    #[inline]
+    pub(crate) fn is_outdated(
+        &self,
+        flushed: impl FnOnce(LogId) -> Result<Option<u64>, StorageError>,
+    ) -> Result<bool, StorageError> {
+        match self.purging_log() {
+            Some(log) => Ok(flushed(log)? >= Some(self.last.0)),
+            None => Ok(false),
+        }
     }
 
     /// The purge watermark of a space once this memtable is flushed.

@@ -10,6 +10,7 @@ use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
 use node_env::{Env, FileError, Files, LoopHandle, Rng as _, offload};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 use crate::backpressure::CompactionBacklog;
 use crate::commitlog::DirectoryId;
@@ -50,11 +51,17 @@ use crate::table_activity::TableActivity;
 /// Numbers of spaces are made durable in blocks of this many.
 const SPACE_BLOCK: u32 = 64;
 
+/// The most reads that are on a read thread or in its queue, which takes twice as many. Further
+/// reads wait on their shards, before they copy anything.
+const THREAD_READS_MAX: usize = 512;
+
 /// The parts that the stores of a node share.
 pub(crate) struct Node {
     pub(crate) env: Env,
     pub(crate) options: StorageOptions,
     pub(crate) engine: Arc<dyn Engine>,
+    /// A read holds one while it has a blocking snapshot.
+    pub(crate) thread_read_permits: Arc<Semaphore>,
     pub(crate) row_cache: Arc<RowCache>,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
@@ -203,6 +210,7 @@ impl Node {
             request_samples: RequestSamples::default(),
             options,
             engine,
+            thread_read_permits: Arc::new(Semaphore::new(THREAD_READS_MAX)),
             row_cache,
             backlog,
             cpu_priority,

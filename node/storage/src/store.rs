@@ -14,6 +14,7 @@ mod index_read;
 mod maintenance;
 mod migration;
 mod nearest;
+mod read_threads;
 mod reading;
 mod reads;
 mod shard;

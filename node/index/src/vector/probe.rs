@@ -46,7 +46,24 @@ struct SpaceIndex {
     uncoded: Arc<Positions>,
 }
 
-/// The vectors of a shard's memtables and the snapshot of the engine, taken in one turn.
+/// The vectors of a shard's memtables, taken in the same poll as a snapshot of the engine.
+///
+/// Taking them reads nothing, so the search can begin on another thread.
+pub struct UnflushedVectors {
+    index: VectorIndex,
+    spaces: Vec<UnflushedSpace>,
+}
+
+struct UnflushedSpace {
+    id: IndexId,
+    /// Whether the index is defined, and needs no rebuild.
+    is_current: bool,
+    ranges: Vec<SpaceRange>,
+    /// `None` if a memtable is older than the index.
+    sets: Option<Vec<VectorSet>>,
+}
+
+/// The vectors of a shard's memtables, and the snapshot of the engine that goes with them.
 pub struct VectorSnapshot {
     index: VectorIndex,
     reader: Reader,
@@ -113,45 +130,67 @@ impl Probed {
     }
 }
 
-impl VectorSnapshot {
+impl UnflushedVectors {
     /// `ranges` ascend. `indexes` must be loaded after the snapshot was taken: the entries of a dropped index go at any time.
     pub fn new(
         (number, index): (u32, VectorIndex),
         ranges: &[SpaceRange],
-        (memtables, reader): (&[&impl IndexedMemtable], Reader),
-        (indexes, cache): (&Indexes, &VectorCache),
-    ) -> Result<Result<Self, Unusable>, StorageError> {
+        memtables: &[&impl IndexedMemtable],
+        indexes: &Indexes,
+    ) -> Self {
         let mut spaces = Vec::new();
         for space in BTreeSet::<Space>::from_iter(ranges.iter().map(|range| range.space)) {
             let id = IndexId { space, number };
-            let is_built = indexes.definition(id).is_some() && !indexes.must_rebuild(id);
-            if !is_built || !Mark::read(&reader, id)?.is_some_and(|mark| mark.is_built()) {
-                return Ok(Err(Unusable::Building));
-            }
             let ranges = joined(ranges.iter().filter(|range| range.space == space));
             let with_rows = memtables
                 .iter()
                 .filter(|memtable| memtable.has_some_of(&ranges));
-            let sets = with_rows.map(|memtable| memtable.postings().vectors(id).cloned());
-            let (Some(sets), Some(uncoded)) = (sets.collect(), read_uncoded(&reader, id)?) else {
+            let sets = with_rows
+                .map(|memtable| memtable.postings().vectors(id).cloned())
+                .collect();
+            spaces.push(UnflushedSpace {
+                id,
+                is_current: indexes.definition(id).is_some() && !indexes.must_rebuild(id),
+                ranges,
+                sets,
+            });
+        }
+        Self { index, spaces }
+    }
+
+    /// Reads the marks and the headers of the index in the snapshot.
+    pub fn with_snapshot(
+        self,
+        reader: Reader,
+        cache: &VectorCache,
+    ) -> Result<Result<VectorSnapshot, Unusable>, StorageError> {
+        let (index, mut spaces) = (self.index, Vec::new());
+        for space in self.spaces {
+            let id = space.id;
+            if !space.is_current || !Mark::read(&reader, id)?.is_some_and(|mark| mark.is_built()) {
+                return Ok(Err(Unusable::Building));
+            }
+            let (Some(sets), Some(uncoded)) = (space.sets, read_uncoded(&reader, id)?) else {
                 return Ok(Err(Unusable::Incomplete));
             };
             let header = cache.header(&reader, id, padded(index.dimension.into()))?;
             spaces.push(SpaceIndex {
                 id,
-                ranges,
+                ranges: space.ranges,
                 sets,
                 header,
                 uncoded: Arc::new(uncoded),
             });
         }
-        Ok(Ok(Self {
+        Ok(Ok(VectorSnapshot {
             index,
             reader,
             spaces,
         }))
     }
+}
 
+impl VectorSnapshot {
     /// The lists of all spaces, nearest first.
     fn nearest_lists(&self, rotated: &[f32], count: usize) -> Vec<(&SpaceIndex, &List)> {
         let mut lists = Vec::new();

@@ -3,18 +3,20 @@
 //! Candidates may be older than the rows that are read for them. A row that begins to match in between is missed, as it is by
 //! a scan that has passed it.
 
-use backend::ReadOptions;
 use cql_mutation::{Filter, Lookup, PageLimit, ReadCommand, lookups};
 use cql_schema::Table;
-use node_env::injected_bug;
+use node_env::{InjectedBugs, injected_bug};
 
+use super::read_threads::on_shard_or_thread;
 use super::shard::Shard;
 use crate::error::StorageError;
 use crate::index::POSTINGS_PER_ROW;
 use crate::index::layout::IndexId;
 use crate::index::search::Search;
-use crate::index::segment::IndexSnapshot;
+use crate::index::segment::UnflushedPostings;
 use crate::index::vector::filter::FilterRows;
+use crate::layout::long_keys::Reader;
+use crate::memtable::Memtable;
 use crate::read::Candidates;
 use crate::space::SpaceRange;
 
@@ -29,6 +31,39 @@ pub(super) struct IndexRead {
     work: u64,
     /// It scans because an index is not built yet.
     pub(super) is_building: bool,
+    /// A search has needed the disk, so the next ones begin on a read thread.
+    needs_disk: bool,
+}
+
+/// How a search for candidates has ended.
+enum Searched {
+    /// No index is complete.
+    Unusable { is_building: bool },
+    /// The candidates, unless a scan is cheaper, and the work in postings.
+    Done(Option<Candidates>, u64),
+}
+
+async fn find_candidates(
+    command: &ReadCommand,
+    (postings, attempt, bugs): (UnflushedPostings, u32, InjectedBugs),
+    reader: Reader,
+) -> Result<Searched, StorageError> {
+    let snapshot = postings.with_snapshot(reader)?;
+    if !snapshot.has_lookups() {
+        let is_building = snapshot.is_building;
+        return Ok(Searched::Unusable { is_building });
+    }
+    let (candidates, work) = Search::new(&snapshot, command, attempt, bugs).run().await?;
+    Ok(Searched::Done(candidates, work))
+}
+
+async fn read_filter_rows(
+    &(is_per_partition, least): &(bool, usize),
+    postings: UnflushedPostings,
+    reader: Reader,
+) -> Result<(FilterRows, u64), StorageError> {
+    let snapshot = postings.with_snapshot(reader)?;
+    FilterRows::read(&snapshot, is_per_partition, least).await
 }
 
 impl IndexRead {
@@ -46,6 +81,7 @@ impl IndexRead {
                 searches: 0,
                 work: 0,
                 is_building: false,
+                needs_disk: false,
             })
         })
     }
@@ -88,15 +124,21 @@ impl IndexRead {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<Candidates>, StorageError> {
-        let snapshot = self.snapshot(shard, table, command, owned_ranges)?;
-        if !snapshot.has_lookups() {
-            self.is_building = snapshot.is_building;
-            return Ok(None);
-        }
-        let (candidates, work) =
-            Search::new(&snapshot, command, self.searches, shard.node.env.bugs)
-                .run()
-                .await?;
+        let (lookups, attempt) = (&self.lookups, self.searches);
+        let take = |memtables: &[&Memtable]| {
+            let indexes = shard.node.indexes.load_for_thread();
+            UnflushedPostings::new((table, command, owned_ranges), lookups, memtables, indexes)
+                .map(|postings| (postings, attempt, shard.node.env.bugs))
+        };
+        let searched =
+            on_shard_or_thread(shard, &mut self.needs_disk, command, take, find_candidates).await?;
+        let (candidates, work) = match searched {
+            Searched::Unusable { is_building } => {
+                self.is_building = is_building;
+                return Ok(None);
+            }
+            Searched::Done(candidates, work) => (candidates, work),
+        };
         self.searches += 1;
         self.work += work;
         shard.counters.index_searches.add(1);
@@ -111,13 +153,14 @@ impl IndexRead {
         table: &Table,
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
-        (is_per_partition, least): (bool, usize),
+        wanted: (bool, usize),
     ) -> Result<FilterRows, StorageError> {
-        let read = async {
-            let snapshot = self.snapshot(shard, table, command, owned_ranges)?;
-            FilterRows::read(&snapshot, is_per_partition, least).await
+        let take = |memtables: &[&Memtable]| {
+            let (read, indexes) = ((table, command, owned_ranges), &shard.node.indexes);
+            UnflushedPostings::new(read, &self.lookups, memtables, indexes.load_for_thread())
         };
-        match read.await {
+        let read = on_shard_or_thread(shard, &mut false, &wanted, take, read_filter_rows).await;
+        match read {
             Ok((rows, work)) => {
                 shard.counters.index_searches.add(1);
                 shard.counters.postings_visited.add(work);
@@ -129,24 +172,6 @@ impl IndexRead {
             }
             Err(error) => Err(error),
         }
-    }
-
-    fn snapshot(
-        &self,
-        shard: &Shard,
-        table: &Table,
-        command: &ReadCommand,
-        owned_ranges: &[SpaceRange],
-    ) -> Result<IndexSnapshot, StorageError> {
-        shard.with_memtables(ReadOptions::default(), |memtables, reader| {
-            let indexes = shard.node.indexes.load_for_thread();
-            IndexSnapshot::new(
-                (table, command, owned_ranges),
-                &self.lookups,
-                (memtables, reader),
-                &indexes,
-            )
-        })
     }
 
     fn report_damage(

@@ -4,23 +4,27 @@
 //! those. Otherwise its indexes name the rows, and only the codes of these are scanned.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use backend::ReadOptions;
 use bytes::Bytes;
 use cql_mutation::{
     Nearest, PageLimit, Partitions, Ranking, ReadCommand, ReadStats, Scorer, Slice,
 };
-use cql_schema::Table;
-use cql_types::{PartitionKey, Token, decode_partition_key, decode_token, length_usize};
+use cql_schema::{Table, VectorIndex};
+use cql_types::{PartitionKey, Seconds, Token, decode_partition_key, decode_token, length_usize};
 use node_env::injected_bug;
 
 use super::index_read::IndexRead;
+use super::read_threads::on_shard_or_thread;
 use super::shard::Shard;
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
+use crate::index::catalog::IndexCatalog;
 use crate::index::layout::{IndexId, RowKey, ShortKey, damaged_posting};
 use crate::index::vector::filter::FilterRows;
-use crate::index::vector::probe::{Probe, Probed, Unusable, VectorSnapshot};
+use crate::index::vector::probe::{Probe, Probed, UnflushedVectors, Unusable};
+use crate::layout::long_keys::Reader;
+use crate::memtable::Memtable;
 use crate::read::{ReadOutput, space_of};
 use crate::space::SpaceRange;
 use crate::yield_now::yield_now;
@@ -142,6 +146,42 @@ enum Scored {
     TooManyRejected,
 }
 
+/// The parts of a [`Probe`], in a form that can move to a read thread.
+#[derive(Clone)]
+struct OwnedProbe {
+    catalog: Arc<IndexCatalog>,
+    query: Arc<[f32]>,
+    count: usize,
+    capacity: usize,
+    is_filtered: bool,
+    filtered: Arc<FilterRows>,
+    has_keys: bool,
+    now: Seconds,
+}
+
+async fn run_probe(
+    owned: &OwnedProbe,
+    unflushed: UnflushedVectors,
+    reader: Reader,
+) -> Result<Result<Probed, Unusable>, StorageError> {
+    let cache = &owned.catalog.vectors;
+    let snapshot = match unflushed.with_snapshot(reader, cache)? {
+        Ok(snapshot) => snapshot,
+        Err(unusable) => return Ok(Err(unusable)),
+    };
+    let probe = Probe {
+        query: &owned.query,
+        count: owned.count,
+        capacity: owned.capacity,
+        is_filtered: owned.is_filtered,
+        rows: &owned.filtered.sets,
+        is_narrow: owned.has_keys || !owned.filtered.sets.is_empty(),
+        now: owned.now,
+    };
+    let probed = snapshot.probe(&probe, cache).await?;
+    Ok(Ok(probed))
+}
+
 struct Search<'a, R> {
     shard: &'a Shard,
     table: &'a Table,
@@ -251,57 +291,59 @@ impl<R: Read> Search<'_, R> {
             .await
     }
 
-    fn snapshot(&self) -> Result<Result<VectorSnapshot, Unusable>, StorageError> {
-        let index = self
-            .table
+    /// The number and the definition of the index that can serve the search.
+    fn index(&self) -> Option<(u32, VectorIndex)> {
+        self.table
             .vector_index(self.nearest.column)
             .filter(|(_, index)| {
                 index.similarity == self.nearest.similarity
                     && usize::from(index.dimension) == self.scorer.query().len()
-            });
-        let Some(index) = index else {
+            })
+    }
+
+    /// Scans the nearest codes in a new snapshot.
+    async fn probe(
+        &self,
+        probe: &OwnedProbe,
+        needs_disk: &mut bool,
+    ) -> Result<Result<Probed, Unusable>, StorageError> {
+        let Some(index) = self.index() else {
             return Ok(Err(Unusable::Building));
         };
-        let catalog = &self.shard.node.indexes;
-        self.shard
-            .with_memtables(ReadOptions::default(), |memtables, reader| {
-                let skips = injected_bug!(self.shard.node.env.bugs, SearchWithoutSealedMemtables);
-                let memtables = memtables.get(..1).filter(|_| skips).unwrap_or(memtables);
-                VectorSnapshot::new(
-                    index,
-                    &self.ranges,
-                    (memtables, reader),
-                    (&catalog.load_for_thread(), &catalog.vectors),
-                )
-            })
+        let take = |memtables: &[&Memtable]| -> Result<UnflushedVectors, StorageError> {
+            let skips = injected_bug!(self.shard.node.env.bugs, SearchWithoutSealedMemtables);
+            let memtables = memtables.get(..1).filter(|_| skips).unwrap_or(memtables);
+            let indexes = probe.catalog.load_for_thread();
+            Ok(UnflushedVectors::new(
+                index,
+                &self.ranges,
+                memtables,
+                &indexes,
+            ))
+        };
+        let probed = on_shard_or_thread(self.shard, needs_disk, probe, take, run_probe).await;
+        Ok(self.unless_damaged(probed)?.flatten())
     }
 
     /// Widens the search until it has the nearest rows that are alive and pass the filter, or has seen all.
     async fn search_index(
         &mut self,
-        mut filtered: FilterRows,
+        filtered: FilterRows,
         has_keys: bool,
     ) -> Result<Result<(), Unusable>, StorageError> {
-        let snapshot = match self.unless_damaged(self.snapshot())?.flatten() {
-            Ok(snapshot) => snapshot,
-            Err(unusable) => return Ok(Err(unusable)),
+        let mut probe = OwnedProbe {
+            catalog: Arc::clone(&self.shard.node.indexes),
+            query: self.scorer.query().into(),
+            count: self.limit,
+            capacity: EXACT_ROWS + 4 * self.limit,
+            is_filtered: !self.command.filter.is_empty(),
+            filtered: Arc::new(filtered),
+            has_keys,
+            now: self.command.now,
         };
-        let (mut count, mut capacity) = (self.limit, EXACT_ROWS + 4 * self.limit);
-        let mut before = (0, 0);
+        let (mut before, mut needs_disk) = ((0, 0), false);
         loop {
-            let probe = Probe {
-                query: self.scorer.query(),
-                count,
-                capacity,
-                is_filtered: !self.command.filter.is_empty(),
-                rows: &filtered.sets,
-                is_narrow: has_keys || !filtered.sets.is_empty(),
-                now: self.command.now,
-            };
-            let probed = snapshot
-                .probe(&probe, &self.shard.node.indexes.vectors)
-                .await;
-            let probed = match self.unless_damaged(probed)? {
+            let probed = match self.probe(&probe, &mut needs_disk).await? {
                 Ok(probed) => probed,
                 Err(unusable) => return Ok(Err(unusable)),
             };
@@ -310,9 +352,9 @@ impl<R: Read> Search<'_, R> {
                 .counters
                 .vector_list_misses
                 .add(probed.lists_read);
-            let scored = self.score(&probed, filtered.has_wide_lookups).await?;
+            let scored = self.score(&probed, probe.filtered.has_wide_lookups).await?;
             if scored == Scored::TooManyRejected {
-                filtered = self.filtered(filtered.sets.len() + 1).await?;
+                probe.filtered = Arc::new(self.filtered(probe.filtered.sets.len() + 1).await?);
                 before = (self.seen.len(), self.accepted);
                 continue;
             }
@@ -320,19 +362,21 @@ impl<R: Read> Search<'_, R> {
             let rank = self.limit.saturating_mul(self.seen.len() - before.0)
                 / (self.accepted - before.1).max(1);
             let has_candidates = scored == Scored::Enough || probed.is_complete;
-            let has_lists =
-                probed.has_all_lists || (self.ranking.threshold().is_some() && rank <= 3 * count);
+            let has_lists = probed.has_all_lists
+                || (self.ranking.threshold().is_some() && rank <= 3 * probe.count);
             if has_candidates && has_lists {
                 return Ok(Ok(()));
             }
             if !has_candidates {
-                capacity = capacity.saturating_mul(4);
+                probe.capacity = probe.capacity.saturating_mul(4);
             }
-            if capacity.max(self.seen.len()) > CANDIDATES_MAX {
+            if probe.capacity.max(self.seen.len()) > CANDIDATES_MAX {
                 return Ok(Err(Unusable::Incomplete));
             }
             if !has_lists {
-                count = rank.max(count.saturating_mul(4)).min(u32::MAX as usize);
+                probe.count = rank
+                    .max(probe.count.saturating_mul(4))
+                    .min(u32::MAX as usize);
             }
             yield_now().await;
         }

@@ -2,15 +2,13 @@
 //!
 //! A round that needs the disk begins again there, with new copies of the memtables and a new snapshot.
 
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use backend::ReadOptions;
 use cql_mutation::{ReadCommand, Reconciler, ReplicaRows};
 use cql_schema::Table;
 use cql_types::PartitionKey;
-use tokio::sync::oneshot;
 
+use super::read_threads::on_thread;
 use super::shard::Shard;
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
@@ -29,6 +27,19 @@ pub(super) struct Round<'a> {
     pub(super) owned_ranges: &'a [SpaceRange],
     pub(super) number: u32,
     pub(super) candidates: Option<&'a Candidates>,
+}
+
+impl Round<'_> {
+    fn copy(&self, memtables: &[&Memtable]) -> Result<Copied, StorageError> {
+        let Self { table, command, .. } = *self;
+        let budget = CopyBudget::for_round(command, self.number);
+        match self.candidates {
+            Some(candidates) => Ok(read::copy_candidates(
+                table, command, candidates, memtables, budget,
+            )),
+            None => read::copy(table, command, self.owned_ranges, memtables, budget),
+        }
+    }
 }
 
 /// What a round gives.
@@ -86,11 +97,7 @@ impl Shard {
         &self,
         read: impl FnOnce(&[&Memtable], Reader) -> Result<Option<T>, StorageError>,
     ) -> Result<Option<T>, StorageError> {
-        let options = ReadOptions {
-            nonblocking: true,
-            bypass_cache: false,
-        };
-        unless_blocking(self.with_memtables(options, read))
+        unless_blocking(self.with_memtables(false, read))
     }
 
     /// Reads single rows in this turn; `None` if they are large. It fails if it would block.
@@ -108,13 +115,9 @@ impl Shard {
             sampler: &self.cache_sampler,
             counters: &self.counters,
         };
-        let options = ReadOptions {
-            nonblocking: true,
-            bypass_cache: command.bypass_cache
-                || self.cache_sampler.bypasses_block_cache(table)
-                    && !self.node.spaces.has_had_losses(),
-        };
-        self.with_memtables(options, |memtables, reader| {
+        let bypass_cache = command.bypass_cache
+            || self.cache_sampler.bypasses_block_cache(table) && !self.node.spaces.has_had_losses();
+        self.with_memtables(bypass_cache, |memtables, reader| {
             // Only the snapshot knows which rows a damaged block has made incomplete.
             let uses_cache = !command.bypass_cache && !self.node.spaces.has_had_losses();
             let cache = uses_cache.then_some(access);
@@ -129,47 +132,23 @@ impl Shard {
         needs_disk: &mut bool,
     ) -> Result<(T, LogPosition), StorageError> {
         if !*needs_disk {
-            match self.read_on_shard(&round, true).await {
+            match self.read_on_shard(&round).await {
                 Err(error) if error.is_would_block() => *needs_disk = true,
                 read => return read,
             }
         }
         // On the heap, so that other reads do not carry it.
-        Box::pin(async {
-            match self.read_on_thread(&round).await {
-                // Waiting here slows down the clients that have filled the queue.
-                Err(StorageError::Offload(_)) => self.read_on_shard(&round, false).await,
-                read => read,
-            }
-        })
-        .await
-    }
-
-    /// Memtables, then the snapshot, in one turn.
-    fn copy(&self, round: &Round<'_>, nonblocking: bool) -> Result<(Copied, Reader), StorageError> {
-        let Round { table, command, .. } = *round;
-        let budget = CopyBudget::for_round(command, round.number);
-        let options = ReadOptions {
-            nonblocking,
-            bypass_cache: command.bypass_cache,
-        };
-        self.with_memtables(options, |memtables, reader| {
-            let copied = match round.candidates {
-                Some(candidates) => {
-                    read::copy_candidates(table, command, candidates, memtables, budget)
-                }
-                None => read::copy(table, command, round.owned_ranges, memtables, budget)?,
-            };
-            Ok((copied, reader))
-        })
+        Box::pin(self.read_on_thread(&round)).await
     }
 
     async fn read_on_shard<T: RoundOutput>(
         &self,
         round: &Round<'_>,
-        nonblocking: bool,
     ) -> Result<(T, LogPosition), StorageError> {
-        let (copied, reader) = self.copy(round, nonblocking)?;
+        let (copied, reader) = self
+            .with_memtables(round.command.bypass_cache, |memtables, reader| {
+                Ok((round.copy(memtables)?, reader))
+            })?;
         let depends_on = copied.depends_on;
         let reconciler = T::reconciler(round.command, round.table);
         let mut scan = MergeScan::new(round.command, reconciler, copied, reader);
@@ -187,30 +166,22 @@ impl Shard {
         &self,
         round: &Round<'_>,
     ) -> Result<(T, LogPosition), StorageError> {
-        let (copied, reader) = self.copy(round, false)?;
-        let depends_on = copied.depends_on;
-        let (table, command) = (Arc::clone(round.table), round.command.clone());
-        let (sender, receiver) = oneshot::channel();
-        let job = Box::new(move || {
-            let read = catch_unwind(AssertUnwindSafe(|| {
-                let reconciler = T::reconciler(&command, &table);
-                let mut scan = MergeScan::new(&command, reconciler, copied, reader);
-                // The read may have timed out.
-                while !sender.is_closed() {
-                    if scan.poll()? == ScanPoll::Done {
-                        return Ok(T::of(scan));
-                    }
-                }
-                Err(StorageError::Stopped)
-            }));
-            drop(sender.send(read));
-        });
-        self.node.env.spawn.read_job("read from the disk", job)?;
-        self.counters.disk_reads.add(1);
-        match receiver.await.map_err(|_| StorageError::Stopped)? {
-            Ok(output) => Ok((output?, depends_on)),
-            // As on the shard, it costs the request and not the node.
-            Err(panic) => resume_unwind(panic),
-        }
+        let input = (Arc::clone(round.table), round.command.clone());
+        let take = |memtables: &[&Memtable]| round.copy(memtables);
+        on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
     }
+}
+
+/// Merges copies of the memtables with their snapshot, on a read thread.
+async fn merge<T: RoundOutput>(
+    (table, command): &(Arc<Table>, ReadCommand),
+    copied: Copied,
+    reader: Reader,
+) -> Result<(T, LogPosition), StorageError> {
+    let depends_on = copied.depends_on;
+    let mut scan = MergeScan::new(command, T::reconciler(command, table), copied, reader);
+    while scan.poll()? == ScanPoll::Pending {
+        yield_now().await;
+    }
+    Ok((T::of(scan), depends_on))
 }

@@ -16,11 +16,13 @@ use tokio::sync::Notify;
 
 use crate::backpressure::{Admission, MemtableBudget, ShardBacklog};
 use crate::batch::WriteBatch;
-use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
+use crate::commitlog::{LogError, LogId, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::cpu_priority::Urgency;
 use crate::error::{StorageError, WriteError};
 use crate::incomplete_rows::request_reader;
 use crate::layout::long_keys::Reader;
+use crate::layout::metadata_keys::MetadataKey;
+use crate::layout::value::decode_number;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
 use crate::request_samples::RequestSampler;
@@ -75,6 +77,12 @@ pub(super) struct Shard {
     pub(super) activity: ShardActivity,
     pub(super) requests: RequestSampler,
     pub(super) log_counters: Arc<LogCounters>,
+}
+
+/// The position up to which a snapshot has a commit log.
+pub(super) fn flushed_position(snapshot: &Reader, log: LogId) -> Result<Option<u64>, StorageError> {
+    let flushed = snapshot.get(&MetadataKey::Flushed(log).encode())?;
+    flushed.as_deref().map(decode_number).transpose()
 }
 
 impl Shard {
@@ -270,14 +278,33 @@ impl Shard {
     }
 
     /// Calls `body` with the memtables, newest first, and the snapshot of the engine that goes with them.
+    ///
+    /// The snapshot is nonblocking. A read that needs the disk goes to `read_threads`.
     pub(super) fn with_memtables<T>(
         &self,
-        options: ReadOptions,
+        bypass_cache: bool,
         body: impl FnOnce(&[&Memtable], Reader) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
+        let options = ReadOptions {
+            nonblocking: true,
+            bypass_cache,
+        };
         let attached = self.attached_memtables();
+        let snapshot = request_reader(&*self.node.engine, &self.node.spaces, options);
+        self.with_memtables_beside(attached, snapshot, flushed_position, body)
+    }
+
+    /// As [`Self::with_memtables`], beside a snapshot since which no memtable has left the shard.
+    /// `attached` is older than the snapshot, and `flushed` is as [`flushed_position`].
+    #[inline]
+    pub(super) fn with_memtables_beside<T>(
+        &self,
+        attached: Vec<Arc<Memtable>>,
+        snapshot: Reader,
+        flushed: impl Fn(&Reader, LogId) -> Result<Option<u64>, StorageError>,
+        body: impl FnOnce(&[&Memtable], Reader) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         let done = {
-            let snapshot = request_reader(&*self.node.engine, &self.node.spaces, options);
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
             let mut memtables: SmallVec<[&Memtable; 4]> = SmallVec::new();
             memtables.push(&active);
@@ -287,7 +314,7 @@ impl Shard {
                 .map(|one| &one.memtable)
                 .chain(&attached)
             {
-                if !memtable.is_outdated_by(&snapshot)? {
+                if !memtable.is_outdated(|log| flushed(&snapshot, log))? {
                     memtables.push(memtable);
                 }
             }
@@ -304,7 +331,7 @@ impl Shard {
 
     /// The memtables of other shards that are not flushed yet. What is flushed is found in the engine by a snapshot that is
     /// taken after this.
-    fn attached_memtables(&self) -> Vec<Arc<Memtable>> {
+    pub(super) fn attached_memtables(&self) -> Vec<Arc<Memtable>> {
         let mut attached = self.attached.borrow_mut();
         let alive: Vec<_> = attached.iter().filter_map(Weak::upgrade).collect();
         if alive.len() < attached.len() {
