@@ -38,6 +38,7 @@ pub mod rng;
 mod sampling;
 pub mod scheduler;
 mod serial_offload;
+mod shard_scope;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod spawn;
@@ -65,6 +66,7 @@ pub use resolver::{Resolver, SimResolver, SystemResolver};
 pub use rng::{Rng, SeededRng};
 pub use sampling::Sampling;
 pub use serial_offload::SerialOffload;
+pub use shard_scope::ShardScope;
 pub use spawn::{Loop, LoopHandle, LoopPoll, Phase, Priority, Spawn, Waker, offload};
 pub use task_manager::TaskManager;
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};

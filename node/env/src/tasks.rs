@@ -127,6 +127,8 @@ impl TaskGroup {
         };
         #[cfg(feature = "simulation")]
         let future = crate::pause::Pause::current().scope(future);
+        #[cfg(feature = "simulation")]
+        let future = crate::shard_scope::ShardScope::current().run(future);
         let task = tokio::task::spawn_local(async move {
             let mut future = pin!(future);
             let ended = poll_fn(|context| {

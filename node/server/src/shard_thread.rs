@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_env::{Deadline, InjectionPoint, Injections, LoopHandle, TaskGroup};
+use node_env::{Deadline, InjectionPoint, Injections, LoopHandle, ShardScope, TaskGroup};
 use node_query::{CloseReason, Service};
 use node_roles::rest_guard::AuditQueue;
 use node_storage::ShardStore;
@@ -73,8 +73,11 @@ impl ShardThread {
         };
         let name = format!("shard {}", init.number());
         let spawn = Arc::clone(&init.env().spawn);
-        let start =
-            move || Box::pin(run(init, clients, audit, incoming, stops, ready)) as Pin<Box<_>>;
+        let scope = ShardScope::new(&init.env().fail_stop);
+        let start = move || {
+            let running = run(init, clients, audit, incoming, stops, ready);
+            Box::pin(scope.run(Box::pin(running))) as Pin<Box<dyn Future<Output = ()>>>
+        };
         let thread = spawn.shard(&name, Box::new(start));
         async {
             match started.await {

@@ -55,6 +55,7 @@
 
 mod backpressure;
 mod batch;
+mod blocking_guard;
 mod compaction;
 mod compaction_log;
 mod compression;

@@ -3,6 +3,8 @@
 //! Storage already copes with a call that has done any part of its work and then failed: the log is kept until an ingest
 //! has succeeded, and ingesting again changes nothing. So a panic needs no rule of its own.
 //!
+//! Since all calls pass through here, it also announces to the [`ShardScope`] those that read the disk.
+//!
 //! Snapshots and scans are not wrapped, which would cost every read an allocation; their one user, `layout::long_keys`, calls
 //! [`catch_panic`] itself. So does repair for the changes that it reads.
 
@@ -17,8 +19,11 @@ use backend::{
     EntryCheck, Error, Export, FileRange, FilterMemory, Health, Import, Ingest, Ingested, Progress,
     ReadOptions, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
+use node_env::ShardScope;
 use node_env::spawn::panic_text;
 pub(crate) use node_layout::panic::{catch_panic, panicked};
+
+use crate::blocking_guard::guard;
 
 /// An engine whose calls do not panic, and whether its last `schedule_rewrite` has.
 pub(crate) struct PanicSafeEngine(Arc<dyn Engine>, AtomicBool);
@@ -36,19 +41,25 @@ fn snapshot(take: impl FnOnce() -> Arc<dyn Snapshot>) -> Arc<dyn Snapshot> {
 
 impl Engine for PanicSafeEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        ShardScope::check_may_block("read a key");
         catch_panic(|| self.0.get(key))
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        snapshot(|| self.0.snapshot())
+        guard(snapshot(|| self.0.snapshot()))
     }
 
     fn snapshot_with(&self, options: ReadOptions) -> Arc<dyn Snapshot> {
-        snapshot(|| self.0.snapshot_with(options))
+        let taken = snapshot(|| self.0.snapshot_with(options));
+        if options.nonblocking {
+            taken
+        } else {
+            guard(taken)
+        }
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
-        snapshot(|| self.0.survivors())
+        guard(snapshot(|| self.0.survivors()))
     }
 
     fn sequence(&self) -> Option<u64> {
@@ -110,10 +121,12 @@ impl Engine for PanicSafeEngine {
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        ShardScope::check_may_block("make a checkpoint");
         catch_panic(|| self.0.checkpoint(directory))
     }
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
+        ShardScope::check_may_block("verify files");
         catch_panic(|| self.0.verify(cancel))
     }
 
@@ -122,6 +135,7 @@ impl Engine for PanicSafeEngine {
         cancel: &AtomicBool,
         on_read: &mut dyn FnMut(u64),
     ) -> Result<VerifyReport, Error> {
+        ShardScope::check_may_block("verify files");
         catch_panic(|| self.0.verify_with_progress(cancel, on_read))
     }
 
@@ -134,6 +148,7 @@ impl Engine for PanicSafeEngine {
     }
 
     fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        ShardScope::check_may_block("estimate a size");
         catch_panic(|| Ok(self.0.approximate_size(start, end))).ok()?
     }
 
@@ -195,6 +210,7 @@ struct PanicSafeExport(Arc<dyn Export>);
 
 impl Export for PanicSafeExport {
     fn read(&self, cursor: &[u8], bytes: usize) -> Result<Vec<u8>, Error> {
+        ShardScope::check_may_block("export files");
         catch_panic(|| self.0.read(cursor, bytes))
     }
 }

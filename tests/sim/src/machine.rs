@@ -29,8 +29,8 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{
-    Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Pause, SeededRng, SimMachine,
-    TaskGroup,
+    Clock as _, Deadline, FastPaths, InjectedBugs, Injections, Pause, SeededRng, ShardScope,
+    SimMachine, TaskGroup,
 };
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 use node_query::{QueryLimits, QueryOptions};
@@ -327,7 +327,7 @@ impl Machine {
         } = control;
         let mut shards = Vec::new();
         for seed in seeds {
-            shards.push(seed.start()?);
+            shards.push(ShardScope::new(&shared.env.fail_stop).call(|| seed.start())?);
         }
         if self.finishes_batches {
             for shard in &shards {
@@ -411,10 +411,11 @@ impl Node {
         let port = self.last_port.get().wrapping_add(1);
         self.last_port.set(port);
         let client = (Ipv4Addr::LOCALHOST, port).into();
-        self.connections
-            .spawn("connection", async move {
-                node_query::serve(theirs, client, None, service, stop).await;
-            })
+        let serving = async move {
+            node_query::serve(theirs, client, None, service, stop).await;
+        };
+        ShardScope::new(&self.shared.env.fail_stop)
+            .call(|| self.connections.spawn("connection", serving))
             .unwrap();
         ours
     }

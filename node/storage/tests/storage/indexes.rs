@@ -107,6 +107,21 @@ fn only_the_rows_of_the_answer_are_read() {
 }
 
 #[test]
+fn an_index_search_that_needs_the_disk_leaves_its_shard() {
+    use Operator::{Eq, Lt};
+    run(async {
+        let (world, instance) = indexed(ROWS).await;
+        // With the longer period, a search has begun on the shard before it needs the disk.
+        for period in [1, 7] {
+            world.disk.miss_cache_every(Some(period));
+            let result = read(&instance, &filter(&[("v", Lt, 2), ("w", Eq, 1)])).await;
+            assert_eq!((result.row_count(), result.stats.rows_scanned), (10, 10));
+        }
+        assert!(instance.shards[0].counters().disk_reads.get() > 0);
+    });
+}
+
+#[test]
 fn many_candidates_of_one_partition_are_read_in_both_orders() {
     run(async {
         let (_world, instance) = indexed(1).await;
@@ -453,6 +468,7 @@ fn the_first_index_raises_the_format() {
 
 also_on_sstable!(
     only_the_rows_of_the_answer_are_read,
+    an_index_search_that_needs_the_disk_leaves_its_shard,
     many_candidates_of_one_partition_are_read_in_both_orders,
     a_range_that_most_rows_satisfy_is_scanned,
     a_search_ends_with_the_visits_of_its_page,

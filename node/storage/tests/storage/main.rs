@@ -39,6 +39,7 @@ mod operands;
 mod parallel_replay;
 mod purge_model;
 mod ranges;
+mod read_threads;
 mod reads;
 mod row_cache;
 mod spaces;

@@ -7,7 +7,7 @@ use node_storage::{LiveRows, LogPosition, ShardStore, SpaceOptions, SpaceRange};
 
 use crate::injected_bugs::both;
 use crate::model::{Batch, Col, Write};
-use crate::world::{Instance, SPACE, World, key, seen, write_batch};
+use crate::world::{Instance, SPACE, World, as_shard, key, seen, write_batch};
 
 const PK: i32 = 1;
 
@@ -27,7 +27,7 @@ async fn found_by_another(instance: &Instance) -> usize {
     let owned_ranges = instance.owned_ranges(owner);
     let output =
         instance.shards[1 - owner].read(&instance.table, &command, &owned_ranges, LiveRows);
-    let output = output.await.unwrap();
+    let output = as_shard(output).await.unwrap();
     assert_eq!(output.depends_on, LogPosition::NONE);
     seen(&output.result)
         .remove(&PK)
@@ -126,6 +126,7 @@ fn a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it() {
         run(async {
             let mut world = World::new(seed);
             world.gc_grace_s = u32::MAX;
+            world.disk.miss_cache_every((seed % 2 == 1).then_some(1));
             let instance = world.boot(2).await.unwrap();
             let (first, second) = (
                 &instance.shards[instance.owner(PK)],

@@ -20,7 +20,7 @@ use rstest::rstest;
 
 use crate::index_model::{alter, await_builds, postings};
 use crate::indexed_table::{clustering, comparison, int, key, number, read_all};
-use crate::world::{Instance, SPACE, World, shard_of};
+use crate::world::{Instance, SPACE, World, as_shard, shard_of};
 
 /// Scans all lists and trusts no code, so that every difference from a scan is a fault.
 const EXHAUSTIVE: SearchWidth = SearchWidth(100_000);
@@ -255,7 +255,8 @@ impl Run {
             self.instance.owned_ranges(shard),
         );
         let found = async |table| {
-            let response = store.search(&table, command, &ranges).await.unwrap().result;
+            let searched = as_shard(store.search(&table, command, &ranges)).await;
+            let response = searched.unwrap().result;
             Ranking::of_responses([&response], usize::MAX)
                 .rows()
                 .to_vec()
@@ -461,6 +462,30 @@ fn filters_keep_the_recall_and_read_few_rows() {
                 "{tags:?}: {recall}, {rows} rows"
             );
         }
+    });
+}
+
+#[test]
+fn a_search_that_needs_the_disk_leaves_its_shard() {
+    run(async {
+        let mut run = Run::new(World::new(1), Similarity::Cosine, EXHAUSTIVE, 1).await;
+        for row in 0..1_000 {
+            let vector = run.vector(row % TOPICS, DIMENSION);
+            run.put((row, 0), row % 2, &vector).await;
+        }
+        run.flush().await;
+        let vector = run.vector(0, DIMENSION);
+        let all = run.search("v", vector, 10);
+        let filtered = run.with_tag(all.clone(), Operator::Eq, 1);
+        for period in [1, 50] {
+            run.world.disk.miss_cache_every(Some(period));
+            for command in [&all, &filtered] {
+                let [found, expected] = run.both(0, command).await;
+                assert_eq!((found.len(), &found), (10, &expected));
+            }
+        }
+        let counters = run.instance.shards[0].counters();
+        assert!(counters.vector_codes.get() > 0 && counters.disk_reads.get() > 0);
     });
 }
 

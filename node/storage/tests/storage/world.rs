@@ -19,7 +19,7 @@ use cql_types::{
 };
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Env, InjectedBugs, Rng, SeededRng, SimMachine, TaskGroup};
+use node_env::{Env, FailStop, InjectedBugs, Rng, SeededRng, ShardScope, SimMachine, TaskGroup};
 use node_storage::{
     LiveRows, LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore,
     SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
@@ -206,9 +206,8 @@ impl Instance {
         shard: usize,
         command: &ReadCommand,
     ) -> Result<ReadOutput, StorageError> {
-        self.shards[shard]
-            .read(&self.table, command, &self.owned_ranges(shard), LiveRows)
-            .await
+        let ranges = self.owned_ranges(shard);
+        as_shard(self.shards[shard].read(&self.table, command, &ranges, LiveRows)).await
     }
 
     /// A whole partition.
@@ -259,6 +258,17 @@ impl Instance {
             all.extend(seen(&output.result));
         }
         Ok(all)
+    }
+}
+
+/// Fails the test if `work` reads a blocking snapshot itself.
+pub(crate) fn as_shard<F: Future>(work: F) -> impl Future<Output = F::Output> {
+    let fail_stop = FailStop::default();
+    let work = ShardScope::new(&fail_stop).run(Box::pin(work));
+    async move {
+        let output = work.await;
+        assert_eq!(fail_stop.reason(), None);
+        output
     }
 }
 
