@@ -101,7 +101,20 @@ impl Pipeline {
     pub fn run(
         &mut self,
         window: i16,
+        next: impl FnMut(&mut BytesMut, i16) -> Next,
+    ) -> BenchResult {
+        self.run_observed(window, next, |_| {})
+    }
+
+    /// As [`Pipeline::run`], and tells `responded` the stream of each response.
+    ///
+    /// # Errors
+    /// As [`Pipeline::run`].
+    pub fn run_observed(
+        &mut self,
+        window: i16,
         mut next: impl FnMut(&mut BytesMut, i16) -> Next,
+        mut responded: impl FnMut(i16),
     ) -> BenchResult {
         let mut free: Vec<i16> = (0..window).collect();
         let mut more = Next::Written;
@@ -118,9 +131,11 @@ impl Pipeline {
                 return Ok(());
             }
             self.send()?;
-            free.push(self.receive()?.stream);
-            while let Some(frame) = self.decoded()? {
+            let mut received = Some(self.receive()?);
+            while let Some(frame) = received {
+                responded(frame.stream);
                 free.push(frame.stream);
+                received = self.decoded()?;
             }
         }
     }

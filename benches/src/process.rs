@@ -286,6 +286,14 @@ impl Node {
         Ok(allocated(&self.directory.path().join("data/data/engine"))?)
     }
 
+    /// Drops the engine's files from the page cache. The node must not be compacting.
+    ///
+    /// # Errors
+    /// A file cannot be opened.
+    pub fn evict_engine_files(&self) -> BenchResult {
+        Ok(evict(&self.directory.path().join("data/data/engine"))?)
+    }
+
     /// What it has logged.
     #[must_use]
     pub fn log(&self) -> String {
@@ -344,6 +352,18 @@ impl Usage {
             .map(str::parse::<u64>)
             .sum::<Result<u64, _>>()?;
         Ok(Duration::from_millis(ticks * 1_000 / TICKS))
+    }
+
+    /// Bytes that it has read from disks, without those that the page cache had.
+    ///
+    /// # Errors
+    /// The process has gone, or the kernel does not count them.
+    pub fn disk_read_bytes(self) -> BenchResult<u64> {
+        let io = std::fs::read_to_string(format!("/proc/{}/io", self.0))?;
+        let bytes = io
+            .lines()
+            .find_map(|line| line.strip_prefix("read_bytes: "));
+        Ok(bytes.ok_or("no read_bytes in /proc/PID/io")?.parse()?)
     }
 
     /// CPU time of its first thread; while it runs, as of the kernel's last tick.
@@ -445,6 +465,19 @@ fn start(program: &Path, arguments: &[String], directory: &Path) -> BenchResult<
 fn free_port() -> io::Result<u16> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     Ok(listener.local_addr()?.port())
+}
+
+fn evict(directory: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            evict(&entry.path())?;
+        } else {
+            let file = File::open(entry.path())?;
+            rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+    }
+    Ok(())
 }
 
 fn allocated(directory: &Path) -> io::Result<u64> {

@@ -29,7 +29,8 @@ reads of ten times --small-memory; Cassandra keeps the heap of --memory. tail: p
 and half overwrites in an open loop, at half of Cassandra's best throughput. Messina only: growth:
 the CPU of a read at ten times the rows, all of them cached. shards: two shards against one, both on
 --server-cpus. slow-disk: the reads of uncached on a disk with a read latency and without the page
-cache, and reads of a few hot rows beside them; it needs root, FUSE, a loop device and a C compiler."""
+cache, then reversed slices and indexed reads, and reads of a few hot rows beside each; it needs
+root, FUSE, a loop device and a C compiler."""
 
 # Default, with `--quick`, unit and help.
 SIZES = {

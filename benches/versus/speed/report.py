@@ -92,6 +92,10 @@ def _slow_disk(result: SlowDisk, options: SpeedOptions) -> str:
         "the disk alone: latency, ms": [result.probe_latency_ms],
         f"its reads per second with {device.PROBE_THREADS} threads": [result.probe_reads_per_s],
     }
+    for name, other in result.others.items():
+        figures[f"{name} per second, {slow_disk.IN_FLIGHT} in flight"] = [other.cold.ops_per_s]
+        hot = [other.hot.p50_ms, other.hot.p99_ms]
+        figures[f"hot rows beside {name}: p50; p99 (goal 2), ms"] = hot
     title = (
         f"Messina, {options.small_memory} MiB, with {options.uncached_size:,} MiB on a slow disk"
     )

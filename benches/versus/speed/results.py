@@ -19,6 +19,12 @@ class Tail:
 
 
 @dataclass(frozen=True)
+class BesideHotRows:
+    cold: Report
+    hot: Report
+
+
+@dataclass(frozen=True)
 class SlowDisk:
     # Of direct reads of the device, before the server starts.
     probe_latency_ms: float
@@ -32,6 +38,8 @@ class SlowDisk:
     disk_queue_depth: float
     # The part of a CPU that the server used meanwhile.
     server_utilization: float
+    # The other kinds of reads, by name.
+    others: dict[str, BesideHotRows]
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Uniform reads that wait for a slow disk, and reads of hot rows beside them."""
+"""Point reads, reversed slices and indexed reads on a slow disk, and hot rows beside them."""
 
 import contextlib
 import os
@@ -18,8 +18,8 @@ from versus.servers import Messina
 from versus.speed import device
 from versus.speed.device import Device
 from versus.speed.options import SpeedOptions
-from versus.speed.results import SlowDisk
-from versus.workloads import Workload, flushed_rows
+from versus.speed.results import BesideHotRows, SlowDisk
+from versus.workloads import Script, Workload, flushed_rows
 
 IN_FLIGHT = 64
 EVICTION_PERIOD_S = 0.05
@@ -29,6 +29,10 @@ DISK_FACTOR, DISK_SPARE_MIB = 4, 4096
 SPEEDUP_MIN = 2
 # The uniform client yields the clients' CPU, so that the hot rows' latency is the server's.
 UNIFORM_NICENESS = 19
+# `events.rn` gets a partition of 1,000 rows for so many rows of the point reads.
+ROWS_PER_EVENT_PARTITION = 4000
+# The name, the function of `events.rn`, and the rows that it returns.
+EVENT_READS = ("reversed slices", "reversed", 100), ("indexed reads", "indexed", 10)
 
 
 @dataclass(frozen=True)
@@ -72,7 +76,10 @@ def _read(
     script, latte, common = flushed_rows(options.uncached_rows), bench.latte, options.cluster
     uniform = Workload(script, "read", IN_FLIGHT, rows_per_op=1)
     hot = Workload(script, "hot", rows_per_op=1)
+    partitions = max(1, options.uncached_rows // ROWS_PER_EVENT_PARTITION)
+    events = Script("events.rn", parameters={"partitions": partitions}, flushed=True)
     bench.load(script)
+    bench.load(events)
     bench.settle()
     # While the disk is fast, the caches fill sooner.
     bench.log("slow-disk, warm-up", latte.run(uniform, common.window))
@@ -87,6 +94,13 @@ def _read(
             after, elapsed_s = disk.reads(), time.monotonic() - started
             cpu_s = bench.nodes.usage().cpu_s - cpu_s
             report = stop()
+        others = {}
+        for name, function, rows in EVENT_READS:
+            progress(f"{bench.server.name}: slow-disk: {IN_FLIGHT} {name} in flight")
+            cold = Workload(events, function, IN_FLIGHT, rows_per_op=rows)
+            with latte.in_background(cold, UNIFORM_NICENESS) as stop:
+                hot_rows = latte.run_at(hot, options.hot_rate, common.duration)
+                others[name] = BesideHotRows(cold=stop(), hot=hot_rows)
     disk.delay_fs.check_alive()
     reads, wait_ms = after.count - before.count, after.wait_ms - before.wait_ms
     return SlowDisk(
@@ -98,6 +112,7 @@ def _read(
         disk_latency_ms=wait_ms / max(reads, 1),
         disk_queue_depth=wait_ms / 1000 / elapsed_s,
         server_utilization=cpu_s / elapsed_s,
+        others=others,
     )
 
 
