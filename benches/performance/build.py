@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.cargo import BUILD_TIMEOUT_S, ROOT
 from harness.process import BenchmarkError, progress, require, run
 
-from performance.plan import MODEL, PROGRAMS
+from performance.plan import PROGRAMS
 
 SERVER = "messina"
 
@@ -58,11 +58,9 @@ def given(binary: Path, programs: Path) -> Build:
 def with_cargo(profile: str) -> Build:
     require("cargo", "Rust")
     progress(f"building with the profile {profile}; a first build takes many minutes")
-    binaries = [f"--bin={name}" for name in (SERVER, *PROGRAMS) if name != MODEL]
+    binaries = [f"--bin={name}" for name in (SERVER, *PROGRAMS)]
     built = _cargo(profile, "--package=messina", "--package=messina-benches", *binaries)
-    # In the same command, the example's dev-dependencies would add features to the server.
-    built |= _cargo(profile, "--package=messina-backend-sstable", f"--example={Path(MODEL).name}")
-    return Build({name: built[Path(name).name] for name in (SERVER, *PROGRAMS)})
+    return Build({name: built[name] for name in (SERVER, *PROGRAMS)})
 
 
 def _cargo(profile: str, *targets: str) -> dict[str, Path]:

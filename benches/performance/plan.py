@@ -4,7 +4,6 @@ from dataclasses import dataclass
 
 # The program of a measurement that `benches/versus/run` makes.
 VERSUS = "versus"
-MODEL = "examples/model"
 
 ONE_NODE = (
     *("rows-write", "rows-read", "series-append", "series-slice"),
@@ -123,7 +122,7 @@ MEASUREMENTS = (
     Measurement(
         "engines-uncached", 5, "engines", "--parts uncached", "--rows 600000", "--rows 4000"
     ),
-    Measurement("model", 1.5, MODEL, starts_nodes=False),
+    Measurement("model", 1.5, "model", starts_nodes=False),
     Measurement(
         "sustained",
         6,

@@ -32,7 +32,7 @@ const BANNED_WORDS: &[(&str, &str)] = &[
 /// Calls that bypass a simulated interface, and the folders that implement it.
 const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("SystemTime::now", &["node/env/"]),
-    ("Instant::now", &["node/env/", "backends/sstable/examples/"]),
+    ("Instant::now", &["node/env/"]),
     ("thread::spawn", &["node/env/", "node/server/", "backends/"]),
     ("thread::sleep", &["backends/"]),
     ("std::net::Tcp", &["node/server/", "node/api/"]),

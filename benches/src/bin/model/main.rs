@@ -2,12 +2,11 @@
 //! factor, and prints the results as JSON.
 //!
 //! ```sh
-//! cargo run --release -p messina-backend-sstable --example model [-- --times-only]
+//! cargo run --release -p messina-benches --bin model [-- --times-only]
 //! ```
 #![expect(clippy::print_stdout, reason = "it prints its results")]
 #![expect(clippy::disallowed_methods, reason = "it measures real time")]
 
-#[path = "model/unsynced.rs"]
 mod unsynced;
 
 use std::ops::Range;
