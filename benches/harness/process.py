@@ -8,7 +8,7 @@ import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn
@@ -16,6 +16,7 @@ from typing import NoReturn
 Command = Sequence[str | Path]
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+STOP_TIMEOUT_S = 60
 
 
 class BenchmarkError(Exception):
@@ -41,13 +42,23 @@ class Child:
         if (status := self.process.poll()) is not None:
             raise self.error(f"exited unexpectedly with status {status}")
 
-    def wait(self, timeout_s: float) -> None:
+    def wait(self, timeout_s: float, statuses: Collection[int] = (0,)) -> None:
         try:
             status = self.process.wait(timeout_s)
         except subprocess.TimeoutExpired:
             raise self.error(f"did not finish within {timeout_s:.0f} s") from None
-        if status != 0:
+        if status not in statuses:
             raise self.error(f"failed with status {status}")
+
+    def terminate(self) -> None:
+        """Lets it stop the servers that it has started.
+
+        They have process groups of their own, so SIGKILL would orphan them.
+        """
+        if self.process.returncode is None:
+            os.killpg(self.process.pid, signal.SIGTERM)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.process.wait(STOP_TIMEOUT_S)
 
 
 @contextlib.contextmanager

@@ -11,10 +11,10 @@ from harness.process import BenchmarkError, exit_with, progress, require, run
 from versus import backup, bench, cluster, install, procfs, raft_groups
 from versus.indexes import command as indexes
 from versus.options import Options, parse
-from versus.report import Report, single_table
+from versus.report import Report, cpu_table, single_table
 from versus.results import Comparison, Measurement
 from versus.scale_out import command as scale_out
-from versus.servers import Messina, Server
+from versus.servers import Baseline, Cassandra, Messina, Server
 from versus.speed import command as speed
 from versus.tables import Tables
 from versus.vectors import command as vectors
@@ -25,9 +25,10 @@ PLOT_TIMEOUT_S = 300
 
 def measure(server: Server, latte: Path, options: Options) -> dict[str, Measurement]:
     measurements = {}
+    names = options.baseline_workloads if isinstance(server, Baseline) else options.workloads
     with bench.start(server, latte, options) as running:
         tables = Tables(running)
-        for name in options.workloads:
+        for name in names:
             workload = WORKLOADS[name]
             try:
                 tables.prepare(workload)
@@ -55,21 +56,33 @@ def main() -> int:
         return raft_groups.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
-    cluster.check_ports(options, ("--api-port", options.api_port))
-    binary = cargo.executable(options.binary, "messina", "messina")
-    messina = Messina(binary, {"api-port": options.api_port})
+    if options.profile:
+        require("perf", "linux-perf")
+    ports = [("--api-port", options.api_port)]
+    if options.has_shard_aware_port:
+        ports.append(("--shard-aware-port", options.shard_aware_port))
+    cluster.check_ports(options, *ports)
+    flags = {"api-port": options.api_port}
+    servers: list[Server] = [Messina(cargo.executable(options.binary, "messina", "messina"), flags)]
+    if options.baseline:
+        servers.append(Baseline(options.baseline.resolve(), flags))
     if options.messina_only:
-        measure_alone(messina, options)
+        measure_alone(servers, options)
     else:
         with bench.administered_cassandra() as cassandra:
-            compare([messina, cassandra], options)
+            compare([*servers, cassandra], options)
     return 0
 
 
-def measure_alone(server: Server, options: Options) -> None:
-    version, latte = server.version(), install.latte()
+def measure_alone(servers: list[Server], options: Options) -> None:
+    versions, latte = [server.version() for server in servers], install.latte()
     os.sched_setaffinity(0, [options.client_cpu])
-    print(version, single_table(measure(server, latte, options)), sep="\n\n")
+    results = {}
+    for server, version in zip(servers, versions, strict=True):
+        results[server.name] = measure(server, latte, options)
+        print(version, single_table(results[server.name]), sep="\n\n", end="\n\n", flush=True)
+    if options.baseline:
+        print(cpu_table(results))
 
 
 def compare(servers: list[Server], options: Options) -> None:
@@ -79,12 +92,16 @@ def compare(servers: list[Server], options: Options) -> None:
     # The servers' CPU is theirs alone, also while this program polls.
     os.sched_setaffinity(0, [options.client_cpu])
 
-    background, measurements = 0.0, []
+    background, measurements = 0.0, {}
     for server in servers:
         background = max(background, procfs.utilization(options.all_cpus))
-        measurements.append(measure(server, latte, options))
-    messina, cassandra = measurements
-    comparisons = [Comparison(name, messina[name], cassandra[name]) for name in options.workloads]
+        measurements[server.name] = measure(server, latte, options)
+    messina, cassandra = measurements[Messina.name], measurements[Cassandra.name]
+    baseline = measurements.get(Baseline.name, {})
+    comparisons = [
+        Comparison(name, messina[name], cassandra[name], baseline.get(name))
+        for name in options.workloads
+    ]
     report = Report(options, machine.hardware(), versions, background, comparisons)
 
     print(report.to_markdown(), end="", flush=True)

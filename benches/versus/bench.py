@@ -1,7 +1,6 @@
 """Running nodes that can be flushed and compacted, and the steps that measurements share."""
 
 import contextlib
-import functools
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
@@ -11,7 +10,7 @@ from typing import ClassVar
 
 from harness.process import Command, progress
 
-from versus import cluster, install, procfs, warmup
+from versus import cluster, install, perf, procfs, shards, warmup
 from versus.cluster import Cluster
 from versus.latte import Latte
 from versus.options import Options
@@ -22,6 +21,11 @@ from versus.scale_out.cassandra import compile_programs
 from versus.scale_out.data import KEYSPACE
 from versus.servers import REQUEST_TIMEOUT_MS, SKIP_GOSSIP_WAIT, Cassandra, Server
 from versus.workloads import Script, Workload
+
+# The runs of a workload that only reads. That with the median CPU time counts.
+READ_RUNS = 3
+# Messina has no pauses to average out, and this is long enough for the 10 ms ticks of `/proc`.
+MESSINA_READ_RUN_S = 2
 
 
 @dataclass(frozen=True)
@@ -69,9 +73,12 @@ class Bench:
         return isinstance(self.server, AdministeredCassandra)
 
     def pin(self) -> None:
+        """Beside a hundred request threads, the JIT compiler would take minutes to get done."""
+        options = self.nodes.options
         for node, child in self.nodes.nodes.items():
             if self.is_jvm and child.process.poll() is None:
-                procfs.set_affinity(child.process.pid, [self.nodes.options.cpu_of(node)])
+                procfs.set_affinity(child.process.pid, [options.cpu_of(node)])
+                procfs.set_jit_affinity(child.process.pid, [options.client_cpu])
 
     @contextlib.contextmanager
     def unmeasured(self, what: str) -> Iterator[None]:
@@ -118,16 +125,49 @@ class Bench:
 
     def measure(self, name: str, workload: Workload) -> Measurement:
         """Warms up until the workload is steady, on the CPU that it is measured on."""
-
-        def sample(phase: str, seconds: int) -> Sample:
-            result = self.latte.run(workload, seconds)
-            self.log(f"{name}, {phase}", result)
-            return result
-
         options = self.nodes.options
-        run_window = functools.partial(sample, "warm-up", options.window)
-        windows = warmup.warm_up(run_window, options.max_warmup // options.window)
-        return Measurement(sample("measured", options.duration), warmup.is_steady(windows), windows)
+        # Messina has no JIT compiler, so it waits only for its caches.
+        is_slow = self.is_jvm or workload.script.large
+        window = options.window if is_slow else max(options.window // 4, 1)
+        windows = warmup.warm_up(
+            lambda: self._sample(f"{name}, warm-up", workload, window),
+            options.max_warmup // options.window,
+        )
+        if workload.with_flush:
+            with self.unmeasured("flushing"):
+                self.settle()
+        counts_shards = not self.is_jvm and options.shards > 1 and options.nodes == 1
+        before = shards.counts(self.admin) if counts_shards else None
+        with self._profiled(name):
+            sample = self._measured(f"{name}, measured", workload)
+        crossed = shards.crossed_share(before, shards.counts(self.admin)) if before else None
+        if crossed is not None and options.unaware_driver:
+            shards.check_unaware(crossed)
+        return Measurement(sample, warmup.is_steady(windows), windows, crossed_share=crossed)
+
+    def _measured(self, name: str, workload: Workload) -> Sample:
+        duration = self.nodes.options.duration
+        if workload.read_only and duration >= READ_RUNS:
+            seconds = duration // READ_RUNS
+            seconds = seconds if self.is_jvm else min(seconds, MESSINA_READ_RUN_S)
+            runs = [self._sample(name, workload, seconds) for _ in range(READ_RUNS)]
+            return sorted(runs, key=lambda each: each.cpu_us_without_jit)[READ_RUNS // 2]
+        sample = self.latte.run(workload, duration, self.settle if workload.with_flush else None)
+        self.log(name, sample)
+        return sample
+
+    def _sample(self, name: str, workload: Workload, seconds: int) -> Sample:
+        sample = self.latte.run(workload, seconds)
+        self.log(name, sample)
+        return sample
+
+    def _profiled(self, name: str) -> contextlib.AbstractContextManager[None]:
+        options = self.nodes.options
+        if self.is_jvm or not options.profile:
+            return contextlib.nullcontext()
+        pids = [child.process.pid for child in self.nodes.nodes.values()]
+        path = options.profile / f"{self.server.name.lower()}-{name}.data"
+        return perf.record(pids, path, options.call_graph)
 
     def log(self, name: str, sample: Sample) -> None:
         progress(

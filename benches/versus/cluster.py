@@ -89,9 +89,11 @@ class Cluster:
 
         def is_idle(node: int) -> bool:
             pids = [self.nodes[node].process.pid]
-            before = procfs.usage(pids).cpu_s
+            before = procfs.usage(pids)
             time.sleep(0.5)
-            return procfs.usage(pids).cpu_s - before < 0.5 * IDLE_UTILIZATION
+            after = procfs.usage(pids)
+            jit_cpu_s = after.jit_cpu_s - before.jit_cpu_s
+            return after.cpu_s - before.cpu_s - jit_cpu_s < 0.5 * IDLE_UTILIZATION
 
         for node in self.nodes:
             self.wait_until(node, "become idle", is_idle)

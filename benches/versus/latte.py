@@ -7,7 +7,7 @@ import re
 import signal
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from harness.process import BenchmarkError, Child, spawn
@@ -106,9 +106,12 @@ class Latte:
     # Each run continues where the last one ended; else all would draw the same keys.
     next_cycle: int = 0
     has_strong_tables: bool = True
+    # Takes the place of `next_cycle` for workloads that number their rows, by the script's name.
+    cycles_since_load: dict[str, int] = field(default_factory=dict)
 
     def create_schema(self, script: Script) -> None:
         self._execute("schema", script, [], GRACE_S)
+        self.cycles_since_load[script.name] = 0
 
     def load(self, script: Script) -> None:
         self.create_schema(script)
@@ -116,10 +119,17 @@ class Latte:
         flags = ["--quiet", f"--concurrency={self.options.in_flight}", "--consistency=ALL"]
         self._execute("load", script, flags, LOAD_TIMEOUT_S)
 
-    def run(self, workload: Workload, seconds: int) -> Sample:
+    def run(
+        self, workload: Workload, seconds: int, finish: Callable[[], None] | None = None
+    ) -> Sample:
+        """The CPU time includes what the nodes do during `finish`."""
         before = self.cluster.usage()
         report = self._run(workload, seconds, [])
-        return to_sample(report, before, self.cluster.usage())
+        after = self.cluster.usage()
+        if finish:
+            finish()
+            after = replace(self.cluster.usage(), resident_bytes=after.resident_bytes)
+        return to_sample(report, before, after)
 
     def run_at(self, workload: Workload, rate: int, seconds: int) -> Report:
         """An open loop: a request does not wait for earlier responses."""
@@ -181,6 +191,8 @@ class Latte:
         return self._read_report(workload, path)
 
     def _flags(self, workload: Workload, duration: str, report: Path) -> list[str]:
+        name = workload.script.name
+        cycle = self.cycles_since_load[name] if workload.numbers_rows else self.next_cycle
         return [
             "--quiet",
             f"--functions={workload.function}",
@@ -188,7 +200,7 @@ class Latte:
             f"--consistency={'QUORUM' if self.options.nodes > 1 else 'ONE'}",
             "--warmup=0",
             f"--duration={duration}",
-            f"--start-cycle={self.next_cycle}",
+            f"--start-cycle={cycle}",
             f"--output={report}",
         ]
 
@@ -197,6 +209,8 @@ class Latte:
         if workload.rows_per_op and report.rows != report.operations * workload.rows_per_op:
             raise BenchmarkError(f"{report.operations:,} reads found {report.rows:,} rows")
         self.next_cycle += report.operations + report.timeouts
+        if workload.numbers_rows:
+            self.cycles_since_load[workload.script.name] += report.operations
         return report
 
     def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:

@@ -12,12 +12,14 @@ from typing import Any
 from harness.cargo import ROOT
 
 from versus import warmup
-from versus.workloads import WORKLOADS
+from versus.workloads import GROUPS, WORKLOADS, expand
 
 DESCRIPTION = f"""\
 Runs latte workloads against Messina and Apache Cassandra in turn, on the same CPU, and prints
 the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
 The flushed- workloads share 2 million rows, and start when a flush and its compactions have ended.
+The ycsb- workloads are the core workloads of YCSB. headline stands for the six workloads with which
+the performance page begins, and ycsb for all of YCSB's.
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
 $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
 For scans, disk space, data beyond the caches and tail latency, see `benches/versus/run speed --help`.
@@ -43,12 +45,19 @@ class Options:
     duration: int
     quick: bool
     messina_only: bool
+    baseline: Path | None
+    baseline_workloads: list[str]
+    shards: int
+    unaware_driver: bool
+    profile: Path | None
+    call_graph: str | None
     server_cpus: list[int]
     client_cpu: int
     address: IPv4Address
     cql_port: int
     storage_port: int
     api_port: int
+    shard_aware_port: int
     binary: Path | None
     output: Path
 
@@ -59,6 +68,10 @@ class Options:
     @property
     def all_cpus(self) -> list[int]:
         return sorted({*self.server_cpus, self.client_cpu})
+
+    @property
+    def has_shard_aware_port(self) -> bool:
+        return self.shards > 1 and not self.unaware_driver
 
     def address_of(self, node: int) -> str:
         return str(self.address + node)
@@ -88,11 +101,27 @@ def parse(arguments: Sequence[str], available_cpus: Sequence[int]) -> Options:
     given = vars(parser.parse_args(arguments))
     for name, (default, quick) in DURATIONS.items():
         given[name] = given[name] or (quick if given["quick"] else default)
-    given["workloads"] = list(dict.fromkeys(given["workloads"] or WORKLOADS))
+    if given["baseline_workloads"] and not given["baseline"]:
+        parser.error("--baseline-workloads needs --baseline")
+    workloads = given["workloads"] = expand(given["workloads"] or WORKLOADS)
+    given["baseline_workloads"] = expand(given["baseline_workloads"] or workloads)
     options = Options(**given)
 
-    if unknown := [name for name in options.workloads if name not in WORKLOADS]:
-        parser.error(f"unknown workload {unknown[0]!r}; choose from {', '.join(WORKLOADS)}")
+    if unknown := [name for name in workloads if name not in WORKLOADS]:
+        names = ", ".join([*WORKLOADS, *GROUPS])
+        parser.error(f"unknown workload {unknown[0]!r}; choose from {names}")
+    if extra := [name for name in options.baseline_workloads if name not in workloads]:
+        parser.error(f"--baseline-workloads: {extra[0]!r} is not among the workloads of this run")
+    if options.baseline and not options.baseline.is_file():
+        parser.error(f"--baseline {options.baseline}: no such file")
+    if options.unaware_driver and options.shards == 1:
+        parser.error(
+            "no request crosses shards with one shard, so give --unaware-driver --shards 2"
+        )
+    if options.shard_aware_port in (options.cql_port, options.storage_port, options.api_port):
+        parser.error("--shard-aware-port must differ from the other ports")
+    if options.call_graph and not options.profile:
+        parser.error("--call-graph needs --profile")
     if len(options.server_cpus) not in (1, options.nodes):
         parser.error("--server-cpus takes one CPU, or one for each node")
     check_placement(parser, options, available_cpus)
@@ -142,9 +171,11 @@ def add_durations(parser: argparse.ArgumentParser) -> None:
         text = f"{text} ({default}; {quick} with --quick)"
         add_option(parser, name, text, type=positive, metavar="SECONDS")
 
-    seconds("--window", "length of a warm-up window")
+    seconds(
+        "--window", "length of a warm-up window; Messina's is a quarter of it with small tables"
+    )
     seconds("--max-warmup", "longest warm-up of a workload")
-    seconds("--duration", "length of the measurement")
+    seconds("--duration", "length of the measurement; Messina's reads take at most 6 s")
 
 
 def add_api_port(parser: argparse.ArgumentParser) -> None:
@@ -157,9 +188,18 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
         prog="benches/versus/run", description=DESCRIPTION, allow_abbrev=False
     )
     option = functools.partial(add_option, parser)
-    option("workloads", f"{', '.join(WORKLOADS)} (all)", nargs="*", metavar="WORKLOAD")
+    option("workloads", f"{', '.join([*WORKLOADS, *GROUPS])} (all)", nargs="*", metavar="WORKLOAD")
     option("--quick", "little data and cold servers, to try the set-up", action="store_true")
     option("--messina-only", "print its figures, and write no files", action="store_true")
+    option("--baseline", "another built messina to measure too", type=Path, metavar="BINARY")
+    baseline = "those of the workloads that --baseline runs (all)"
+    option("--baseline-workloads", baseline, nargs="+", metavar="WORKLOAD")
+    option("--shards", "of each Messina node, all on its one CPU", type=positive, default=1)
+    unaware = "hide shards and tablets from latte's driver, so that requests cross shards"
+    option("--unaware-driver", unaware, action="store_true")
+    profile = "run perf record on Messina during each measurement, and keep its files here"
+    option("--profile", profile, type=Path, metavar="DIR")
+    option("--call-graph", "how perf record walks stacks (not at all)", choices=["fp", "dwarf"])
     option("--nodes", "3 means RF 3 and QUORUM", type=int, choices=[1, 3], default=1)
     option("--sync", "commitlog_sync of both", choices=["periodic", "batch"], default="periodic")
     option("--memory", "MiB per node: --memory, or the JVM's heap", type=positive, default=1024)
@@ -170,6 +210,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     add_durations(parser)
     add_placement(parser, cpus)
     add_api_port(parser)
+    option("--shard-aware-port", "of --shards", type=port, default=19142, metavar="PORT")
     output = os.path.relpath(ROOT / "target/versus")
     option("--output", "directory for report, JSON and plot", type=Path, default=output)
     return parser

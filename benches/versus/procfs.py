@@ -44,7 +44,7 @@ def parse_stat(text: str) -> Stat:
 def usage(pids: Collection[int]) -> Usage:
     """The sum over the processes, in user and kernel mode."""
     processes = [parse_stat(Path(f"/proc/{pid}/stat").read_text()) for pid in pids]
-    threads = [thread for pid in pids for thread in _threads(pid)]
+    threads = [thread for pid in pids for thread in _threads(pid).values()]
     return Usage(
         cpu_s=sum(process.cpu_s for process in processes),
         jit_cpu_s=sum(thread.cpu_s for thread in threads if thread.name.startswith(JIT_THREADS)),
@@ -72,6 +72,13 @@ def set_affinity(pid: int, cpus: Collection[int]) -> None:
         done |= threads
 
 
+def set_jit_affinity(pid: int, cpus: Collection[int]) -> None:
+    """Moves only the compiler threads of a JVM."""
+    for thread, stat in _threads(pid).items():
+        if stat.name.startswith(JIT_THREADS):
+            os.sched_setaffinity(thread, cpus)
+
+
 def utilization(cpus: Collection[int]) -> float:
     """The part of the next second in which these CPUs are not idle."""
 
@@ -85,9 +92,9 @@ def utilization(cpus: Collection[int]) -> float:
     return max(0, 1 - (idle_s() - before) / len(cpus))
 
 
-def _threads(pid: int) -> list[Stat]:
-    threads = []
+def _threads(pid: int) -> dict[int, Stat]:
+    threads = {}
     for task in Path(f"/proc/{pid}/task").iterdir():
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread has ended.
-            threads.append(parse_stat((task / "stat").read_text()))
+            threads[int(task.name)] = parse_stat((task / "stat").read_text())
     return threads

@@ -2,6 +2,7 @@
 
 import json
 import math
+from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 
 from harness import markdown
@@ -14,6 +15,7 @@ from versus.workloads import WORKLOADS
 CLIENT_UTILIZATION_MAX = 0.9
 BACKGROUND_UTILIZATION_MAX = 0.2
 ROWS_TOLERANCE = 0.05
+CROSSED = "crossed shards, at least"
 MORE_MEMORY = "raise --memory to read them all from the memtable"
 
 
@@ -21,6 +23,13 @@ def number(value: float) -> str:
     """Three significant digits, without an exponent."""
     decimals = 2 - math.floor(math.log10(value)) if value > 0 else 0
     return f"{round(value, decimals):,.{max(decimals, 0)}f}"
+
+
+def times(ratio: float) -> str:
+    """Two significant digits, rounded down so that it never claims more than was measured."""
+    decimals = max(1 - math.floor(math.log10(ratio)), 0)
+    # The inner rounding keeps an error of the division from costing a whole digit.
+    return f"{math.floor(round(ratio * 10**decimals, 6)) / 10**decimals:.{decimals}f} times"
 
 
 @dataclass(frozen=True)
@@ -36,10 +45,21 @@ class Report:
         options = self.options
         nodes = "One node" if options.nodes == 1 else "Three nodes, RF 3, QUORUM,"
         cpus = ", ".join(map(str, options.server_cpus))
+        driver = "knows neither shards nor tablets" if options.unaware_driver else "knows them"
+        shards = f" Messina has {options.shards} shards, and the driver {driver}."
         return (
             f"{nodes} on CPU {cpus}, {options.memory} MiB per node, commit log {options.sync},"
             f" {options.in_flight} requests in flight for {options.duration} s."
+            + (shards if options.shards > 1 else "")
         )
+
+    def by_server(self) -> dict[str, dict[str, Measurement]]:
+        """Each server's measurements by workload, with Messina's first."""
+        results: dict[str, dict[str, Measurement]] = {}
+        for each in self.comparisons:
+            for server, measurement in each.by_server().items():
+                results.setdefault(server, {})[each.workload] = measurement
+        return results
 
     def caveats(self) -> list[str]:
         options, notes = self.options, []
@@ -48,13 +68,12 @@ class Report:
         if self.background_utilization > BACKGROUND_UTILIZATION_MAX:
             percent = self.background_utilization * 100
             notes.append(f"Other programs used {percent:.0f} % of the CPUs; repeat when idle.")
-        for server in "Messina", "Cassandra":
-            results = {each.workload: each.by_server()[server] for each in self.comparisons}
+        for server, results in self.by_server().items():
             if cold := [name for name, result in results.items() if not result.steady]:
                 effect = " A cold JVM flatters Messina." if server == "Cassandra" else ""
                 notes.append(
-                    f"† {server} was not steady after {options.max_warmup} s of warm-up in"
-                    f" {', '.join(cold)}.{effect}"
+                    f"† {server} was not steady after {options.max_warmup // options.window}"
+                    f" windows of warm-up in {', '.join(cold)}.{effect}"
                 )
             if flushed := [name for name, result in results.items() if result.left_memtable]:
                 notes.append(f"{server} flushed rows of {', '.join(flushed)}; {MORE_MEMORY}.")
@@ -76,6 +95,8 @@ class Report:
             )
         for each in self.comparisons:
             workload = WORKLOADS[each.workload]
+            if (crossed := each.messina.crossed_share) is not None:
+                notes.append(f"At least {crossed * 100:.0f} % of {each.workload} crossed shards.")
             if workload.in_flight and not workload.contended:
                 notes.append(f"{each.workload} has {workload.in_flight} requests in flight.")
             if workload.contended:
@@ -97,6 +118,7 @@ class Report:
         heading = ["Messina / Cassandra (ratio)", *METRICS.values()]
         parts = [
             f"{self.setup()}\n{', '.join(self.versions)}; {self.hardware}.",
+            cpu_table(self.by_server()),
             markdown.table(heading, map(_row, self.comparisons)),
             "\n".join(f"- {note}" for note in self.caveats()),
         ]
@@ -110,18 +132,38 @@ class Report:
         return json.dumps(document, indent=2, ensure_ascii=False, default=str) + "\n"
 
 
-def single_table(measurements: dict[str, Measurement]) -> str:
+def cpu_table(servers: Mapping[str, Mapping[str, Measurement]]) -> str:
+    """The CPU time of each server, and how many times the first one's the others take."""
+    (first, own), *others = servers.items()
+    heading = ["CPU without JIT, µs/op", *servers, *(f"{name} / {first}" for name, _ in others)]
+    rows = []
+    for workload, measurement in own.items():
+        cpu = measurement.sample.cpu_us_without_jit
+        theirs = [
+            results[workload].sample.cpu_us_without_jit if workload in results else None
+            for _, results in others
+        ]
+        figures = [number(each) if each else "" for each in theirs]
+        ratios = [f"{each / cpu:.2f}" if each else "" for each in theirs]
+        rows.append([workload, number(cpu), *figures, *ratios])
+    return markdown.table(heading, rows)
+
+
+def single_table(measurements: Mapping[str, Measurement]) -> str:
     """The figures of one server, by workload."""
+    has_shards = any(each.crossed_share is not None for each in measurements.values())
     rows = [
         [
             name + ("" if each.steady else " †"),
             *(number(getattr(each.sample, metric)) for metric in METRICS),
             f"{each.sample.timeouts:,}",
             f"{each.sample.client_utilization:.0%}",
+            *([f"{each.crossed_share:.0%}"] if has_shards else []),
         ]
         for name, each in measurements.items()
     ]
-    table = markdown.table(["† not steady", *METRICS.values(), "timeouts", "client CPU"], rows)
+    heading = ["† not steady", *METRICS.values(), "timeouts", "client CPU"]
+    table = markdown.table([*heading, *([CROSSED] if has_shards else [])], rows)
     if flushed := [name for name, each in measurements.items() if each.left_memtable]:
         table += f"\n\nRows of {', '.join(flushed)} were flushed; {MORE_MEMORY}."
     return table

@@ -20,6 +20,11 @@ class Sample:
     # Timeouts and unknown outcomes. Latency includes them; the figures per operation do not.
     timeouts: int = 0
 
+    @property
+    def cpu_us_without_jit(self) -> float:
+        """A JVM that has run for hours compiles next to nothing, so comparisons use this."""
+        return self.cpu_us_per_op * (1 - self.jit_share)
+
 
 @dataclass(frozen=True)
 class Measurement:
@@ -30,6 +35,8 @@ class Measurement:
     warmup: list[Sample]
     # The server flushed rows that the workload was to read from the memtable.
     left_memtable: bool = False
+    # The least share of the requests that crossed shards, on one Messina node with several.
+    crossed_share: float | None = None
 
 
 @dataclass(frozen=True)
@@ -37,6 +44,7 @@ class Comparison:
     workload: str
     messina: Measurement
     cassandra: Measurement
+    baseline: Measurement | None = None
 
     def pair(self, metric: str) -> tuple[float, float]:
         return getattr(self.messina.sample, metric), getattr(self.cassandra.sample, metric)
@@ -47,7 +55,8 @@ class Comparison:
         return messina / cassandra
 
     def by_server(self) -> dict[str, Measurement]:
-        return {"Messina": self.messina, "Cassandra": self.cassandra}
+        baseline = {"Baseline": self.baseline} if self.baseline else {}
+        return {"Messina": self.messina, **baseline, "Cassandra": self.cassandra}
 
 
 # The fields of `Sample` that the table and the plot compare, with their headings.

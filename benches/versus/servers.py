@@ -69,14 +69,18 @@ class Messina:
     def configure(self, options: Options, node: int, directory: Path) -> Command:
         flags = {
             "workdir": directory,
-            "smp": 1,
+            "smp": options.shards,
             "memory": f"{options.memory}MB",
             "listen-address": options.address_of(node),
             "rpc-address": options.address_of(node),
             "seeds": options.addresses[0],
             "native-transport-port": options.cql_port,
             "storage-port": options.storage_port,
-            "native-shard-aware-transport-port": 0,
+            "native-shard-aware-transport-port": (
+                options.shard_aware_port if options.has_shard_aware_port else 0
+            ),
+            # A driver that is offered no extension does what one does that knows none.
+            "enable-shard-aware-drivers": "false" if options.unaware_driver else None,
             "api-port": 0,
             "prometheus-port": 0,
             "commitlog-sync": options.sync,
@@ -90,6 +94,15 @@ class Messina:
         }
         given = [f"--{name}={value}" for name, value in flags.items() if value is not None]
         return [self.binary, *given]
+
+
+class Baseline(Messina):
+    """Another build of Messina, such as the last release."""
+
+    name: ClassVar[str] = "Baseline"
+
+    def version(self) -> str:
+        return f"baseline {super().version()}"
 
 
 @dataclass(frozen=True)

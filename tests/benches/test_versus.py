@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 from harness.process import BenchmarkError
-from versus import cluster, latte, procfs, warmup
+from versus import cluster, latte, procfs, shards, warmup
 from versus.options import Options, parse
 from versus.procfs import Usage
-from versus.report import Report, number
+from versus.report import Report, cpu_table, number, times
 from versus.results import Comparison, Measurement, Sample
 from versus.servers import Cassandra, Messina
 from versus.workloads import WORKLOADS
@@ -134,6 +134,55 @@ def test_numbers_have_three_significant_digits(value: float, text: str) -> None:
     assert number(value) == text
 
 
+@pytest.mark.parametrize(
+    ("ratio", "text"),
+    [(17.99, "17"), (0.3 / 0.1, "3.0"), (8.47, "8.4"), (123.4, "123"), (0.968, "0.96")],
+)
+def test_times_are_rounded_down(ratio: float, text: str) -> None:
+    assert times(ratio) == f"{text} times"
+
+
+def test_the_cpu_table_leaves_out_the_jit_and_what_the_baseline_did_not_run() -> None:
+    def measured(cpu_us: float, jit_share: float = 0) -> Measurement:
+        return Measurement(replace(SAMPLE, cpu_us_per_op=cpu_us, jit_share=jit_share), True, [])
+
+    servers = {
+        "Messina": {"a": measured(5), "b": measured(10)},
+        "Baseline": {"a": measured(6)},
+        "Cassandra": {"a": measured(200, 0.5), "b": measured(200)},
+    }
+    assert cpu_table(servers).splitlines()[2:] == [
+        "| a | 5.00 | 6.00 | 100 | 1.20 | 20.00 |",
+        "| b | 10.0 |  | 200 |  | 20.00 |",
+    ]
+
+
+def test_a_group_stands_for_its_workloads_in_their_order() -> None:
+    assert options("ycsb-c ycsb").workloads == [f"ycsb-{each}" for each in "cabfde"]
+
+
+@pytest.mark.parametrize(
+    ("line", "port", "is_hidden"),
+    [("--shards 2", 19142, False), ("--shards 2 --unaware-driver", 0, True)],
+)
+def test_only_an_aware_driver_is_told_of_shards(line: str, port: int, is_hidden: bool) -> None:
+    command = Messina(Path("messina")).configure(options(line), 0, Path())
+    assert {"--smp=2", f"--native-shard-aware-transport-port={port}"} <= {*command}
+    assert ("--enable-shard-aware-drivers=false" in command) == is_hidden
+
+
+def test_requests_have_crossed_if_another_shard_executed_them() -> None:
+    before = [shards.Counts(7, 900), shards.Counts(500, 3)]
+    one_connection = [shards.Counts(1007, 1350), shards.Counts(500, 553)]
+    assert shards.crossed_share(before, one_connection) == pytest.approx(0.55)
+    routed = shards.crossed_share(before, [shards.Counts(457, 1350), shards.Counts(1050, 553)])
+    assert routed == 0
+    with pytest.raises(BenchmarkError, match="only 0% of the requests crossed"):
+        shards.check_unaware(routed)
+    with pytest.raises(BenchmarkError, match="no request"):
+        shards.crossed_share(before, before)
+
+
 def test_ratios_are_messina_over_cassandra() -> None:
     assert report().to_markdown().splitlines()[-1] == (
         "| rows-read | 100,000 / 20,000 (5.00) | 2.00 / 10.0 (0.20) | 4.00 / 40.0 (0.10)"
@@ -147,7 +196,7 @@ def test_ratios_are_messina_over_cassandra() -> None:
     ("given", "text"),
     [
         (report(steady=False), "| rows-read † |"),
-        (report(steady=False), "Cassandra was not steady after 80 s of warm-up in rows-read"),
+        (report(steady=False), "Cassandra was not steady after 20 windows of warm-up in rows-read"),
         (report("--nodes 3"), "Three JVMs on a shared CPU flatter Messina"),
         (report("--quick"), "Do not quote"),
         (report(messina=replace(FASTER, client_utilization=0.98)), "latte's CPU, not Messina"),
@@ -181,6 +230,12 @@ def test_both_servers_get_the_same_durability(sync: str) -> None:
         ("--duration 0", "not a positive integer"),
         ("--cql-port 70000", "not a port"),
         ("--cql-port 7100", "must differ"),
+        ("--shard-aware-port 9142", "must differ"),
+        ("--unaware-driver", "--shards 2"),
+        ("--baseline missing", "no such file"),
+        ("--baseline-workloads rows-read", "needs --baseline"),
+        (f"ycsb --baseline {__file__} --baseline-workloads headline", "not among the workloads"),
+        ("--call-graph fp", "needs --profile"),
     ],
 )
 def test_bad_options_are_explained(
