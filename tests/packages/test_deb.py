@@ -32,6 +32,13 @@ def test_the_unit_fits_the_package(service):
     assert {path.name for path in (ROOT / "usr/share/messina/monitoring").iterdir()} == {"alerts.yml", "dashboard.json"}
 
 
+def test_the_manual_has_its_images():
+    pages = (ROOT / "usr/share/doc/messina").rglob("*.md")
+    images = [page.parent / name for page in pages for name in re.findall(r"!\[[^]]+]\((\S+)\)", page.read_text())]
+    assert images
+    assert [image for image in images if not image.is_file()] == []
+
+
 def test_the_service_notifies_systemd_and_serves_a_driver(service, tmp_path, connect, write_and_read):
     [address], ports = find_free(1)
     options = {**ports, "workdir": tmp_path / "data", "smp": 1}
