@@ -16,16 +16,17 @@ from versus.servers import Cassandra, Messina
 from versus.vectors import command as vectors
 from versus.vectors import data
 
-from performance import build, goals, idle, page, references, runner
+from performance import build, charts, goals, idle, page, readme, references, runner
 from performance.build import SERVER, Build
 from performance.figures import Figures
 from performance.plan import MEASUREMENTS, PROGRAMS, VERSUS, Measurement
 from performance.store import Identity, Store
 
 DESCRIPTION = f"""\
-Generates {references.PAGE} from one build on this machine, which must be otherwise idle. The
-measurements take about {sum(each.minutes for each in MEASUREMENTS):.0f} minutes on two cores, after
-the build and the first installation of the tools. An interrupted run resumes when you repeat its
+Generates {references.PAGE}, its plots and the README's headline from one build on this machine,
+which must be otherwise idle. The measurements take about
+{sum(each.minutes for each in MEASUREMENTS):.0f} minutes on two cores, after the builds
+and the first installation of the tools. An interrupted run resumes when you repeat its
 command. Missed goals are reported, but are no failure. Exits with 1 if other pages must change, and
 with 2 if it cannot measure. Needs two CPUs, 10 GB below $TMPDIR, JDK 17, Maven, cargo and npm."""
 
@@ -41,7 +42,12 @@ def parse() -> argparse.Namespace:
         "--programs", type=Path, help=f"the directory of {', '.join(PROGRAMS)} (that of --binary)"
     )
     option(
-        "--profile", choices=build.PROFILES, help="how to build, or how --binary was built (dist)"
+        "--profile",
+        choices=build.PROFILES,
+        help="how to build, or how --binary was built (packages, which is profile-guided)",
+    )
+    option(
+        "--baseline", type=Path, help="the last release with the profile dist, in place of a build"
     )
     option(
         "--only",
@@ -67,9 +73,9 @@ def parse() -> argparse.Namespace:
     options = parser.parse_args()
     if options.binary and not options.profile:
         parser.error("the page names the build, so give --profile with --binary")
-    if not options.binary and (options.programs or options.profile == "packages"):
-        parser.error("--programs and --profile packages need --binary")
-    options.profile = options.profile or "dist"
+    if options.programs and not options.binary:
+        parser.error("--programs needs --binary")
+    options.profile = options.profile or "packages"
     return options
 
 
@@ -82,6 +88,7 @@ def identify(built: Build, profile: str, *, quick: bool) -> Identity:
     return Identity(
         version=Messina(built.files[SERVER]).version(),
         profile=profile,
+        release=build.last_release(),
         digests=built.digests(),
         host=platform.node(),
         hardware=machine.hardware(),
@@ -138,8 +145,8 @@ def measure_all(
         raise BenchmarkError(f"{', '.join(failed)} failed; remove the cause, and {idle.RESUME}")
 
 
-def publish(store: Store, root: Path) -> int:
-    """Writes the page below `root`, or beside the results after a quick run."""
+def publish(store: Store, root: Path, draw: Callable[[Sequence[charts.Chart], Path], None]) -> int:
+    """Writes the page and its plots below `root`, or beside the results after a quick run."""
     identity, outputs = store.identity, {}
     for each in MEASUREMENTS:
         if (output := store.load(each.name, each.words(quick=identity.quick))) is not None:
@@ -150,6 +157,7 @@ def publish(store: Store, root: Path) -> int:
     figures = Figures(outputs)
     text = page.render(figures, identity)
     path = store.directory / "performance.md" if identity.quick else root / references.PAGE
+    draw([charts.headline(figures, identity.release), charts.ycsb(figures)], path.parent)
     path.write_text(text)
     progress(f"wrote {path}")
     for name in "one-node", "three-nodes":
@@ -159,7 +167,9 @@ def publish(store: Store, root: Path) -> int:
         progress(f"missed goal: {miss}")
     changes = [*references.broken_links(root, text)]
     if not identity.quick:
-        changes += references.stale_sentences(root, figures, identity.profile)
+        if not readme.rewrite(root, readme.headline(figures, identity.profile)):
+            changes.append(f"{readme.FILE}: put back the lines {readme.BEGIN} and {readme.END}")
+        changes += references.stale_sentences(root, figures)
     for change in changes:
         progress(f"to change: {change}")
     return 1 if changes else 0
@@ -171,6 +181,7 @@ def main() -> int:
         built = build.given(options.binary, options.programs or options.binary.parent)
     else:
         built = build.with_cargo(options.profile)
+    built = build.with_baseline(built, options.baseline)
     store = Store(options.results.resolve(), identify(built, options.profile, quick=options.quick))
     built = built.copy_to(store.directory / "bin")
     progress(f"{store.identity.version}: the build and its results are in {store.directory}")
@@ -180,7 +191,7 @@ def main() -> int:
     if options.prepare:
         return 0
     measure_all(measurements, store, lambda each: runner.measure(each, built, quick=options.quick))
-    return publish(store, ROOT)
+    return publish(store, ROOT, charts.draw)
 
 
 if __name__ == "__main__":

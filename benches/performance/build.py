@@ -2,17 +2,21 @@
 
 import hashlib
 import json
+import re
 import shutil
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from harness.cargo import BUILD_TIMEOUT_S, ROOT
-from harness.process import BenchmarkError, progress, require, run
+from harness.process import BenchmarkError, Command, progress, require, run, spawn
 
 from performance.plan import PROGRAMS
 
 SERVER = "messina"
+# The server of the last release.
+BASELINE = "baseline"
+BUILD_RELEASE = ROOT / "tests/cluster/build-release"
 
 # What the page says of each value of `--profile`.
 PROFILES = {
@@ -27,7 +31,7 @@ PROFILES = {
 
 @dataclass(frozen=True)
 class Build:
-    # By `SERVER` and the names of `PROGRAMS`.
+    # By `SERVER`, `BASELINE` and the names of `PROGRAMS`.
     files: Mapping[str, Path]
 
     def digests(self) -> dict[str, str]:
@@ -57,15 +61,49 @@ def given(binary: Path, programs: Path) -> Build:
 
 def with_cargo(profile: str) -> Build:
     require("cargo", "Rust")
+    env = {}
+    if profile == "packages":
+        progress("training a profile on an instrumented build; a first build takes many minutes")
+        env["RUSTFLAGS"] = _last_line("the training", [ROOT / "node/server/packaging/rustflags"])
+        profile = "dist"
     progress(f"building with the profile {profile}; a first build takes many minutes")
-    binaries = [f"--bin={name}" for name in (SERVER, *PROGRAMS)]
-    built = _cargo(profile, "--package=messina", "--package=messina-benches", *binaries)
+    # Alone, because a feature that the programs added to a dependency would rename its symbols, and
+    # the profile would not apply. As long as they add none, they share this build.
+    built = _cargo(profile, env, "--package=messina", f"--bin={SERVER}")
+    binaries = [f"--bin={name}" for name in PROGRAMS]
+    built |= _cargo(profile, env, "--package=messina", "--package=messina-benches", *binaries)
     return Build({name: built[name] for name in (SERVER, *PROGRAMS)})
 
 
-def _cargo(profile: str, *targets: str) -> dict[str, Path]:
+def last_release() -> str:
+    """Its version in the changelog. The first releases do not report theirs."""
+    commit = _last_line("build-release", [BUILD_RELEASE, "--commit", "latest"])
+    changelog = (ROOT / "CHANGELOG.md").read_text()
+    return str(re.findall(rf"^\| ([\d.]+) \| {commit}", changelog, re.MULTILINE)[0])
+
+
+def with_baseline(build: Build, binary: Path | None) -> Build:
+    """Adds `binary`, or else a build of the last release, which is kept in the user's cache."""
+    if binary is None:
+        progress("building the last release; a first build takes many minutes")
+        binary = Path(_last_line("build-release", [BUILD_RELEASE, "--dist", "latest"]))
+    elif not binary.is_file():
+        raise BenchmarkError(f"--baseline {binary}: no such file")
+    return Build({**build.files, BASELINE: binary.resolve()})
+
+
+def _last_line(name: str, command: Command) -> str:
+    with spawn(name, command, ROOT) as child:
+        try:
+            child.wait(BUILD_TIMEOUT_S)
+        finally:
+            child.terminate()
+        return child.output().splitlines()[-1]
+
+
+def _cargo(profile: str, env: Mapping[str, str], *targets: str) -> dict[str, Path]:
     command = ["cargo", "build", "--locked", "--profile", profile, *targets]
     command += ["--message-format", "json-render-diagnostics"]
-    lines = run("cargo build", command, ROOT, BUILD_TIMEOUT_S).splitlines()
+    lines = run("cargo build", command, ROOT, BUILD_TIMEOUT_S, env).splitlines()
     paths = [json.loads(line).get("executable") for line in lines if line.startswith("{")]
     return {Path(path).name: Path(path) for path in paths if path}

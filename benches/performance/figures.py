@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness.process import BenchmarkError
-from versus.results import METRICS
+from versus.results import METRICS, Sample
 from versus.scale_out.clients import KILL
 
 from performance.plan import STRONG
 
+# Without the time of JIT compilers.
 CPU = "cpu_us_per_op"
 THROUGHPUT = "ops_per_s"
 SERVERS = ("Messina", "Cassandra")
@@ -24,6 +25,12 @@ Pair = tuple[float, float]
 
 def ratio(pair: Pair) -> float:
     return pair[0] / pair[1]
+
+
+def figure(measurement: Any, metric: str) -> float:
+    """One metric of a `versus.results.Measurement` in JSON."""
+    sample = Sample(**measurement["sample"])
+    return sample.cpu_us_without_jit if metric == CPU else getattr(sample, metric)
 
 
 def table_rows(output: str) -> Iterator[dict[str, str]]:
@@ -61,12 +68,22 @@ class Figures:
 
     def comparison(self, name: str, workload: str) -> list[Any]:
         """The `versus.results.Measurement` of each server."""
-        found = {each["workload"]: each for each in self.document(name)["comparisons"]}[workload]
-        return [found[server.lower()] for server in SERVERS]
+        return [self._comparison(name, workload)[server.lower()] for server in SERVERS]
+
+    def _comparison(self, name: str, workload: str) -> Any:
+        return {each["workload"]: each for each in self.document(name)["comparisons"]}[workload]
 
     def compared(self, name: str, workload: str, metric: str) -> Pair:
         messina, cassandra = self.comparison(name, workload)
-        return messina["sample"][metric], cassandra["sample"][metric]
+        return figure(messina, metric), figure(cassandra, metric)
+
+    def baseline_cpu(self, workload: str) -> float:
+        """The CPU time of the last release."""
+        return figure(self._comparison("one-node", workload)["baseline"], CPU)
+
+    def is_steady_alone(self, name: str, workload: str) -> bool:
+        """Whether a measurement with `--messina-only` has no mark on the workload."""
+        return f"| {workload} †" not in self.outputs[name]
 
     def strong(self, workload: str, metric: str) -> Pair:
         """On a strongly consistent table, and on an eventually consistent one."""
@@ -75,7 +92,7 @@ class Figures:
 
     def is_strong_steady(self, workload: str) -> bool:
         eventual, _ = self.comparison("three-nodes", workload)
-        return eventual["steady"] and f"| {STRONG[workload]} †" not in self.outputs["strong"]
+        return eventual["steady"] and self.is_steady_alone("strong", STRONG[workload])
 
     def space(self, *path: str | int, unit: float = 1) -> Pair:
         """The figure at `path` in the `versus.speed.results.Results` of each server."""

@@ -10,17 +10,19 @@ from performance.figures import CPU, THROUGHPUT, Figures, ratio
 
 MB_PER_MIB = 2**20 / 1e6
 
-# Cassandra's CPU time for an operation, divided by Messina's.
-CASSANDRA_CPU_MIN = {
-    ("one-node", "rows-write"): 15,
-    ("one-node", "rows-read"): 18,
-    ("one-node", "series-append"): 12,
-    ("one-node", "flushed-read"): 15,
-    ("one-node", "flushed-mixed"): 12,
-    ("three-nodes", "lwt-update"): 10,
-    ("three-nodes", "lwt-hot"): 10,
-    ("three-nodes", "counter-update"): 10,
+# Cassandra's CPU time for an operation on one node, divided by Messina's: what the packaged build
+# must reach, and the goal beyond that.
+HEADLINE_CPU_MIN = {
+    "rows-write": (18, 25),
+    "rows-read": (22, 30),
+    "flushed-read": (15, 25),
+    "flushed-mixed": (10, 15),
+    "series-append": (14, 20),
+    "series-slice": (15, 20),
 }
+
+# The same ratio on three nodes.
+THREE_NODE_CPU_MIN = {"lwt-update": 10, "lwt-hot": 10, "counter-update": 10}
 
 # The CPU time of `sstable`, divided by that of `lsm`.
 ENGINE_CPU_MAX = {
@@ -41,8 +43,12 @@ class Goal:
     value: float
     at_most: float | None = None
     at_least: float | None = None
+    # A lower figure than `at_least`, whose miss is more serious.
+    must_reach: float | None = None
 
     def miss(self) -> str | None:
+        if self.must_reach is not None and self.value < self.must_reach:
+            return f"{self.name} is {number(self.value)}, and must be at least {self.must_reach}"
         if self.at_most is not None and self.value > self.at_most:
             return f"{self.name} is {number(self.value)}, and should be at most {self.at_most}"
         if self.at_least is not None and self.value < self.at_least:
@@ -56,9 +62,15 @@ def misses(figures: Figures) -> list[str]:
 
 
 def _requests(figures: Figures) -> Iterator[Goal]:
-    for (name, workload), least in CASSANDRA_CPU_MIN.items():
-        times = 1 / ratio(figures.compared(name, workload, CPU))
-        yield Goal(f"{name}, {workload}: Cassandra's CPU over Messina's", times, at_least=least)
+    def cheaper(name: str, workload: str, least: float, must: float | None = None) -> Goal:
+        messina, cassandra = figures.compared(name, workload, CPU)
+        title = f"{name}, {workload}: Cassandra's CPU over Messina's"
+        return Goal(title, cassandra / messina, at_least=least, must_reach=must)
+
+    for workload, (must, goal) in HEADLINE_CPU_MIN.items():
+        yield cheaper("one-node", workload, goal, must)
+    for workload, least in THREE_NODE_CPU_MIN.items():
+        yield cheaper("three-nodes", workload, least)
     write, _ = figures.compared("three-nodes", "rows-write", CPU)
     for workload, most in ("lwt-update", 4), ("counter-update", 2):
         cpu, _ = figures.compared("three-nodes", workload, CPU)

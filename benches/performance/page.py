@@ -1,16 +1,17 @@
 """Fills `page.template` with tables."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from string import Template
 
 from harness import markdown
 from versus import warmup
-from versus.report import number
+from versus.report import number, times
+from versus.workloads import YCSB
 
-from performance import plan
+from performance import charts, plan, request_tables
 from performance.build import PROFILES
-from performance.figures import CPU, SERVERS, THROUGHPUT, Figures, Pair, ratio
+from performance.figures import CPU, SERVERS, Figures, Pair, ratio
 from performance.store import Identity
 
 TEMPLATE = Path(__file__).with_name("page.template")
@@ -47,12 +48,6 @@ JOBS = {
 
 
 def render(figures: Figures, identity: Identity) -> str:
-    comparisons = [
-        each
-        for name in ("one-node", "three-nodes")
-        for each in figures.document(name)["comparisons"]
-    ]
-    jit_share = max(each["cassandra"]["sample"]["jit_share"] for each in comparisons)
     one, three = (figures.document(name)["options"] for name in ("one-node", "three-nodes"))
     timeouts = figures.compared("three-nodes", "lwt-hot", "timeouts")
     vectors = figures.document("vectors")
@@ -70,18 +65,28 @@ def render(figures: Figures, identity: Identity) -> str:
         steady=warmup.RULE,
         one_warmup=one["max_warmup"],
         three_warmup=three["max_warmup"],
-        jit_percent=f"{jit_share * 100:.0f}",
-        one_node=_workloads(figures, "one-node", plan.ONE_NODE),
-        three_nodes=_workloads(figures, "three-nodes", plan.THREE_NODES),
+        one_jit_percent=_jit_percent(figures, "one-node"),
+        three_jit_percent=_jit_percent(figures, "three-nodes"),
+        headline_chart=charts.headline(figures, identity.release).markdown(),
+        one_node=request_tables.compared(figures, "one-node", plan.HEADLINE),
+        release=identity.release,
+        baseline=request_tables.baseline(figures, identity.release),
+        ycsb_chart=charts.ycsb(figures).markdown(),
+        ycsb=request_tables.compared(figures, "one-node", plan.YCSB),
+        ycsb_records=f"{YCSB.parameters['records']:,}",
+        few_in_flight=request_tables.few_in_flight(figures),
+        shards=plan.SHARDS,
+        drivers=request_tables.drivers(figures),
+        three_nodes=request_tables.compared(figures, "three-nodes", plan.THREE_NODES),
         messina_timeouts=f"{timeouts[0]:,}",
         cassandra_timeouts=f"{timeouts[1]:,}",
         cas_timeout=f"{three['cas_timeout'] / 1000:g}",
-        strong=_strong(figures),
-        space=_pairs(SERVERS, _space(figures)),
-        compression=_pairs(SERVERS, _compression(figures)),
+        strong=request_tables.strong(figures),
+        space=_beside_cassandra(_space(figures)),
+        compression=_beside_cassandra(_compression(figures)),
         documents=f"{figures.document('space')['options']['documents']:,}",
         startup=_startup(figures),
-        engine_cpu=_pairs(["`sstable`", "`lsm`"], _engine_cpu(figures), "CPU, µs"),
+        engine_cpu=_beside_lsm(_engine_cpu(figures)),
         engine_files=_engine_files(figures),
         model=_model(figures),
         sustained_gib=f"{plan.SUSTAINED_MIB / 1024:g}",
@@ -101,52 +106,27 @@ def render(figures: Figures, identity: Identity) -> str:
     )
 
 
-def _pairs(columns: Iterable[str], rows: Mapping[str, Pair], title: str = "Measurement") -> str:
+def _jit_percent(figures: Figures, name: str) -> str:
+    samples = [each["cassandra"]["sample"] for each in figures.document(name)["comparisons"]]
+    return f"{max(each['jit_share'] for each in samples) * 100:.0f}"
+
+
+def _beside_cassandra(rows: Mapping[str, Pair]) -> str:
     return markdown.table(
-        [title, *columns, "Ratio"],
+        ["Measurement", *SERVERS, request_tables.TIMES],
+        ([name, *map(number, pair), times(pair[1] / pair[0])] for name, pair in rows.items()),
+    )
+
+
+def _beside_lsm(rows: Mapping[str, Pair]) -> str:
+    return markdown.table(
+        ["CPU, µs", "`sstable`", "`lsm`", "`sstable` / `lsm`"],
         ([name, *map(number, pair), f"{ratio(pair):.2f}"] for name, pair in rows.items()),
     )
 
 
 def _results(rows: Mapping[str, str]) -> str:
     return markdown.table(["Measurement", "Result"], rows.items())
-
-
-def _requests(columns: Iterable[str], rows: Iterable[tuple[str, bool, Pair, Pair]]) -> str:
-    """Each row has a workload, whether it was steady, its CPU times and its throughputs."""
-    first, second = columns
-    heading = [
-        f"{first}, CPU µs",
-        f"{second}, CPU µs",
-        "Ratio",
-        f"{first}, ops/s",
-        f"{second}, ops/s",
-    ]
-    return markdown.table(
-        ["Workload", *heading],
-        (
-            [f"`{name}`{'' if steady else ' †'}", *map(number, cpu), f"{ratio(cpu):.2f}"]
-            + [*map(number, throughput)]
-            for name, steady, cpu, throughput in rows
-        ),
-    )
-
-
-def _workloads(figures: Figures, name: str, workloads: Iterable[str]) -> str:
-    rows = []
-    for workload in workloads:
-        is_steady = all(each["steady"] for each in figures.comparison(name, workload))
-        cpu, throughput = (figures.compared(name, workload, each) for each in (CPU, THROUGHPUT))
-        rows.append((workload, is_steady, cpu, throughput))
-    return _requests(SERVERS, rows)
-
-
-def _strong(figures: Figures) -> str:
-    rows = []
-    for workload in plan.STRONG:
-        cpu, throughput = (figures.strong(workload, each) for each in (CPU, THROUGHPUT))
-        rows.append((workload, figures.is_strong_steady(workload), cpu, throughput))
-    return _requests(["Strong", "Eventual"], rows)
 
 
 def _space(figures: Figures) -> dict[str, Pair]:

@@ -2,13 +2,17 @@
 
 from dataclasses import dataclass
 
+from versus.workloads import GROUPS
+
 # The program of a measurement that `benches/versus/run` makes.
 VERSUS = "versus"
 
-ONE_NODE = (
-    *("rows-write", "rows-read", "series-append", "series-slice"),
-    *("flushed-read", "flushed-mixed"),
-)
+HEADLINE = GROUPS["headline"]
+YCSB = tuple(sorted(GROUPS["ycsb"]))
+FEW_IN_FLIGHT = ("rows-write-2", "rows-read-2")
+# In this order they need the fewest loads, and those of the headline find a warm JVM.
+ROWS = ("rows-write-2", "rows-write", "rows-read-2", "rows-read")
+SHARDS = 2
 THREE_NODES = ("rows-write", "rows-read", "lwt-update", "lwt-hot", "counter-update")
 # Each workload of `THREE_NODES` that has a counterpart on a strongly consistent table.
 STRONG = {
@@ -18,9 +22,9 @@ STRONG = {
     "lwt-hot": "strong-lwt-hot",
 }
 THREE_NODE_OPTIONS = "--nodes 3 --sync batch"
-THREE_NODE_DURATIONS = "--window 3 --max-warmup 42 --duration 8"
+THREE_NODE_DURATIONS = "--window 3 --max-warmup 30 --duration 8"
 
-SUSTAINED_MIB = 4096
+SUSTAINED_MIB = 2048
 SUSTAINED_MEMORY = "512MB"
 
 
@@ -40,6 +44,8 @@ class Measurement:
     starts_nodes: bool = True
     needs_latte: bool = False
     needs_cassandra: bool = False
+    # Whether it also measures the last release.
+    has_baseline: bool = False
 
     def words(self, *, quick: bool) -> list[str]:
         return f"{self.arguments} {self.quick_size if quick else self.size}".split()
@@ -52,12 +58,24 @@ MEASUREMENTS = (
     Measurement("replay", 0.5, "replay", quick_size="--megabytes 32"),
     Measurement(
         "strong",
-        2,
+        1.5,
         VERSUS,
         f"{' '.join(STRONG.values())} {THREE_NODE_OPTIONS} --messina-only",
         THREE_NODE_DURATIONS,
         "--quick",
         needs_latte=True,
+    ),
+    *(
+        Measurement(
+            name,
+            1.3,
+            VERSUS,
+            f"{' '.join(ROWS)} --messina-only --shards {SHARDS} {flag}",
+            "--max-warmup 32 --duration 6",
+            "--quick",
+            needs_latte=True,
+        )
+        for name, flag in (("aware-driver", ""), ("unaware-driver", "--unaware-driver"))
     ),
     Measurement(
         "scale-out",
@@ -69,7 +87,7 @@ MEASUREMENTS = (
         file="scale-out.json",
         needs_latte=True,
     ),
-    Measurement("jobs", 3, "jobs", quick_size="--rows 20000"),
+    Measurement("jobs", 4, "jobs", quick_size="--rows 20000"),
     Measurement(
         "vectors",
         3,
@@ -79,21 +97,25 @@ MEASUREMENTS = (
         "--rows 5000 --memory 512 --window 1 --max-warmup 1 --duration 1",
         file="vectors.json",
     ),
+    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 16 of
+    # the minutes, Messina 6.5 and the last release 3.5.
     Measurement(
         "one-node",
-        18,
+        26,
         VERSUS,
-        " ".join(ONE_NODE),
-        quick_size="--quick",
+        f"{' '.join(ROWS)} headline ycsb --baseline-workloads headline",
+        "--max-warmup 40 --duration 12",
+        "--quick",
         file="results.json",
         needs_latte=True,
         needs_cassandra=True,
+        has_baseline=True,
     ),
     Measurement(
         "three-nodes",
         12,
         VERSUS,
-        f"{' '.join(THREE_NODES)} {THREE_NODE_OPTIONS}",
+        f"{' '.join(dict.fromkeys((*ROWS, *THREE_NODES)))} {THREE_NODE_OPTIONS}",
         THREE_NODE_DURATIONS,
         "--quick",
         file="results.json",
@@ -102,10 +124,10 @@ MEASUREMENTS = (
     ),
     Measurement(
         "space",
-        6,
+        4.5,
         VERSUS,
         "speed scan space compression",
-        "--rows 500000",
+        "--rows 500000 --series 500 --documents 150000",
         "--quick",
         file="speed.json",
         needs_latte=True,
@@ -113,19 +135,19 @@ MEASUREMENTS = (
     ),
     Measurement(
         "engines",
-        9,
+        6,
         "engines",
         "--parts serial,cpu,space,drop",
-        "--rows 1000000",
+        "--rows 600000",
         "--rows 40000",
     ),
     Measurement(
-        "engines-uncached", 5, "engines", "--parts uncached", "--rows 600000", "--rows 4000"
+        "engines-uncached", 3, "engines", "--parts uncached", "--rows 300000", "--rows 4000"
     ),
     Measurement("model", 1.5, "model", starts_nodes=False),
     Measurement(
         "sustained",
-        6,
+        3,
         "sustained",
         f"--memory {SUSTAINED_MEMORY}",
         f"--megabytes {SUSTAINED_MIB}",

@@ -5,20 +5,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from performance import plan
 from performance.figures import CPU, Figures, ratio
 
 PAGE = "docs/reference/performance.md"
-# The README's words for each value of `--profile`.
-BUILDS = {"packages": "the packages", "dist": "a `dist` build", "release": "a `release` build"}
-
-
-@dataclass(frozen=True)
-class Quotation:
-    """Words of another page that repeat a figure."""
-
-    file: str
-    expected: str
 
 
 @dataclass(frozen=True)
@@ -43,10 +32,7 @@ def broken_links(root: Path, page: str) -> Iterator[str]:
                     yield f"{path.relative_to(root)}:{number}: the page has no section #{anchor}"
 
 
-def stale_sentences(root: Path, figures: Figures, profile: str) -> Iterator[str]:
-    for quotation in _quotations(figures, profile):
-        if quotation.expected not in (root / quotation.file).read_text():
-            yield f'{quotation.file}: write "{quotation.expected}"'
+def stale_sentences(root: Path, figures: Figures) -> Iterator[str]:
     for summary in _summaries(figures):
         if summary.words not in (root / summary.file).read_text():
             yield (
@@ -55,19 +41,6 @@ def stale_sentences(root: Path, figures: Figures, profile: str) -> Iterator[str]
             )
         elif not summary.holds:
             yield f'{summary.file}: "{summary.words}" disagrees with {summary.measured}'
-
-
-def _quotations(figures: Figures, profile: str) -> list[Quotation]:
-    percents = [100 * ratio(figures.compared("one-node", each, CPU)) for each in plan.ONE_NODE]
-    startup = f"Starts in {figures.startup_ms:.0f} ms and idles at {figures.idle_mib:.0f} MiB"
-    return [
-        Quotation("README.md", startup),
-        Quotation("README.md", f"Uses {min(percents):.0f} to {max(percents):.0f}% of the CPU"),
-        Quotation("README.md", f"({BUILDS[profile]}; one node"),
-        Quotation(
-            "docs/operations/sizing.md", f"with {plan.SUSTAINED_MIB / 1024:g} GB and a `memory`"
-        ),
-    ]
 
 
 def _summaries(figures: Figures) -> list[Summary]:

@@ -1,8 +1,6 @@
 """Runs one measurement, and watches the machine meanwhile."""
 
 import contextlib
-import os
-import signal
 import subprocess
 import tempfile
 from pathlib import Path
@@ -11,18 +9,19 @@ from harness.cargo import ROOT
 from harness.process import Child, Command, spawn
 
 from performance import idle
-from performance.build import SERVER, Build
+from performance.build import BASELINE, SERVER, Build
 from performance.plan import VERSUS, Measurement
 
 CHECK_PERIOD_S = 10
 TIMEOUT_S = 60 * 60
-STOP_TIMEOUT_S = 60
 
 
 def command(measurement: Measurement, build: Build, output: Path, *, quick: bool) -> Command:
     words, server = measurement.words(quick=quick), build.files[SERVER]
     if measurement.program == VERSUS:
-        return [ROOT / "benches/versus/run", *words, "--binary", server, "--output", output]
+        flags: list[str | Path] = ["--binary", server, "--output", output]
+        flags += ["--baseline", build.files[BASELINE]] if measurement.has_baseline else []
+        return [ROOT / "benches/versus/run", *words, *flags]
     program = build.files[measurement.program]
     return [program, *words, "--program", server] if measurement.starts_nodes else [program, *words]
 
@@ -55,11 +54,7 @@ def watch(child: Child, *, needs_idle: bool) -> None:
             if last.time_s - first.time_s > TIMEOUT_S:
                 raise child.error(f"did not finish within {TIMEOUT_S} s")
     finally:
-        # The servers of `versus` have process groups of their own, so SIGKILL would orphan them.
-        if child.process.returncode is None:
-            os.killpg(child.process.pid, signal.SIGTERM)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                child.process.wait(STOP_TIMEOUT_S)
+        child.terminate()
     child.wait(0)
     if needs_idle:
         idle.check_steal(first, last)

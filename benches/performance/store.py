@@ -13,7 +13,9 @@ class Identity:
 
     version: str
     profile: str
-    # The SHA-256 of the server and of each benchmark program.
+    # The version of the last release.
+    release: str
+    # The SHA-256 of both servers and of each benchmark program.
     digests: Mapping[str, str]
     host: str
     hardware: str

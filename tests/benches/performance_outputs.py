@@ -4,7 +4,7 @@ Those of `benches/versus` come from its own types and parsers, so a renamed fiel
 """
 
 import json
-from dataclasses import asdict
+from dataclasses import asdict, replace
 
 from performance import plan
 from versus import options
@@ -19,7 +19,10 @@ from versus.vectors import command as vectors_command
 from versus.vectors import measure as vectors
 
 CPUS = [0, 1]
-WORDS = {each.name: each.words(quick=False) for each in plan.MEASUREMENTS}
+WORDS = {
+    each.name: each.words(quick=False) + (["--baseline", __file__] if each.has_baseline else [])
+    for each in plan.MEASUREMENTS
+}
 
 PROGRAMS = {
     "disk": """
@@ -118,18 +121,21 @@ PROGRAMS = {
 
 
 def measurement(cpu_us: float, *, steady: bool = True) -> Measurement:
-    return Measurement(Sample(1e6 / cpu_us, 1, 2, cpu_us, 100, 1, 0.02, 0.5), steady, [])
+    return Measurement(Sample(1e6 / cpu_us, 1, 2, cpu_us, 100, 1, 0, 0.5), steady, [])
 
 
 def comparison(name: str, messina_us: float, cassandra_us: float) -> str:
-    """Cassandra is not steady in `rows-write`."""
+    """Cassandra is not steady in `rows-write`, and a fifth of its time is the JIT compiler's."""
     parsed = options.parse(WORDS[name], CPUS)
-    comparisons = [
-        Comparison(
-            each, measurement(messina_us), measurement(cassandra_us, steady=each != "rows-write")
+    comparisons = []
+    for each in parsed.workloads:
+        cassandra = measurement(cassandra_us, steady=each != "rows-write")
+        sample = replace(cassandra.sample, cpu_us_per_op=cassandra_us * 1.25, jit_share=0.2)
+        has_baseline = parsed.baseline and each in parsed.baseline_workloads
+        baseline = measurement(8) if has_baseline else None
+        comparisons.append(
+            Comparison(each, measurement(messina_us), replace(cassandra, sample=sample), baseline)
         )
-        for each in parsed.workloads
-    ]
     return Report(parsed, "hardware", [], 0, comparisons).to_json()
 
 
@@ -141,6 +147,11 @@ def strong() -> str:
             for each in workloads
         }
     )
+
+
+def driver(name: str, cpu_us: float, crossed: float) -> str:
+    result = replace(measurement(cpu_us), crossed_share=crossed)
+    return single_table(dict.fromkeys(options.parse(WORDS[name], CPUS).workloads, result))
 
 
 def space() -> str:
@@ -187,6 +198,8 @@ OUTPUTS = {
     "one-node": comparison("one-node", 5, 100),
     "three-nodes": comparison("three-nodes", 50, 1000),
     "strong": strong(),
+    "aware-driver": driver("aware-driver", 6, 0),
+    "unaware-driver": driver("unaware-driver", 12, 0.5),
     "space": space(),
     "vectors": searches(),
     "scale-out": scale_out(),

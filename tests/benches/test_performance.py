@@ -1,6 +1,7 @@
 """`benches/performance`: the page, runs that resume, and the check for an idle machine."""
 
 import os
+import re
 import time
 from dataclasses import replace
 from pathlib import Path
@@ -8,7 +9,7 @@ from pathlib import Path
 import pytest
 from harness.cargo import ROOT
 from harness.process import BenchmarkError, spawn
-from performance import build, goals, idle, page, references, runner
+from performance import build, charts, goals, idle, page, readme, references, runner
 from performance.__main__ import measure_all, pending, publish
 from performance.figures import Figures
 from performance.plan import MEASUREMENTS, Measurement
@@ -16,7 +17,7 @@ from performance.store import Identity, Store
 from performance_outputs import OUTPUTS
 
 IDENTITY = Identity(
-    "Messina 9.9", "dist", {"messina": "a"}, "host", "2 CPUs", [0, 1], "ext4", "tools", False
+    "Messina 9.9", "dist", "9.8", {"messina": "a"}, "host", "2 CPUs", [0, 1], "ext4", "tools", False
 )
 FIGURES = Figures(OUTPUTS)
 NAMES = [each.name for each in MEASUREMENTS]
@@ -25,12 +26,19 @@ NAMES = [each.name for each in MEASUREMENTS]
 @pytest.mark.parametrize(
     "line",
     [
-        "| `rows-read` | 5.00 | 100 | 0.05 | 200,000 | 10,000 |",
-        "| `rows-write` † | 5.00 | 100 | 0.05 | 200,000 | 10,000 |",
+        "| `rows-read` | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
+        "| `rows-write` † | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
+        "| `flushed-mixed` | 5.00 | 8.00 | 1.60 |",
+        "| `ycsb-e` | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
+        "| `rows-read-2` | 3 | Messina | 50.0 | 20,000 | 1.00 | 2.00 | 20 times |",
+        "| `rows-read-2` | 3 | Cassandra | 1,000 | 1,000 | 1.00 | 2.00 |  |",
+        "| `rows-read` | Messina, aware driver | 6.00 | 167,000 | 1.00 | 2.00 | 16 times | 0 |",
+        "| `rows-read` | Messina, unaware driver | 12.0 | 83,300 | 1.00 | 2.00 | 8.3 times | 50 |",
+        "| `rows-write` | Cassandra † | 100 | 10,000 | 1.00 | 2.00 |  |  |",
         "| `rows-write` | 60.0 | 50.0 | 1.20 | 16,700 | 20,000 |",
         "| `rows-read` † | 20.0 | 50.0 | 0.40 | 50,000 | 20,000 |",
-        "| Data files with Zstandard, MB | 30.0 | 20.0 | 1.50 |",
-        "| CPU of a full scan with LZ4, s | 0.500 | 10.0 | 0.05 |",
+        "| Data files with Zstandard, MB | 30.0 | 20.0 | 0.66 times |",
+        "| CPU of a full scan with LZ4, s | 0.500 | 10.0 | 20 times |",
         "| Commit log replay with two shards | 600 MiB/s |",
         "| An append to a time series | 10.0 | 20.0 | 0.50 |",
         "| Data files of 150,000 JSON orders, MB | 20 | 30 |",
@@ -67,6 +75,9 @@ def test_a_missing_figure_is_an_error() -> None:
 
 def test_only_missed_goals_are_reported() -> None:
     assert goals.misses(FIGURES) == [
+        "one-node, rows-write: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
+        "one-node, rows-read: Cassandra's CPU over Messina's is 20.0, and must be at least 22",
+        "one-node, flushed-read: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
         "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
         "startup: ms to the first read is 30.0, and should be at most 20",
         "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
@@ -82,9 +93,9 @@ def test_the_page_has_every_section_that_the_manual_links_to() -> None:
 def manual(tmp_path: Path) -> Path:
     """Pages that agree with `OUTPUTS`, except on Zstandard, strong reads and replay."""
     pages = {
-        "README.md": "Starts in 30 ms and idles at 10 MiB. Uses 5 to 5% of the CPU (a `dist` build; one node)",
+        "README.md": f"Before. {readme.BEGIN} the old headline {readme.END} After.",
         "docs/operations/engines.md": "up to a tenth",
-        "docs/operations/sizing.md": "about two seconds for each GB; with 4 GB and a `memory`",
+        "docs/operations/sizing.md": "about two seconds for each GB",
         "docs/guide/strong-consistency.md": "A plain write or a read takes more CPU",
         references.PAGE: "the old page",
     }
@@ -95,10 +106,8 @@ def manual(tmp_path: Path) -> Path:
 
 
 def test_stale_sentences_and_links_are_named(manual: Path) -> None:
-    readme = manual / "README.md"
-    readme.write_text(readme.read_text().replace("30 ms", "3 ms") + "\n[a](performance.md#gone)")
-    assert [*references.stale_sentences(manual, FIGURES, "dist")] == [
-        'README.md: write "Starts in 30 ms and idles at 10 MiB"',
+    (manual / "README.md").write_text("\n[a](performance.md#gone)")
+    assert [*references.stale_sentences(manual, FIGURES)] == [
         'docs/operations/engines.md: "up to a tenth" disagrees with a highest ratio of 2.00',
         (
             'docs/guide/strong-consistency.md: "A plain write or a read takes more CPU" disagrees with'
@@ -113,6 +122,11 @@ def test_stale_sentences_and_links_are_named(manual: Path) -> None:
 
 def recorded(measurement: Measurement) -> str:
     return OUTPUTS[measurement.name]
+
+
+def draw(drawn: list[charts.Chart], directory: Path) -> None:
+    for chart in drawn:
+        (directory / chart.file).write_text(chart.title)
 
 
 def pending_names(store: Store) -> list[str]:
@@ -135,20 +149,74 @@ def test_a_run_resumes_and_only_then_writes_the_page(
     with pytest.raises(type(error)):
         measure_all(MEASUREMENTS, store, fail_third)
     assert pending_names(store) == left
-    publish(store, manual)
+    publish(store, manual, draw)
     assert (manual / references.PAGE).read_text() == "the old page"
 
     measure_all(pending(MEASUREMENTS, store), store, recorded)
-    assert publish(store, manual) == 1  # The sentence on Zstandard must change.
+    assert publish(store, manual, draw) == 1  # The sentence on Zstandard must change.
     assert (manual / references.PAGE).read_text() == page.render(FIGURES, IDENTITY)
 
 
 def test_a_quick_run_leaves_the_manual_alone(manual: Path) -> None:
     store = Store(manual / "target", replace(IDENTITY, quick=True))
     measure_all(MEASUREMENTS, store, recorded)
-    assert publish(store, manual) == 0
+    assert publish(store, manual, draw) == 0
     assert (manual / references.PAGE).read_text() == "the old page"
     assert page.TRIAL in (store.directory / "performance.md").read_text()
+    assert "the old headline" in (manual / readme.FILE).read_text()
+    assert [*manual.glob("docs/**/*.svg")] == []
+
+
+def test_a_run_draws_the_plots_of_the_page_and_rewrites_the_headline(manual: Path) -> None:
+    store = Store(manual / "target", IDENTITY)
+    measure_all(MEASUREMENTS, store, recorded)
+    publish(store, manual, draw)
+    path = manual / references.PAGE
+    images = dict(re.findall(r"!\[(.+)]\((.+)\)", path.read_text()))
+    assert sorted(images.values()) == sorted(each.name for each in path.parent.glob("*.svg"))
+    assert "Messina 9.8: rows-write 12 times;" in " ".join(images)
+
+    text = (manual / readme.FILE).read_text()
+    assert text.startswith(f"Before. {readme.BEGIN}") and text.endswith(f"{readme.END} After.")
+    assert "the old headline" not in text
+    assert "starts in 30 ms and idles at 10 MiB" in text
+    assert "In 1 of these workloads Cassandra was not steady yet" in text
+    assert "| Read a flushed row | 5.00 | 100 | 20 times |" in text.splitlines()
+
+
+@pytest.mark.parametrize("text", ["None.", readme.BEGIN, f"{readme.END} {readme.BEGIN}"])
+def test_a_readme_without_both_markers_is_left_alone(tmp_path: Path, text: str) -> None:
+    (tmp_path / readme.FILE).write_text(text)
+    assert not readme.rewrite(tmp_path, "new")
+    assert (tmp_path / readme.FILE).read_text() == text
+
+
+def test_the_readme_has_its_markers(tmp_path: Path) -> None:
+    (tmp_path / readme.FILE).write_text((ROOT / readme.FILE).read_text())
+    assert readme.rewrite(tmp_path, "new")
+
+
+def test_every_image_of_the_manual_exists() -> None:
+    pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
+    pattern = re.compile(r"!\[[^]]+]\((\S+)\)")
+    images = [each.parent / name for each in pages for name in pattern.findall(each.read_text())]
+    assert images
+    assert [each for each in images if not each.is_file()] == []
+
+
+def test_the_measurements_fit_into_75_minutes() -> None:
+    assert sum(each.minutes for each in MEASUREMENTS) <= 75
+
+
+def test_the_last_release_is_named_by_its_version() -> None:
+    assert re.fullmatch(r"\d+(\.\d+)+", build.last_release())
+
+
+def test_only_the_comparison_on_one_node_gets_the_last_release() -> None:
+    built = build.Build({build.SERVER: Path("new"), build.BASELINE: Path("old")})
+    versus = [each for each in MEASUREMENTS if each.program == "versus"]
+    commands = {each.name: runner.command(each, built, Path(), quick=False) for each in versus}
+    assert [name for name, words in commands.items() if Path("old") in words] == ["one-node"]
 
 
 @pytest.mark.parametrize(
