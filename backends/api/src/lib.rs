@@ -25,6 +25,8 @@ mod entries;
 mod error;
 
 mod gc;
+#[doc(hidden)]
+pub mod ghost_cache;
 mod limits;
 mod merge;
 mod open;

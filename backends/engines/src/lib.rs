@@ -21,12 +21,76 @@ pub fn engines() -> Vec<Box<dyn Factory>> {
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Bound::{Excluded, Included};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, Ordering};
 
-    use backend::{KeepAll, OpenOptions};
+    use backend::{Direction, Engine, KeepAll, OpenOptions};
 
     use super::engines;
+
+    /// Scans the rows below `end` in pages of 200.
+    fn scan(engine: &dyn Engine, end: u32) {
+        for page in (0..end).step_by(200) {
+            let (start, end) = (page.to_be_bytes(), (page + 200).to_be_bytes());
+            let (start, end) = (Included(&start[..]), Excluded(&end[..]));
+            let mut rows = engine
+                .snapshot()
+                .scan(start, end, Direction::Forward)
+                .unwrap();
+            assert_eq!(std::iter::from_fn(|| rows.next().unwrap()).count(), 200);
+        }
+    }
+
+    /// The data blocks that `read` misses, if the engine counts them.
+    fn misses(engine: &dyn Engine, read: impl FnOnce()) -> Option<u64> {
+        engine.take_cache_lookups();
+        read();
+        let lookups = engine.take_cache_lookups()?;
+        Some(lookups.iter().map(|(_, lookups)| lookups.misses).sum())
+    }
+
+    /// The row cache gets what `cache_bytes` leaves. An engine that reports none shares no memory with it.
+    #[test]
+    fn a_large_scan_takes_no_cache_from_point_reads_and_a_repeated_one_is_cached() {
+        const CACHE_BYTES: u64 = 2 << 20;
+        const ROWS: u32 = 30_000;
+        for factory in engines() {
+            let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());
+            let options = OpenOptions {
+                cache_bytes: CACHE_BYTES,
+                ..OpenOptions::new(directory.path().join("data"))
+            };
+            let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+            let mut ingest = engine.ingest().unwrap();
+            for key in (0..ROWS).map(u32::to_be_bytes) {
+                ingest.put(&key, &key.repeat(100)).unwrap();
+            }
+            ingest.finish().unwrap();
+            let read_points = || {
+                for key in (ROWS - 400..ROWS).map(u32::to_be_bytes) {
+                    assert!(engine.get(&key).unwrap().is_some());
+                }
+            };
+            read_points();
+            let before = engine.cache_bytes();
+
+            scan(&*engine, ROWS);
+            let growth = Option::zip(engine.cache_bytes(), before).map(|(now, then)| now - then);
+            assert!(
+                growth.is_none_or(|bytes| bytes < CACHE_BYTES / 8),
+                "{name}: {growth:?}"
+            );
+            assert_eq!(misses(&*engine, read_points).unwrap_or(0), 0, "{name}");
+
+            (0..12).for_each(|_| scan(&*engine, 400));
+            assert_eq!(
+                misses(&*engine, || scan(&*engine, 400)).unwrap_or(0),
+                0,
+                "{name}"
+            );
+        }
+    }
 
     #[test]
     fn every_engine_reports_the_bytes_of_a_verification_as_it_goes() {

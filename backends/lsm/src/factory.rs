@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use backend::ghost_cache::GhostCache;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 use lsm_tree::Cache;
 
@@ -92,6 +93,7 @@ impl LsmFactory {
                 options.cache_bytes - pin_budget.limit(),
             )),
             pin_budget,
+            ghosts: Arc::new(GhostCache::new(options.cache_bytes)),
             cache_counters: Arc::default(),
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,

@@ -325,7 +325,8 @@ pub fn bytes_between(tree: &AnyTree, start: &[u8], end: &[u8]) -> u64 {
 /// About the bytes of a table's keys in some ranges, by its index.
 fn bytes_within(tree: &AnyTree, table: &Table, ranges: &[KeyRange]) -> u64 {
     let (unpinned, uncounted) = (Arc::new(PinBudget::of_cache(0)), Arc::default());
-    let reader = TableReader::new(tree, table.clone(), unpinned, FileCounters::new(&uncounted));
+    let counters = FileCounters::new(&uncounted);
+    let reader = TableReader::new(tree, table.clone(), unpinned, None, counters);
     let bytes = |range: &KeyRange| {
         let end = match &range.end {
             Some(end) => reader.offset_of(end)?,

@@ -73,6 +73,7 @@ impl NonblockingSnapshot {
                 &self.tree,
                 table.clone(),
                 budget,
+                None,
                 counters,
             ))
         };

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use backend::Error;
 use backend::directory::{cached_files, create_durably, sync_directory};
+use backend::ghost_cache::GhostCache;
 use lsm_tree::config::{BlockSizePolicy, PinningPolicy};
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter};
 use parking_lot::Mutex;
@@ -61,6 +62,7 @@ impl OpenTree {
 pub(crate) struct Opener {
     pub(crate) cache: Arc<Cache>,
     pub(crate) pin_budget: Arc<PinBudget>,
+    pub(crate) ghosts: Arc<GhostCache>,
     pub(crate) cache_counters: Arc<CacheCounters>,
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,

@@ -83,7 +83,7 @@ fn borrowed(bound: &Bound<UserKey>) -> Bound<&[u8]> {
 enum TableScan {
     Cursor(TableCursor),
     Reverse(Box<ReverseCursor>),
-    /// The tree's reader, for blocking scans where the index is not pinned.
+    /// The tree's reader, for files without partitions.
     Iter(TableIter, InternalValue),
 }
 

@@ -79,6 +79,7 @@ impl View {
                     tree,
                     table.clone(),
                     Arc::clone(&opener.pin_budget),
+                    Some(Arc::clone(&opener.ghosts)),
                     FileCounters::new(&opener.cache_counters),
                 )),
             };

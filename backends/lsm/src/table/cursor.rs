@@ -3,6 +3,7 @@
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
+use backend::ghost_cache::Miss;
 use backend::{Bytes, ReadOptions, Visitor};
 
 use super::block_index::BlockIndex;
@@ -50,7 +51,7 @@ impl TableCursor {
             Bound::Included(key) | Bound::Excluded(key) => key,
             Bound::Unbounded => &[],
         };
-        if reader.is_left_to_tree(first, options) {
+        if !reader.is_partitioned() {
             return Ok(Opened::LeftToTree);
         }
         let Some(index) = reader.index_partition(first, options)? else {
@@ -58,7 +59,12 @@ impl TableCursor {
         };
         let at = index.find(first);
         // Each block and partition has its end key.
-        let block = reader.data_block(&index.handle(at).ok_or(Malformed)?, first, options)?;
+        let handle = index.handle(at).ok_or(Malformed)?;
+        let miss = Miss::Scan {
+            is_sought: true,
+            nonblocking: options.nonblocking,
+        };
+        let block = reader.data_block(&handle, first, miss, options)?;
         let found = data_block::seek(&block, first)?.ok_or(Malformed)?;
         let mut key = Vec::with_capacity(first.len() + found.entry.rest.len());
         key.extend_from_slice(first);
@@ -172,7 +178,11 @@ impl TableCursor {
             (self.index, self.at) = (index, 0);
         }
         let handle = self.index.handle(self.at).ok_or(Malformed)?;
-        self.block = reader.data_block(&handle, &self.key, self.options)?;
+        let miss = Miss::Scan {
+            is_sought: false,
+            nonblocking: self.options.nonblocking,
+        };
+        self.block = reader.data_block(&handle, &self.key, miss, self.options)?;
         self.next = BlockPosition::first(&self.block)?;
         self.is_last_block = !is_before(self.index.end_key(self.at), end);
         Ok(true)

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use backend::ghost_cache::{Admission, GhostCache, Miss};
 use backend::{Bytes, ReadOptions};
 use lsm_tree::file_accessor::FileAccessor;
 use lsm_tree::table::block::BlockType;
@@ -30,6 +31,8 @@ pub(crate) struct TableReader {
     filter: OnceLock<Partitioned<Bloom>>,
     index: OnceLock<Partitioned<Arc<BlockIndex>>>,
     budget: Arc<PinBudget>,
+    /// Without one, every block of a scan is cached.
+    ghosts: Option<Arc<GhostCache>>,
     pinned_bytes: AtomicU64,
     /// Shared by all readers of the file.
     is_replaced: Arc<AtomicBool>,
@@ -82,6 +85,7 @@ impl TableReader {
         tree: &AnyTree,
         table: Table,
         budget: Arc<PinBudget>,
+        ghosts: Option<Arc<GhostCache>>,
         cache_counters: FileCounters,
     ) -> Self {
         let files = tree.tree_config().descriptor_table.clone();
@@ -95,6 +99,7 @@ impl TableReader {
             filter: OnceLock::new(),
             index: OnceLock::new(),
             budget,
+            ghosts,
             pinned_bytes: AtomicU64::new(0),
             is_replaced: Arc::default(),
             uses_filter: true,
@@ -111,6 +116,7 @@ impl TableReader {
             filter: OnceLock::new(),
             index: OnceLock::new(),
             budget: Arc::clone(&self.budget),
+            ghosts: self.ghosts.clone(),
             pinned_bytes: AtomicU64::new(0),
             is_replaced: Arc::clone(&self.is_replaced),
             cache_counters: self.cache_counters.clone(),
@@ -164,7 +170,7 @@ impl TableReader {
             self.cache_counters.count(key, true);
             return Lookup::in_block(&block, key);
         }
-        let block = self.data_block(&handle, key, options)?;
+        let block = self.data_block(&handle, key, Miss::Lookup, options)?;
         let found = Lookup::in_block(&block, key);
         if let Some(last) = last_blocks {
             last.put(table, offset, block);
@@ -172,15 +178,8 @@ impl TableReader {
         found
     }
 
-    const fn is_partitioned(&self) -> bool {
+    pub(super) const fn is_partitioned(&self) -> bool {
         self.files.is_some()
-    }
-
-    /// Whether a scan from `key` is left to the tree's reader. That one is faster where the index is
-    /// not pinned, but it waits for the disk and fills the cache.
-    pub(super) fn is_left_to_tree(&self, key: &[u8], options: ReadOptions) -> bool {
-        !self.is_partitioned()
-            || options == ReadOptions::default() && self.pinned_index(key, options).is_none()
     }
 
     /// The data block that may have `key`, if the index is pinned there.
@@ -346,12 +345,13 @@ impl TableReader {
         &self,
         handle: &BlockHandle,
         key: &[u8],
+        miss: Miss,
         options: ReadOptions,
     ) -> lsm_tree::Result<Bytes> {
         if let Some(block) = self.cached_block(handle, key) {
             return Ok(block);
         }
-        let block = self.read(handle, BlockType::Data, options)?;
+        let block = self.read(handle, BlockType::Data, miss, options)?;
         self.cache_counters.count(key, false);
         Ok(block.data.into())
     }
@@ -420,7 +420,7 @@ impl TableReader {
     ) -> lsm_tree::Result<Block> {
         match self.table.cache.get_block(self.id, handle.offset()) {
             Some(block) => self.checked(Ok(block)),
-            None => self.read(handle, block_type, options),
+            None => self.read(handle, block_type, Miss::Lookup, options),
         }
     }
 
@@ -428,6 +428,7 @@ impl TableReader {
         &self,
         handle: &BlockHandle,
         block_type: BlockType,
+        miss: Miss,
         options: ReadOptions,
     ) -> lsm_tree::Result<Block> {
         let Some(files) = &self.files else {
@@ -460,8 +461,14 @@ impl TableReader {
             let block = load_block(self.id, path, files, cache, handle, block_type, compression);
             return self.checked(block);
         };
-        if !(options.bypass_cache && block_type == BlockType::Data) {
-            let (cache, offset) = (&table.cache, handle.offset());
+        if options.bypass_cache && block_type == BlockType::Data {
+            return Ok(block);
+        }
+        let (cache, offset) = (&table.cache, handle.offset());
+        let admits = |ghosts: &GhostCache| {
+            ghosts.admit(table.id(), *offset, block.data.len(), miss) != Admission::Rejected
+        };
+        if self.ghosts.as_deref().is_none_or(admits) {
             cache.insert_block(self.id, offset, block.clone());
         }
         Ok(block)

@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, Range};
 
+use backend::ghost_cache::Miss;
 use backend::{Bytes, ReadOptions};
 
 use super::cursor::{Opened, is_before};
@@ -39,7 +40,7 @@ impl ReverseCursor {
             Bound::Included(key) | Bound::Excluded(key) => key.min(max),
             Bound::Unbounded => max,
         };
-        if reader.is_left_to_tree(last, options) {
+        if !reader.is_partitioned() {
             return Ok(Opened::LeftToTree);
         }
         let mut cursor = Self {
@@ -115,7 +116,13 @@ impl ReverseCursor {
         if earlier_key.as_deref() >= Some(last) {
             return Err(Malformed.into());
         }
-        self.block = reader.data_block(&index.handle(at).ok_or(Malformed)?, last, self.options)?;
+        let miss = Miss::Scan {
+            // Only a new cursor has no block.
+            is_sought: self.block.is_empty(),
+            nonblocking: self.options.nonblocking,
+        };
+        let handle = index.handle(at).ok_or(Malformed)?;
+        self.block = reader.data_block(&handle, last, miss, self.options)?;
         self.keys.clear();
         let (mut next, mut key) = (BlockPosition::first(&self.block)?, Vec::<u8>::new());
         while let Some(entry) = next.next(&self.block)? {

@@ -117,7 +117,10 @@ fn a_nonblocking_reverse_scan_fails_beyond_its_cached_blocks() {
         assert!(reverse_keys(&*snapshot, KEYS).unwrap_err().is_would_block());
     }
     let expected = Vec::from_iter((0..KEYS / 2).rev().map(|half| key(2 * half)));
-    assert!(reverse_keys(&*engine.snapshot(), KEYS).unwrap() == expected);
+    // Only a scan that is repeated is cached.
+    for _ in 0..30 {
+        assert!(reverse_keys(&*engine.snapshot(), KEYS).unwrap() == expected);
+    }
     evict(folder.path());
     assert!(reverse_keys(&*snapshot, KEYS).unwrap() == expected);
 }
@@ -164,5 +167,7 @@ fn a_scan_that_bypasses_the_cache_leaves_no_data_in_it() {
         assert_eq!(count(&*engine.snapshot_with(options), 0).unwrap(), KEYS / 2);
         engine.stats().cache_bytes
     };
-    assert!(cached_after(true) * 10 < cached_after(false));
+    // Only a scan that is repeated is cached.
+    let [bypassing, repeated] = [true, false].map(|bypass| [bypass; 4].map(cached_after)[3]);
+    assert!(bypassing * 10 < repeated);
 }

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use backend::Bytes;
+use backend::ghost_cache::{Admission, GhostCache, Miss};
 use parking_lot::Mutex;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
@@ -22,6 +23,11 @@ const SHARD_BYTES_MIN: u64 = 1 << 20;
 
 /// Pinned bytes are taken from the cache in so many steps, since each step locks every shard.
 const STEPS: u64 = 64;
+
+/// The share of blocks that were read again. With shards of a multiple of [`CAPACITY_UNIT`] it is
+/// exact, and does not drift from resize to resize.
+const HOT_SHARE: f64 = 31.0 / 32.0;
+const CAPACITY_UNIT: u64 = 32;
 
 /// The ID of an SSTable, and an offset in it.
 type Key = (u64, u64);
@@ -59,6 +65,8 @@ pub(crate) enum Pin {
 /// Decoded blocks.
 pub(crate) struct BlockCache {
     blocks: Cache<Key, Cached, ByLength, FixedState>,
+    /// It replaces the ghosts of `blocks`, whose number each resize would round down.
+    ghosts: GhostCache,
     capacity: u64,
     /// Both change only under the lock of `reserved`.
     pinned_indexes: AtomicU64,
@@ -69,7 +77,7 @@ pub(crate) struct BlockCache {
 
 impl BlockCache {
     pub(crate) fn new(capacity: u64) -> Self {
-        let shards = 1 << (capacity / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
+        let shards: usize = 1 << (capacity / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
         let options = OptionsBuilder::new()
             .shards(shards)
             .estimated_items_capacity(
@@ -77,12 +85,15 @@ impl BlockCache {
                     .try_into()
                     .unwrap_or(usize::MAX),
             )
-            .weight_capacity(Self::divisible(capacity))
+            .weight_capacity(Self::divisible(capacity, shards))
+            .hot_allocation(HOT_SHARE)
+            .ghost_allocation(0.0)
             .build()
             .expect("both capacities are set");
         let lifecycle = DefaultLifecycle::default();
         Self {
             blocks: Cache::with_options(options, ByLength, FixedState::default(), lifecycle),
+            ghosts: GhostCache::new(capacity),
             capacity,
             pinned_indexes: AtomicU64::new(0),
             pinned_filters: AtomicU64::new(0),
@@ -91,8 +102,8 @@ impl BlockCache {
     }
 
     /// Rounds down, because the cache rounds the capacity of its shards up.
-    fn divisible(capacity: u64) -> u64 {
-        capacity - capacity % SHARDS_MAX
+    fn divisible(capacity: u64, shards: usize) -> u64 {
+        capacity - capacity % (shards as u64 * CAPACITY_UNIT)
     }
 
     #[inline]
@@ -104,7 +115,23 @@ impl BlockCache {
     }
 
     pub(crate) fn insert(&self, table: u64, offset: u64, block: Bytes) {
-        self.blocks.insert((table, offset), Cached::Block(block));
+        self.offer(table, offset, &block, Miss::Lookup);
+    }
+
+    /// Inserts a block that a read has missed, unless a scan passes it for the first time.
+    pub(crate) fn offer(&self, table: u64, offset: u64, block: &Bytes, miss: Miss) {
+        let admission = self.ghosts.admit(table, offset, block.len(), miss);
+        if admission != Admission::Rejected {
+            self.add((table, offset), Cached::Block(block.clone()));
+        }
+        if admission == Admission::Repeated {
+            // A hit keeps the block from being evicted with those that were read only once.
+            drop(self.blocks.get(&(table, offset)));
+        }
+    }
+
+    fn add(&self, key: Key, cached: Cached) {
+        self.blocks.insert(key, cached);
     }
 
     pub(crate) fn dictionary(&self, table: u64, offset: u64) -> Option<Arc<LoadedDictionary>> {
@@ -115,7 +142,7 @@ impl BlockCache {
     }
 
     pub(crate) fn insert_dictionary(&self, table: u64, offset: u64, it: Arc<LoadedDictionary>) {
-        self.blocks.insert((table, offset), Cached::Dictionary(it));
+        self.add((table, offset), Cached::Dictionary(it));
     }
 
     pub(crate) fn used_bytes(&self) -> u64 {
@@ -179,8 +206,8 @@ impl BlockCache {
         let (pinned, step) = (self.pinned_bytes(), (self.capacity / STEPS).max(1));
         if pinned > *reserved || pinned + 2 * step <= *reserved {
             *reserved = pinned.next_multiple_of(step);
-            self.blocks
-                .set_capacity(Self::divisible(self.capacity - *reserved));
+            let bytes = Self::divisible(self.capacity - *reserved, self.blocks.num_shards());
+            self.blocks.set_capacity(bytes);
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use backend::ghost_cache::Miss;
 use backend::{Bytes, Direction, Error, ReadOptions, Visitor};
 
 use crate::block::data::{DataCursor, Kind};
@@ -226,7 +227,11 @@ impl Cursor {
         });
         // Nobody returns to the blocks that a long scan has passed.
         let recent = self.recent.as_deref().filter(|_| sought.is_some());
-        table.cached_block(handle, key, self.options, recent, read)
+        let miss = Miss::Scan {
+            is_sought: sought.is_some(),
+            nonblocking: self.options.nonblocking,
+        };
+        table.cached_block(handle, key, miss, self.options, recent, read)
     }
 
     fn access(&self) -> Access {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use backend::ghost_cache::Miss;
 use backend::{Bytes, Error, ReadOptions};
 
 use crate::block::data::{DataBlock, Kind};
@@ -86,7 +87,8 @@ impl Table {
         }
         let handle = self.block_of(lookup.key, Access::caching(options.nonblocking))?;
         let read = || self.source.read(Part::Data, handle, options.nonblocking);
-        let mut block = self.cached_block(handle, lookup.key, options, recent, read)?;
+        let mut block =
+            self.cached_block(handle, lookup.key, Miss::Lookup, options, recent, read)?;
         let entry = DataBlock::parse(&block).and_then(|block| block.get(lookup.key));
         let entry = entry.map_err(|fault| self.source.fault(Part::Data, handle.offset, fault))?;
         let Some((kind, value)) = entry.map(|entry| (entry.kind, entry.value)) else {
@@ -116,6 +118,7 @@ impl Table {
         &self,
         handle: Handle,
         key: &[u8],
+        miss: Miss,
         options: ReadOptions,
         recent: Option<&RecentBlocks>,
         read: impl FnOnce() -> Result<Bytes, Error>,
@@ -137,7 +140,7 @@ impl Table {
         } else if !options.bypass_cache {
             cache
                 .blocks
-                .insert(self.source.id, handle.offset, block.clone());
+                .offer(self.source.id, handle.offset, &block, miss);
         }
         Ok(block)
     }
