@@ -213,6 +213,18 @@ pub trait Engine: Send + Sync {
         None
     }
 
+    /// The bytes that reads have inserted into the block cache since the engine was opened; as cheap as
+    /// [`cache_bytes`](Self::cache_bytes).
+    ///
+    /// The default, `None`, means that the engine ignores [`limit_cache`](Self::limit_cache).
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// Shrinks the block cache to about `bytes`, or lets it grow to them, until the next call or a
+    /// reopen. It may keep more for filters and indexes, and never exceeds its capacity.
+    fn limit_cache(&self, _bytes: u64) {}
+
     /// About how many bytes of files wait for compaction; as cheap as [`stats`](Self::stats).
     ///
     /// The default assumes runs of equal size, of which three may stay.

@@ -254,6 +254,14 @@ impl Engine for SstableEngine {
         Some(self.state.files.cache.take_lookups())
     }
 
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        Some(self.state.files.cache.blocks.inserted_bytes())
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        self.state.files.cache.blocks.set_limit(bytes);
+    }
+
     fn cache_bytes(&self) -> Option<u64> {
         Some(self.state.files.cache.cache_bytes())
     }

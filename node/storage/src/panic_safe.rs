@@ -156,6 +156,17 @@ impl Engine for PanicSafeEngine {
         catch_panic(|| Ok(self.0.take_cache_lookups())).ok()?
     }
 
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        catch_panic(|| Ok(self.0.cache_inserted_bytes())).ok()?
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        drop(catch_panic(|| {
+            self.0.limit_cache(bytes);
+            Ok(())
+        }));
+    }
+
     fn cache_bytes(&self) -> Option<u64> {
         catch_panic(|| Ok(self.0.cache_bytes())).ok()?
     }

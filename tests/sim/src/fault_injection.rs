@@ -276,6 +276,14 @@ impl Engine for FaultInjectingEngine<Arc<dyn Engine>> {
         self.inner.take_cache_lookups()
     }
 
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        self.inner.cache_inserted_bytes()
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        self.inner.limit_cache(bytes);
+    }
+
     fn cache_bytes(&self) -> Option<u64> {
         self.inner.cache_bytes()
     }

@@ -47,7 +47,9 @@ impl Weighter<Key, Cached> for ByLength {
             Cached::Block(block) => block.len(),
             Cached::Dictionary(dictionary) => dictionary.memory_bytes(),
         };
-        bytes as u64 + BLOCK_OVERHEAD_BYTES
+        // The allocator has four size classes for each power of two, so a block of just over 4 KiB takes 5.
+        let allocated = bytes.next_multiple_of((bytes.next_power_of_two() / 8).clamp(8, 64 << 10));
+        allocated as u64 + BLOCK_OVERHEAD_BYTES
     }
 }
 
@@ -68,6 +70,9 @@ pub(crate) struct BlockCache {
     /// It replaces the ghosts of `blocks`, whose number each resize would round down.
     ghosts: GhostCache,
     capacity: u64,
+    /// The part of the capacity that it may use now. It changes only under the lock of `reserved`.
+    limit: AtomicU64,
+    inserted_bytes: AtomicU64,
     /// Both change only under the lock of `reserved`.
     pinned_indexes: AtomicU64,
     pinned_filters: AtomicU64,
@@ -95,6 +100,8 @@ impl BlockCache {
             blocks: Cache::with_options(options, ByLength, FixedState::default(), lifecycle),
             ghosts: GhostCache::new(capacity),
             capacity,
+            limit: AtomicU64::new(capacity),
+            inserted_bytes: AtomicU64::new(0),
             pinned_indexes: AtomicU64::new(0),
             pinned_filters: AtomicU64::new(0),
             reserved: Mutex::new(0),
@@ -131,7 +138,22 @@ impl BlockCache {
     }
 
     fn add(&self, key: Key, cached: Cached) {
+        let bytes = ByLength.weight(&key, &cached);
+        self.inserted_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.blocks.insert(key, cached);
+    }
+
+    /// As [`backend::Engine::cache_inserted_bytes`].
+    pub(crate) fn inserted_bytes(&self) -> u64 {
+        self.inserted_bytes.load(Ordering::Relaxed)
+    }
+
+    /// As [`backend::Engine::limit_cache`].
+    pub(crate) fn set_limit(&self, bytes: u64) {
+        let reserved = self.reserved.lock();
+        if self.limit.swap(bytes, Ordering::Relaxed) != bytes {
+            self.resize(*reserved);
+        }
     }
 
     pub(crate) fn dictionary(&self, table: u64, offset: u64) -> Option<Arc<LoadedDictionary>> {
@@ -206,8 +228,42 @@ impl BlockCache {
         let (pinned, step) = (self.pinned_bytes(), (self.capacity / STEPS).max(1));
         if pinned > *reserved || pinned + 2 * step <= *reserved {
             *reserved = pinned.next_multiple_of(step);
-            let bytes = Self::divisible(self.capacity - *reserved, self.blocks.num_shards());
-            self.blocks.set_capacity(bytes);
+            self.resize(*reserved);
         }
+    }
+
+    /// Whatever the limit, an eighth of the capacity stays for dictionaries and unpinned indexes, without which reads crawl.
+    fn resize(&self, reserved: u64) {
+        let unpinned = self.limit.load(Ordering::Relaxed).saturating_sub(reserved);
+        let bytes = unpinned
+            .max(self.capacity / 8)
+            .min(self.capacity - reserved);
+        self.blocks
+            .set_capacity(Self::divisible(bytes, self.blocks.num_shards()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_follows_its_limit_in_both_directions_and_counts_size_classes() {
+        const CAPACITY: u64 = 1 << 20;
+        const WEIGHT: u64 = 5_120 + BLOCK_OVERHEAD_BYTES;
+        let (cache, block) = (BlockCache::new(CAPACITY), Bytes::from(vec![0; 4_100]));
+        let limits = [
+            (CAPACITY, CAPACITY),
+            (CAPACITY / 2, CAPACITY / 2),
+            (0, CAPACITY / 8),
+            (u64::MAX, CAPACITY),
+        ];
+        for (table, (limit, bytes)) in (0..).zip(limits) {
+            cache.set_limit(limit);
+            assert!(cache.used_bytes() <= bytes);
+            (0..300).for_each(|offset| cache.insert(table, offset, block.clone()));
+            assert_eq!(cache.used_bytes(), bytes / WEIGHT * WEIGHT);
+        }
+        assert_eq!(cache.inserted_bytes(), 4 * 300 * WEIGHT);
     }
 }

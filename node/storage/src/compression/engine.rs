@@ -177,6 +177,14 @@ impl Engine for CompressingEngine {
         self.engine.take_cache_lookups()
     }
 
+    fn cache_inserted_bytes(&self) -> Option<u64> {
+        self.engine.cache_inserted_bytes()
+    }
+
+    fn limit_cache(&self, bytes: u64) {
+        self.engine.limit_cache(bytes);
+    }
+
     fn cache_bytes(&self) -> Option<u64> {
         self.engine.cache_bytes()
     }
