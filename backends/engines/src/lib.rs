@@ -53,8 +53,8 @@ mod tests {
     /// The row cache gets what `cache_bytes` leaves. An engine that reports none shares no memory with it.
     #[test]
     fn a_large_scan_takes_no_cache_from_point_reads_and_a_repeated_one_is_cached() {
-        const CACHE_BYTES: u64 = 2 << 20;
-        const ROWS: u32 = 30_000;
+        const CACHE_BYTES: u64 = 8 << 20;
+        const ROWS: u32 = 60_000;
         for factory in engines() {
             let (name, directory) = (factory.name(), tempfile::tempdir().unwrap());
             let options = OpenOptions {

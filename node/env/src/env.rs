@@ -13,6 +13,7 @@ use crate::files::{Crash, Files, RealFiles, SimFiles};
 use crate::injected_bug::InjectedBugs;
 use crate::injection::Injections;
 use crate::node_clock::NodeClock;
+use crate::process_memory::ProcessMemory;
 use crate::resolver::{Resolver, SimResolver, SystemResolver};
 use crate::rng::{Rng, SeededRng};
 use crate::spawn::{RealSpawn, RealSpawnOptions, SimSpawn, SimSpawnOptions, Spawn, offload};
@@ -31,6 +32,8 @@ pub struct Env {
     pub spawn: Arc<dyn Spawn>,
     /// The time that the node's background jobs may take together.
     pub background: BackgroundBudget,
+    /// The memory of the process, if the node has one to itself. A simulated node has none.
+    pub process_memory: Option<Arc<dyn ProcessMemory>>,
     /// Points at which tests make things go wrong.
     pub injections: Injections,
     /// Ends the node on a fatal error.
@@ -74,6 +77,7 @@ impl Env {
             fail_stop: spawn.fail_stop().clone(),
             spawn,
             background: BackgroundBudget::default(),
+            process_memory: None,
             injections: Injections::new(),
             bugs: InjectedBugs::NONE,
             fast_paths: FastPaths::ENABLED,

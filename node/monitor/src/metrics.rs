@@ -28,7 +28,8 @@ use node_storage::{DiskState, ShardStore};
 use crate::health::{ClusterHealth, DataHealth};
 
 pub use context::StatusContext;
-pub(crate) use process::{cpu_time, resident_bytes};
+pub(crate) use process::cpu_time;
+pub use process::resident_bytes;
 
 /// How long a status waits for the disk to say how much is free.
 const DISK_TIMEOUT: Duration = Duration::from_millis(200);

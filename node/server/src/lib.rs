@@ -24,6 +24,7 @@ mod open_files;
 mod options;
 mod policy;
 mod process;
+mod process_memory;
 mod readiness;
 mod rest_host_names;
 mod run;

@@ -135,6 +135,7 @@ fn storage_options(config: &Config) -> StorageOptions {
         log_directory: config.commitlog_directory(),
         memtable_bytes: memory.memtables,
         cache_bytes: memory.caches,
+        resident_bytes_max: config.memory().0,
         reserve: Reserve::Automatic,
         log: LogOptions {
             sync: match options.commitlog_sync {

@@ -23,6 +23,7 @@ use crate::boot::PROGRAM;
 use crate::error::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
+use crate::process_memory::SystemMemory;
 use crate::run::run;
 use crate::{completions, convert, local};
 
@@ -250,7 +251,8 @@ fn run_node(
 ) -> Result<(), BootError> {
     let mut threads = RealSpawnOptions::default();
     threads.offload_threads = threads.offload_threads.max(config.shards() as usize);
-    let env = Env::real(threads).context("start the offload threads")?;
+    let mut env = Env::real(threads).context("start the offload threads")?;
+    env.process_memory = Some(Arc::new(SystemMemory));
     let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
         final_log.drain();

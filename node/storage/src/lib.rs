@@ -28,7 +28,7 @@
 //! | `statistics`, `large_data`, `expiry` | what is large and what expires when; compactions for expired data |
 //! | `compression` | Zstandard for rows, and its dictionaries |
 //! | `repair`, `repair_marks` | rows and changes in a form that replicas can compare, and what earlier repairs have covered |
-//! | `row_cache` | flushed rows that were read singly |
+//! | `row_cache`, `cache_sizing` | flushed rows that were read singly; how the caches share their memory |
 //! | `read` | merging memtables with the engine |
 //!
 //! Three crates lie below this one: [`node_commitlog`] (segments and the sync thread), [`node_layout`] (keys
@@ -56,6 +56,7 @@
 mod backpressure;
 mod batch;
 mod blocking_guard;
+mod cache_sizing;
 mod compaction;
 mod compaction_log;
 mod compression;

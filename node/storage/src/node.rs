@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::backpressure::CompactionBacklog;
+use crate::cache_sizing::CacheSizing;
 use crate::commitlog::DirectoryId;
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
@@ -63,6 +64,7 @@ pub(crate) struct Node {
     /// A read holds one while it has a blocking snapshot.
     pub(crate) thread_read_permits: Arc<Semaphore>,
     pub(crate) row_cache: Arc<RowCache>,
+    pub(crate) cache_sizing: CacheSizing,
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
@@ -204,8 +206,10 @@ impl Node {
         let flush_workers = FlushWorkers::start(&env.spawn, options.shards, context);
         let actions = disk_actions(&statistics, &flush_workers, &compactor);
         let disk_watcher = watcher::start(env, &disk, &engine, actions);
+        let cache_sizing = CacheSizing::new(env, &options, &engine, &row_cache, &indexes);
         Ok(Self {
             env: env.clone(),
+            cache_sizing,
             table_activity: TableActivity::default(),
             request_samples: RequestSamples::default(),
             options,
@@ -247,6 +251,7 @@ impl Node {
     pub(crate) fn workers(&self) -> impl Iterator<Item = &LoopHandle> {
         self.disk_watcher
             .iter()
+            .chain(self.cache_sizing.thread())
             .chain(self.segments.threads())
             // Before the compactor, which may outlast the deadline.
             .chain([&self.statistics_worker])

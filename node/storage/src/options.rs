@@ -26,6 +26,8 @@ pub struct StorageOptions {
     pub cache_bytes: u64,
     /// The most bytes that unflushed rows of all shards together may take.
     pub memtable_bytes: u64,
+    /// The resident size of the process, which the caches shrink to stay within.
+    pub resident_bytes_max: u64,
     /// Shards of this run.
     pub shards: u32,
     /// The logs of the shards.
@@ -54,6 +56,7 @@ impl StorageOptions {
             directory,
             cache_bytes: 16 << 20,
             memtable_bytes: 64 << 20,
+            resident_bytes_max: u64::MAX,
             shards: shards.max(1),
             log: LogOptions::default(),
             local_segment_bytes: LOCAL_SEGMENT_BYTES,

@@ -161,10 +161,8 @@ impl Engine for PanicSafeEngine {
     }
 
     fn limit_cache(&self, bytes: u64) {
-        drop(catch_panic(|| {
-            self.0.limit_cache(bytes);
-            Ok(())
-        }));
+        // The hook has logged a panic, and the old limit stays.
+        let _ = catch_unwind(AssertUnwindSafe(|| self.0.limit_cache(bytes)));
     }
 
     fn cache_bytes(&self) -> Option<u64> {

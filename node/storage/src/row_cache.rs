@@ -14,10 +14,11 @@
 mod admission;
 mod entries;
 mod installs;
+mod part;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use cql_mutation::{ColumnRef, RowRef, merge};
@@ -26,13 +27,11 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub(crate) use self::admission::AdmissionSampler;
-use self::entries::{Entries, Resizing};
+use self::entries::Entries;
 pub(crate) use self::installs::Epoch;
 use self::installs::{Installs, SLOTS, slot_of};
+pub(crate) use self::part::CachedRow;
 use crate::layout::key::{bare_row_of_header, parse_space_token, prefix_len};
-
-/// A longer row costs more to copy than to find.
-const ENTRY_BYTES_MAX: usize = 8 << 10;
 
 /// An ingest with more keys removes their entries early, and stops the fills of their ranges from then on.
 const CHANGED_KEYS_MAX: usize = 1 << 20;
@@ -48,59 +47,21 @@ pub(crate) struct RowCache {
     installs: Installs,
     /// How many ingests have updated entries.
     writers: AtomicU32,
-    memtable_limit_bytes: u64,
+    /// It keeps this capacity even if the memtables leave nothing.
+    bytes_min: u64,
     memory: Mutex<Memory>,
-    /// Set for good once the block cache has needed all its memory.
+    /// The misses that have found the cache full since they were last taken.
+    capacity_misses: AtomicU64,
+    /// Whether the block cache cannot shrink, and has nothing left to lend.
     is_block_cache_full: AtomicBool,
-    /// Set by the one task that follows the block cache.
-    is_block_cache_followed: AtomicBool,
     bugs: InjectedBugs,
 }
 
-#[derive(Default)]
 struct Memory {
+    /// The bytes that the row cache and the memtables may take together.
+    shared_bytes: u64,
     /// What the shards have reported.
     memtable_bytes: u64,
-    /// From the block cache.
-    borrowed_bytes: u64,
-    resizing: Resizing,
-}
-
-/// The length of the key (2) and of the header (2), the number of its writer (4), the key, the header, the row.
-#[derive(Clone)]
-pub(crate) struct CachedRow(Arc<[u8]>);
-
-impl CachedRow {
-    fn new(writer: u32, key: &[u8], header: &[u8], row: &[u8]) -> Option<Self> {
-        let length = |bytes: &[u8]| u16::try_from(bytes.len()).ok().map(u16::to_le_bytes);
-        if key.len() + header.len() + row.len() > ENTRY_BYTES_MAX {
-            return None;
-        }
-        let writer = writer.to_le_bytes();
-        let parts = [
-            &length(key)?[..],
-            &length(header)?,
-            &writer,
-            key,
-            header,
-            row,
-        ];
-        Some(Self(parts.concat().into()))
-    }
-
-    fn writer(&self) -> Option<u32> {
-        let [_, _, _, _, writer @ ..] = *self.0.first_chunk::<8>()?;
-        Some(u32::from_le_bytes(writer))
-    }
-
-    /// Key, header and row.
-    #[inline]
-    fn parts(&self) -> Option<[&[u8]; 3]> {
-        let ([a, b, c, d, ..], rest) = self.0.split_first_chunk::<8>()?;
-        let (key, rest) = rest.split_at_checked(u16::from_le_bytes([*a, *b]).into())?;
-        let (header, row) = rest.split_at_checked(u16::from_le_bytes([*c, *d]).into())?;
-        Some([key, header, row])
-    }
 }
 
 /// What the engine has of a row. The header of its partition comes with it if its clustering key is empty.
@@ -116,7 +77,7 @@ impl StoredRow {
     #[inline]
     pub(crate) fn header(&self) -> Option<&[u8]> {
         match self {
-            Self::Cached(entry) => Some(entry.parts()?[1]).filter(|header| !header.is_empty()),
+            Self::Cached(entry) => Some(entry.record()?.header).filter(|header| !header.is_empty()),
             Self::Read { header, .. } => header.as_deref(),
         }
     }
@@ -124,16 +85,10 @@ impl StoredRow {
     #[inline]
     pub(crate) fn row(&self) -> Option<&[u8]> {
         match self {
-            Self::Cached(entry) => Some(entry.parts()?[2]),
+            Self::Cached(entry) => Some(entry.record()?.row),
             Self::Read { row, .. } => row.as_deref(),
         }
     }
-}
-
-/// What memtables and the block cache leave, and a little even if that is nothing.
-fn capacity(memtable_limit_bytes: u64, memory: &Memory) -> u64 {
-    let unused = memtable_limit_bytes.saturating_sub(memory.memtable_bytes) + memory.borrowed_bytes;
-    unused.max(memtable_limit_bytes / 32)
 }
 
 /// Whether no purge can take anything from a row, so that the engine has it as it was read.
@@ -190,14 +145,17 @@ impl RowCache {
     /// `seed` must be unknown to clients, which choose the keys.
     pub(crate) fn new(memtable_limit_bytes: u64, seed: u64, bugs: InjectedBugs) -> Self {
         Self {
-            entries: Entries::new(capacity(memtable_limit_bytes, &Memory::default())),
+            entries: Entries::new(memtable_limit_bytes),
             seed,
             installs: Installs::new(),
             writers: AtomicU32::new(0),
-            memtable_limit_bytes,
-            memory: Mutex::default(),
+            bytes_min: memtable_limit_bytes / 32,
+            memory: Mutex::new(Memory {
+                shared_bytes: memtable_limit_bytes,
+                memtable_bytes: 0,
+            }),
+            capacity_misses: AtomicU64::new(0),
             is_block_cache_full: AtomicBool::new(false),
-            is_block_cache_followed: AtomicBool::new(false),
             bugs,
         }
     }
@@ -211,23 +169,34 @@ impl RowCache {
         self.entries.len()
     }
 
-    /// Follows the memtables of a shard, which had `before` bytes at its last call.
+    /// Follows the memtables of a shard, which had `before` bytes at its last call. The shard evicts
+    /// only for its own growth, which bounds its stall.
     pub(crate) fn resize(&self, before: u64, now: u64) {
         self.change_memory(|memory| memory.memtable_bytes = memory.memtable_bytes + now - before);
+        self.entries.trim(now.saturating_sub(before));
     }
 
-    /// Returns `true` to one caller, which is then to call [`RowCache::set_borrowed`] as the block cache grows.
-    pub(crate) fn claim_borrowing(&self) -> bool {
-        !self.is_block_cache_followed.swap(true, Ordering::Relaxed)
+    /// Sets the bytes that it shares with the memtables, and evicts all that exceeds them. That may take long.
+    pub(crate) fn set_shared_bytes(&self, bytes: u64) {
+        self.change_memory(|memory| memory.shared_bytes = bytes);
+        self.entries.trim(u64::MAX);
     }
 
-    pub(crate) fn set_borrowed(&self, bytes: u64) {
-        self.change_memory(|memory| memory.borrowed_bytes = bytes);
+    pub(crate) fn memtable_bytes(&self) -> u64 {
+        self.memory.lock().memtable_bytes
     }
 
-    /// The block cache has nothing to lend, and never gives memory back.
-    pub(crate) fn end_borrowing(&self) {
-        self.is_block_cache_full.store(true, Ordering::Relaxed);
+    pub(crate) fn bytes_min(&self) -> u64 {
+        self.bytes_min
+    }
+
+    /// Returns about how many misses have found it full since the last call.
+    pub(crate) fn take_capacity_misses(&self) -> u64 {
+        self.capacity_misses.swap(0, Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_block_cache_full(&self, is_full: bool) {
+        self.is_block_cache_full.store(is_full, Ordering::Relaxed);
     }
 
     fn may_borrow(&self) -> bool {
@@ -237,9 +206,8 @@ impl RowCache {
     fn change_memory(&self, change: impl FnOnce(&mut Memory)) {
         let mut memory = self.memory.lock();
         change(&mut memory);
-        let bytes = capacity(self.memtable_limit_bytes, &memory);
-        let lag_bytes = self.memtable_limit_bytes / 32;
-        self.entries.resize(bytes, lag_bytes, &mut memory.resizing);
+        let unused = memory.shared_bytes.saturating_sub(memory.memtable_bytes);
+        self.entries.set_capacity(unused.max(self.bytes_min));
     }
 
     /// A read takes it before its snapshot.
@@ -255,8 +223,8 @@ impl RowCache {
     #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Option<CachedRow> {
         let hash = self.hash(key);
-        let entry = self.entries.part(hash).get(&hash)?;
-        (entry.parts()?[0] == key).then_some(entry)
+        let entry = self.entries.get(hash)?;
+        (entry.record()?.key == key).then_some(entry)
     }
 
     /// Adds a row that was read in `epoch`, unless an ingest may have changed it.
@@ -265,13 +233,10 @@ impl RowCache {
         if header.is_some_and(<[u8]>::is_empty) {
             return;
         }
-        let hash = self.hash(key);
-        if let Some(entry) = CachedRow::new(BY_READ, key, header.unwrap_or_default(), row)
-            && let Some(_filling) = self.entries.fill_lock(hash).try_lock()
-            && self.installs.is_unchanged_since(key, epoch)
-        {
-            self.entries.part(hash).insert(hash, entry);
-        }
+        let fields = [key, header.unwrap_or_default(), row];
+        let is_current = || self.installs.is_unchanged_since(key, epoch);
+        self.entries
+            .fill(self.hash(key), BY_READ, fields, is_current);
     }
 
     /// Notes that an ingest puts, merges or deletes a key.
@@ -294,36 +259,38 @@ impl RowCache {
     /// Keeps the entry of the key that was noted last, a row with an empty clustering key. `row` must be the stored one merged
     /// with a memtable that reads see until the install.
     pub(crate) fn update(&self, changed: &mut ChangedKeys, key: &[u8], row: &[u8]) {
-        self.rewrite(changed, key, |writer, _, _| {
-            CachedRow::new(writer, key, &[], row)
+        self.rewrite(changed, key, |_, new| {
+            new.extend_from_slice(row);
+            true
         });
     }
 
     /// Merges an operand into the entry of the key that was noted last, or leaves the entry to be removed. Reads must see the
     /// memtable of `operand` until the install.
     pub(crate) fn merge_operand(&self, changed: &mut ChangedKeys, key: &[u8], operand: RowRef<'_>) {
-        self.rewrite(changed, key, |writer, cached, merged| {
+        self.rewrite(changed, key, |cached, merged| {
             if injected_bug!(self.bugs, RowCacheWithoutOperand) {
-                return CachedRow::new(writer, key, &[], cached.as_bytes());
+                merged.extend_from_slice(cached);
+                return true;
             }
             // The entry of a row with a clustering key lacks the header, whose deletion may shadow the operand.
-            let is_bare = prefix_len(key)? + 2 == key.len();
+            let is_bare = prefix_len(key).is_some_and(|length| length + 2 == key.len());
+            let cached = RowRef::trusted(cached);
             if !is_bare || operand.is_head() || !is_free_of_tombstones_and_expiry(cached) {
-                return None;
+                return false;
             }
-            merged.clear();
             merge(cached, operand, merged);
-            CachedRow::new(writer, key, &[], merged)
+            true
         });
     }
 
-    /// Replaces the entry of the key that was noted last, if it has no header. `new_entry` gets the number of the writer, the
-    /// cached row and a buffer.
+    /// Replaces the entry of the key that was noted last, if it has no header. `new_row` gets the cached row and an
+    /// empty buffer, and returns whether it has written a row there.
     fn rewrite(
         &self,
         changed: &mut ChangedKeys,
         key: &[u8],
-        new_entry: impl FnOnce(u32, RowRef<'_>, &mut Vec<u8>) -> Option<CachedRow>,
+        new_row: impl FnOnce(&[u8], &mut Vec<u8>) -> bool,
     ) {
         let (writer, has_entries) = *changed.writer.get_or_insert_with(|| {
             let count = self.writers.fetch_add(1, Ordering::Relaxed);
@@ -333,19 +300,9 @@ impl RowCache {
         let Some(hash) = has_entries.then(|| self.hash(key)).filter(is_noted) else {
             return;
         };
-        let part = self.entries.part(hash);
-        if !part.contains_key(&hash) {
-            return;
-        }
-        // Nobody may put a newer row between the look at the entry and its replacement.
-        let _filling = self.entries.fill_lock(hash).lock();
-        let old = part.peek(&hash);
-        // The ingest may change a header, or the row may be shadowed by it.
-        if let Some([found, [], cached]) = old.as_ref().and_then(CachedRow::parts)
-            && found == key
-            && let Some(entry) = new_entry(writer, RowRef::trusted(cached), &mut changed.scratch)
-            // It fails for an entry that was evicted meanwhile.
-            && part.replace(hash, entry, true).is_ok()
+        if self
+            .entries
+            .rewrite(hash, writer, key, &mut changed.scratch, new_row)
         {
             changed.updated.extend(changed.hashes.pop());
         }
@@ -382,20 +339,18 @@ impl RowCache {
                 self.installs.begin(*slot);
             }
         }
-        // A fill that is under way ends first, and is found in the cache.
-        self.entries.wait_for_fills();
+        // Both calls lock each part, so a fill that is under way ends first, and is found in the cache.
         if changed.is_all {
             self.entries.clear();
         } else if self.entries.len() > 0 {
             for hash in &changed.hashes {
                 give_way();
-                self.entries.part(*hash).remove(hash);
+                self.entries.remove_if(*hash, |_| true);
             }
             let writer = changed.writer.map(|(writer, _)| writer);
             for hash in &changed.updated {
                 give_way();
-                let is_foreign = |entry: &CachedRow| entry.writer() != writer;
-                self.entries.part(*hash).remove_if(hash, is_foreign);
+                self.entries.remove_if(*hash, |found| Some(found) != writer);
             }
         }
         changed.hashes.clear();

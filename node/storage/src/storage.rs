@@ -414,6 +414,12 @@ impl Storage {
         self.node.row_cache.usage()
     }
 
+    /// The bytes that the caches have given up to keep the resident size within its limit.
+    #[must_use]
+    pub fn reclaimed_cache_bytes(&self) -> u64 {
+        self.node.cache_sizing.reclaimed_bytes()
+    }
+
     /// How many rows the row cache has.
     #[must_use]
     pub fn cached_rows(&self) -> usize {
@@ -437,6 +443,8 @@ impl Storage {
             Gauge "messina_compactions_running" = self.compaction_log().in_progress().len() as u64,
             /// Bytes in the row cache.
             Gauge "messina_row_cache_bytes" = self.row_cache_usage().0,
+            /// Bytes that the caches have given up to keep the resident size within `memory`.
+            Gauge "messina_cache_reclaimed_bytes" = self.reclaimed_cache_bytes(),
             /// Attached indexes that are not built yet, counted once for each space of their table.
             Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
             /// Zstandard dictionaries of compressed tables.

@@ -8,7 +8,6 @@
 //!
 //! The local store of a node is the same thing with a log of its own.
 
-mod cache_lending;
 mod flush;
 mod index_read;
 mod maintenance;
@@ -172,7 +171,7 @@ impl ShardStore {
             Box::pin(Rc::clone(&self.shard).limit_log_size()),
             Box::pin(Rc::clone(&self.shard).seal_for_new_indexes()),
             Box::pin(Rc::clone(&self.shard).seal_for_purging()),
-            Box::pin(Rc::clone(&self.shard).lend_block_cache()),
+            Box::pin(Rc::clone(&self.shard).size_caches_once_full()),
             Box::pin(Rc::clone(&self.shard).flush_sealed()),
         ];
         poll_fn(move |context| {

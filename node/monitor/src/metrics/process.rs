@@ -25,7 +25,8 @@ fn process_metrics(read: impl Fn(&str) -> Option<String>) -> Vec<Metric> {
 }
 
 /// Bytes of memory that are resident, if the system says so.
-pub(crate) fn resident_bytes() -> Option<u64> {
+#[must_use]
+pub fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
     resident(&status)
 }

@@ -2,18 +2,20 @@
 
 use std::cell::Cell;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use cql_schema::Table;
 use cql_types::TableId;
 use tokio::sync::Notify;
 
-use super::{ENTRY_BYTES_MAX, RowCache};
+use super::RowCache;
+use super::part::ENTRY_BYTES_MAX;
 
 /// A full cache takes one in so many missed rows. Hot rows still get in soon, and the others cost no eviction.
 const FULL_ADMISSION: u32 = 8;
 
 /// After so many misses a shard looks again whether the cache is full.
-const FULL_CHECK_PERIOD: u32 = 1_024;
+const FULL_CHECK_PERIOD: u32 = 64;
 
 /// Shorter rows take much less memory in their blocks than in the row cache.
 const DENSE_ROW_BYTES: Range<usize> = 160..ENTRY_BYTES_MAX / 2;
@@ -34,9 +36,13 @@ impl AdmissionSampler {
         let misses = self.misses.get().wrapping_add(1);
         self.misses.set(misses);
         if misses.is_multiple_of(FULL_CHECK_PERIOD) {
-            let (bytes, capacity) = cache.usage();
-            self.is_full.set(bytes > capacity - capacity / 32);
-            if self.is_full.get() {
+            let sample = (misses / FULL_CHECK_PERIOD) as usize;
+            let (is_full, has_garbage) = cache.entries.sample_fullness(sample);
+            self.is_full.set(is_full && !has_garbage);
+            if is_full {
+                cache
+                    .capacity_misses
+                    .fetch_add(FULL_CHECK_PERIOD.into(), Ordering::Relaxed);
                 self.filled.notify_one();
             }
         }

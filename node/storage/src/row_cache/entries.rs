@@ -1,177 +1,193 @@
-//! The entries of the row cache by the hash of their key, in parts that evict by themselves.
+//! The entries of the row cache by the hash of their key, in parts that each have a lock and an equal
+//! share of the capacity.
 
-use std::hash::{BuildHasherDefault, Hasher};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 
-use parking_lot::Mutex;
-use quick_cache::sync::{Cache, DefaultLifecycle};
-use quick_cache::{OptionsBuilder, Weighter};
+use cql_types::length_usize;
+use parking_lot::{RwLock, RwLockUpgradableReadGuard};
 
-use super::CachedRow;
+use super::part::{CachedRow, PART_BYTES_MAX, Part, Record};
 
-/// What the cache and the allocator take for an entry beside its bytes.
-const ENTRY_OVERHEAD: u64 = 80;
+/// There is a part for at least this much of the first capacity, so that each has many segments.
+const PART_BYTES_MIN: u64 = 4 << 20;
 
-/// The cache's own tables never shrink, so this keeps them a small part of its largest size.
-const WEIGHT_MIN: u64 = 256;
+/// With this many parts, 32 shards seldom meet in one, and an index that grows stalls them briefly.
+const PARTS_MAX: u64 = 1 << 10;
 
-/// Each has its own lock, and grows by itself.
-const PARTS: usize = 64;
-
-/// The share of entries that were read again, which a scan of many keys cannot evict.
-const HOT_SHARE: f64 = 0.875;
-
-/// The capacity of a part is a multiple of this. Its hot share is then exact, and does not drift from resize to resize.
-const CAPACITY_UNIT: u64 = 8;
-
-type Part = Cache<u64, CachedRow, ByBytes, BuildHasherDefault<Prehashed>>;
-
-pub(super) struct Entries(Box<[Part]>, Box<[FillLock]>);
-
-/// It is held while an entry of its part is checked and added. Each lies in cache lines of its own.
+/// Each lock lies in cache lines of its own.
 #[derive(Default)]
 #[repr(align(128))]
-struct FillLock(Mutex<()>);
+struct LockedPart(RwLock<Part>);
 
-/// How far the parts have followed the capacity.
-#[derive(Default)]
-pub(super) struct Resizing {
-    bytes: Option<u64>,
-    next_part: usize,
+pub(super) struct Entries {
+    /// Their number is a power of two.
+    parts: Box<[LockedPart]>,
+    capacity: AtomicU64,
+    /// The sum of the parts' bytes.
+    bytes: AtomicU64,
+    next_to_shrink: AtomicUsize,
 }
 
-#[derive(Clone)]
-pub(super) struct ByBytes;
-
-impl Weighter<u64, CachedRow> for ByBytes {
-    fn weight(&self, _: &u64, entry: &CachedRow) -> u64 {
-        (entry.0.len() as u64 + ENTRY_OVERHEAD).max(WEIGHT_MIN)
-    }
-}
-
-/// Takes a hash as it is.
-#[derive(Default)]
-pub(super) struct Prehashed(u64);
-
-impl Hasher for Prehashed {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, _: &[u8]) {
-        unreachable!("the keys of the row cache are hashes")
-    }
-
-    fn write_u64(&mut self, hash: u64) {
-        self.0 = hash;
-    }
-}
-
-fn part_capacity(bytes: u64) -> u64 {
-    bytes
-        .div_ceil(PARTS as u64)
-        .max(1)
-        .next_multiple_of(CAPACITY_UNIT)
-}
-
-/// Chooses a part by bits that its hash table does not use.
+/// The bits of a hash that tell the entries of a part apart. The others choose the part.
 #[inline]
-fn of_hash<T>(parts: &[T], hash: u64) -> &T {
-    match parts.get(usize::from(hash.to_le_bytes()[5]) % PARTS) {
-        Some(part) => part,
-        None => unreachable!("the row cache has {PARTS} parts"),
-    }
+fn within_part(hash: u64) -> u32 {
+    let [a, b, c, d, ..] = hash.to_le_bytes();
+    u32::from_le_bytes([a, b, c, d])
 }
 
 impl Entries {
-    pub(super) fn new(bytes: u64) -> Self {
-        let part = |_| {
-            let options = OptionsBuilder::new()
-                .shards(1)
-                .estimated_items_capacity(32)
-                .weight_capacity(part_capacity(bytes))
-                .hot_allocation(HOT_SHARE)
-                .ghost_allocation(0.0)
-                .build();
-            let Ok(options) = options else {
-                unreachable!("the options of the row cache are complete")
-            };
-            let (hasher, lifecycle) = (BuildHasherDefault::new(), DefaultLifecycle::default());
-            Cache::with_options(options, ByBytes, hasher, lifecycle)
-        };
-        let locks = (0..PARTS).map(|_| FillLock::default());
-        Self((0..PARTS).map(part).collect(), locks.collect())
+    pub(super) fn new(capacity: u64) -> Self {
+        let parts = 1_u32 << (capacity / PART_BYTES_MIN).clamp(1, PARTS_MAX).ilog2();
+        Self {
+            parts: (0..parts).map(|_| LockedPart::default()).collect(),
+            capacity: AtomicU64::new(capacity),
+            bytes: AtomicU64::new(0),
+            next_to_shrink: AtomicUsize::new(0),
+        }
     }
 
     #[inline]
-    pub(super) fn part(&self, hash: u64) -> &Part {
-        of_hash(&self.0, hash)
+    fn part(&self, number: usize) -> &RwLock<Part> {
+        match self.parts.get(number & (self.parts.len() - 1)) {
+            Some(part) => &part.0,
+            None => unreachable!("the row cache has at least one part"),
+        }
     }
 
-    pub(super) fn fill_lock(&self, hash: u64) -> &Mutex<()> {
-        &of_hash(&self.1, hash).0
+    #[inline]
+    fn part_of(&self, hash: u64) -> &RwLock<Part> {
+        let [.., low, high] = hash.to_le_bytes();
+        self.part(u16::from_le_bytes([low, high]).into())
     }
 
-    /// Returns when all fills have ended that began before this call.
-    pub(super) fn wait_for_fills(&self) {
-        self.1.iter().for_each(|lock| drop(lock.0.lock()));
+    fn part_limit(&self) -> usize {
+        (length_usize(self.capacity.load(Relaxed)) / self.parts.len()).min(PART_BYTES_MAX)
+    }
+
+    /// Every change that allocates or frees goes through here, which keeps the sum of bytes.
+    fn change<T>(&self, part: &mut Part, change: impl FnOnce(&mut Part) -> T) -> T {
+        let before = part.bytes() as u64;
+        let result = change(part);
+        let after = part.bytes() as u64;
+        if after != before {
+            self.bytes.fetch_add(after.wrapping_sub(before), Relaxed);
+        }
+        result
+    }
+
+    /// The entry may be of another key with a similar hash.
+    #[inline]
+    pub(super) fn get(&self, hash: u64) -> Option<CachedRow> {
+        self.part_of(hash).read().get(within_part(hash))
+    }
+
+    /// Adds an entry of key, header and row, unless its part is busy. `is_current` is asked under
+    /// the part's lock.
+    pub(super) fn fill(
+        &self,
+        hash: u64,
+        writer: u32,
+        [key, header, row]: [&[u8]; 3],
+        is_current: impl FnOnce() -> bool,
+    ) {
+        if let Some(mut part) = self.part_of(hash).try_write()
+            && is_current()
+        {
+            let hash = within_part(hash);
+            let record = Record {
+                hash,
+                writer,
+                key,
+                header,
+                row,
+            };
+            self.change(&mut part, |part| part.put(record, self.part_limit()));
+        }
+    }
+
+    /// Replaces the row of an entry without a header, and returns whether it did. `new_row` gets the
+    /// cached row and the emptied `buffer`, and returns whether it has written a row there.
+    pub(super) fn rewrite(
+        &self,
+        hash: u64,
+        writer: u32,
+        key: &[u8],
+        buffer: &mut Vec<u8>,
+        new_row: impl FnOnce(&[u8], &mut Vec<u8>) -> bool,
+    ) -> bool {
+        // Reads go on, but nobody may put a newer row between the look at the entry and its replacement.
+        let part = self.part_of(hash).upgradable_read();
+        let hash = within_part(hash);
+        buffer.clear();
+        // The ingest may change a header, or the row may be shadowed by it.
+        let old = part
+            .peek(hash)
+            .filter(|old| old.key == key && old.header.is_empty());
+        if !old.is_some_and(|old| new_row(old.row, buffer)) {
+            return false;
+        }
+        let record = Record {
+            hash,
+            writer,
+            key,
+            header: &[],
+            row: buffer.as_slice(),
+        };
+        let mut part = RwLockUpgradableReadGuard::upgrade(part);
+        self.change(&mut part, |part| part.put(record, self.part_limit()))
+    }
+
+    /// Removes an entry if `is_outdated` says so of its writer.
+    pub(super) fn remove_if(&self, hash: u64, is_outdated: impl FnOnce(u32) -> bool) {
+        self.part_of(hash)
+            .write()
+            .remove_if(within_part(hash), is_outdated);
     }
 
     /// Their bytes and their capacity.
     pub(super) fn usage(&self) -> (u64, u64) {
-        let parts = self.0.iter();
-        (
-            parts.clone().map(Part::weight).sum(),
-            parts.map(Part::capacity).sum(),
-        )
+        (self.bytes.load(Relaxed), self.capacity.load(Relaxed))
     }
 
+    /// It locks each part, and so counts all fills that began before this call.
     pub(super) fn len(&self) -> usize {
-        self.0.iter().map(Part::len).sum()
+        self.parts.iter().map(|part| part.0.read().len()).sum()
+    }
+
+    /// Judges by one part whether the cache is full, and whether much of it is garbage.
+    pub(super) fn sample_fullness(&self, number: usize) -> (bool, bool) {
+        let part = self.part(number).read();
+        (part.is_full(self.part_limit()), part.has_garbage())
     }
 
     pub(super) fn clear(&self) {
-        self.0.iter().for_each(Part::clear);
+        for part in &self.parts {
+            let emptied = self.change(&mut part.0.write(), std::mem::take);
+            // Its segments are freed after the lock is released.
+            drop(emptied);
+        }
     }
 
-    /// Grows all parts, or shrinks the next few, so that they exceed `bytes` by less than `lag_bytes`. A part whose entries
-    /// were all read lately visits each of them before it evicts one, and all parts at once would stall the caller.
-    pub(super) fn resize(&self, bytes: u64, lag_bytes: u64, resizing: &mut Resizing) {
-        let before = resizing.bytes.replace(bytes);
-        let count = match before.and_then(|before| before.checked_sub(bytes)) {
-            Some(shrink) => shrink
-                .saturating_mul(PARTS as u64)
-                .div_ceil(lag_bytes.max(1)),
-            None => u64::MAX,
-        };
-        let count = usize::try_from(count).map_or(PARTS, |count| count.min(PARTS));
-        for part in self.0.iter().cycle().skip(resizing.next_part).take(count) {
-            part.set_capacity(part_capacity(bytes));
-        }
-        resizing.next_part = (resizing.next_part + count) % PARTS;
+    /// Fills obey it at once, and [`Entries::trim`] evicts what exceeds it.
+    pub(super) fn set_capacity(&self, bytes: u64) {
+        self.capacity.store(bytes, Relaxed);
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn small_steps_shrink_few_parts_and_stay_within_the_lag() {
-        const LAG: u64 = 2 << 20;
-        let (entries, mut resizing) = (Entries::new(64 << 20), Resizing::default());
-        let capacities = || Vec::from_iter(entries.0.iter().map(Part::capacity));
-        entries.resize(64 << 20, LAG, &mut resizing);
-        for bytes in (16..1024).rev().map(|step| step << 16) {
-            let before = capacities();
-            entries.resize(bytes, LAG, &mut resizing);
-            let changed = before
-                .into_iter()
-                .zip(capacities())
-                .filter(|(old, new)| old != new);
-            assert_eq!(changed.count(), 2);
-            assert!((bytes..bytes + LAG).contains(&entries.usage().1));
+    /// Evicts from one part after the other until the entries fit, or about `bytes_max` are freed.
+    pub(super) fn trim(&self, bytes_max: u64) {
+        let (mut freed, mut skipped) = (0, 0);
+        while freed < bytes_max
+            && skipped < self.parts.len()
+            && self.bytes.load(Relaxed) > self.capacity.load(Relaxed)
+        {
+            let mut part = self.part(self.next_to_shrink.fetch_add(1, Relaxed)).write();
+            let before = part.bytes();
+            if before > self.part_limit() && self.change(&mut part, Part::shrink) {
+                freed += before.saturating_sub(part.bytes()) as u64;
+                skipped = 0;
+            } else {
+                skipped += 1;
+            }
         }
-        entries.resize(32 << 20, LAG, &mut resizing);
-        assert_eq!(entries.usage().1, 32 << 20);
     }
 }

@@ -21,7 +21,7 @@ fn key(token: i64, clustering: &[u8]) -> Vec<u8> {
 }
 
 fn row_of(cache: &RowCache, key: &[u8]) -> Option<Vec<u8>> {
-    Some(cache.get(key)?.parts()?[2].to_vec())
+    Some(cache.get(key)?.record()?.row.to_vec())
 }
 
 fn ingest(cache: &Arc<RowCache>, key: &[u8], meanwhile: impl FnOnce()) {
@@ -161,4 +161,32 @@ fn it_gives_way_to_memtables_and_grows_back() {
     assert!(cache.usage().0 <= LIMIT / 4);
     cache.resize(LIMIT / 2, 0);
     assert!((LIMIT * 2 / 3..=LIMIT * 3 / 4).contains(&fill()));
+}
+
+#[test]
+fn a_shard_evicts_only_for_its_own_growth() {
+    const LIMIT: u64 = 16 << 20;
+    let cache = cache(LIMIT);
+    for key in 0..20_000_u32 {
+        cache.insert(cache.epoch(), &key.to_be_bytes(), None, &[1; 1_000]);
+    }
+    // The thread that sizes the caches has lowered the capacity, and not evicted yet.
+    cache.change_memory(|memory| memory.shared_bytes = LIMIT / 4);
+    let before = cache.usage().0;
+    cache.resize(0, 256 << 10);
+    let freed = before - cache.usage().0;
+    assert!((256 << 10..512 << 10).contains(&freed), "{freed}");
+    cache.set_shared_bytes(LIMIT / 4);
+    assert!(cache.usage().0 <= LIMIT / 4 - (256 << 10));
+}
+
+#[test]
+fn a_row_takes_little_more_than_its_bytes() {
+    const LIMIT: u64 = 8 << 20;
+    let cache = cache(LIMIT);
+    for token in 0..50_000 {
+        cache.insert(cache.epoch(), &key(token, b""), None, &[1; 200]);
+    }
+    let overhead = usize::try_from(LIMIT).unwrap() / cache.len() - key(0, b"").len() - 200;
+    assert!(overhead < 60, "{overhead}");
 }

@@ -25,6 +25,13 @@ impl Shard {
         }
     }
 
+    /// From then on, the row cache competes with the block cache.
+    pub(super) async fn size_caches_once_full(self: Rc<Self>) {
+        self.cache_sampler.filled.notified().await;
+        self.node.cache_sizing.start();
+        std::future::pending::<()>().await;
+    }
+
     /// Wakes everyone whose position became durable.
     pub(super) async fn wake_waiters(self: Rc<Self>) {
         loop {

@@ -11,6 +11,7 @@
 mod engines;
 
 mod backlog;
+mod cache_sizing;
 mod commitlog_faults;
 mod compaction_pool;
 mod compression;

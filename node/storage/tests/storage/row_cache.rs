@@ -246,37 +246,6 @@ fn an_overwritten_row_stays_cached() {
 }
 
 #[rstest]
-#[case::unused(Some(0), 10_000)]
-#[case::not_reported(None, 0)]
-#[case::full(Some(16 << 20), 0)]
-fn it_borrows_what_the_block_cache_leaves(
-    #[case] block_cache_bytes: Option<u64>,
-    #[case] least: usize,
-) {
-    run(async {
-        let mut world = World::new(1);
-        world.disk.set_cache_bytes(block_cache_bytes);
-        let instance = key_value_node(&mut world, "ALL").await;
-        for pk in 0..12_000 {
-            write(&instance, pk, insert(1)).await;
-        }
-        instance.shards[0].flush().await.unwrap();
-        for pk in (0..12_000).chain(0..12_000) {
-            let command = row_command(&instance.table, pk, &[]);
-            instance.read(0, &command).await.unwrap();
-            tokio::task::yield_now().await;
-        }
-        assert!(instance.storage.cached_rows() >= least);
-        let is_borrowing = || instance.storage.row_cache_usage().1 > world.memtable_bytes;
-        assert_eq!(is_borrowing(), least > 0);
-        world.disk.set_cache_bytes(Some(15 << 20));
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        assert!(!is_borrowing());
-        assert!(instance.storage.row_cache_usage().0 <= world.memtable_bytes);
-    });
-}
-
-#[rstest]
 #[case("ALL", false, 2)]
 #[case("NONE", false, 0)]
 #[case("ALL", true, 0)]

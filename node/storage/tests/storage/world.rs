@@ -19,7 +19,9 @@ use cql_types::{
 };
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Env, FailStop, InjectedBugs, Rng, SeededRng, ShardScope, SimMachine, TaskGroup};
+use node_env::{
+    Env, FailStop, InjectedBugs, ProcessMemory, Rng, SeededRng, ShardScope, SimMachine, TaskGroup,
+};
 use node_storage::{
     LiveRows, LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore,
     SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
@@ -37,6 +39,7 @@ pub(crate) struct World {
     pub(crate) disk: MemoryDisk,
     pub(crate) rng: SeededRng,
     pub(crate) bugs: InjectedBugs,
+    pub(crate) process_memory: Option<Arc<dyn ProcessMemory>>,
     pub(crate) sync: SyncMode,
     pub(crate) gc_grace_s: u32,
     pub(crate) memtable_bytes: u64,
@@ -88,6 +91,7 @@ impl World {
             disk: MemoryDisk::new(),
             rng: SeededRng::new(seed).fork("test"),
             bugs: InjectedBugs::NONE,
+            process_memory: None,
             sync: SyncMode::Batch,
             gc_grace_s: 864_000,
             memtable_bytes: 64 << 10,
@@ -133,6 +137,7 @@ impl World {
         let shards = options.shards;
         let mut env = self.machine.boot();
         env.bugs = self.bugs;
+        env.process_memory.clone_from(&self.process_memory);
         let storage = Storage::open(&env, options, factory)?;
         storage.set_indexes([(SPACE, Arc::clone(&self.table))]);
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
