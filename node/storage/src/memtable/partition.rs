@@ -65,7 +65,7 @@ impl Partition {
 
     /// The bytes of an empty partition.
     pub(super) fn base_bytes(key: &PartitionKey) -> usize {
-        size_of::<Self>() + key.as_bytes().len() + 24
+        size_of::<Self>() + key.as_bytes().len()
     }
 
     /// Merges an update; gives the bytes that the changed parts took before and take now.

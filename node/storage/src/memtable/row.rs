@@ -10,6 +10,13 @@ pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
     WHOLE_ROW_PARTS_MAX * part_bytes
 }
 
+/// The bytes that the allocator takes for `bytes`. It has four size classes for each power of two.
+#[inline]
+fn allocated_bytes(bytes: usize) -> usize {
+    let mask = (bytes.next_power_of_two() / 8).max(16) - 1;
+    (bytes + mask) & !mask
+}
+
 /// A row that updates are merged into. One that has grown large costs an update only the parts that it touches.
 #[derive(Debug)]
 pub(crate) enum Row {
@@ -71,7 +78,7 @@ impl Row {
     /// About the bytes that it takes beside its own size.
     pub(super) fn heap_bytes(&self) -> usize {
         match self {
-            Self::Whole(row) => row.as_bytes().len(),
+            Self::Whole(row) => allocated_bytes(row.as_bytes().len()),
             Self::Large(large) => size_of::<LargeRow>() + large.heap_bytes(),
         }
     }
@@ -88,6 +95,12 @@ mod tests {
     #[test]
     fn large_rows_cost_others_nothing() {
         assert_eq!(size_of::<Row>(), size_of::<RowBuf>());
+    }
+
+    #[test]
+    fn a_row_counts_with_its_size_class() {
+        let classes = [1, 64, 65, 200, 1_024, 1_025].map(allocated_bytes);
+        assert_eq!(classes, [16, 64, 80, 224, 1_024, 1_280]);
     }
 
     #[test]

@@ -10,8 +10,9 @@ use super::row::Row;
 /// With more rows than this the vector becomes a map.
 const FEW: usize = 16;
 
-/// About what a row takes beside its bytes: key, pointer, the allocator's share.
-const ROW_BYTES: usize = size_of::<ClusteringKey>() + size_of::<Row>() + 16;
+/// About what a row takes beside its bytes. Ascending keys leave the nodes of a map half empty, and
+/// the rest is for its inner nodes.
+const ROW_BYTES: usize = 2 * (size_of::<ClusteringKey>() + size_of::<Row>()) + 16;
 
 #[derive(Debug)]
 pub(super) enum Rows {
