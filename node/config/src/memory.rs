@@ -19,7 +19,7 @@ pub struct Machine {
 pub struct MemorySplit {
     /// Memtables: 35 %.
     pub memtables: u64,
-    /// Block caches and filters: 35 %.
+    /// Block caches and filters: 35 %. The row cache takes what they and the memtables leave.
     pub caches: u64,
     /// Reads, their answers and prepared statements: 10 %.
     pub requests: u64,
