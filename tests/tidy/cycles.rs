@@ -35,10 +35,7 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     ),
     ("node/cluster/src", "system_cache system_keyspaces"),
     ("node/cluster/src", "tablet transition"),
-    (
-        "node/coordinator/src",
-        "audit batchlog coordinator counter_write hints paxos read strong_write system_tables views write",
-    ),
+    ("node/coordinator/src", "read system_tables"),
     ("node/group0/src", "command error rows"),
     ("node/group0/src", "event state_machine"),
     (

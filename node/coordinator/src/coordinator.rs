@@ -1,5 +1,9 @@
 //! One shard's coordinator: creates its components, and is the interface of the query layer to them.
 
+mod read;
+mod strong;
+mod write;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 use super::paged::PagedReader;
 use crate::options::RequestOptions;
 
-pub(super) async fn read(
+pub(crate) async fn read(
     reader: Rc<PagedReader>,
     base: Arc<Table>,
     table: Arc<Table>,

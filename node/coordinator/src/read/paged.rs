@@ -134,7 +134,7 @@ impl PagedReader {
     }
 
     /// Reads a system table; `None` for a table that is stored in shards.
-    pub(super) fn read_system(
+    pub(crate) fn read_system(
         self: &Rc<Self>,
         state: &ShardView,
         table: &Arc<Table>,
@@ -169,14 +169,14 @@ impl PagedReader {
     }
 
     /// How long a page may take.
-    pub(super) fn page_timeout(&self, command: &ReadCommand, options: RequestOptions) -> Duration {
+    pub(crate) fn page_timeout(&self, command: &ReadCommand, options: RequestOptions) -> Duration {
         options
             .timeout
             .unwrap_or_else(|| self.options.get().page_timeout(command))
     }
 }
 
-pub(super) fn check_level(
+pub(crate) fn check_level(
     state: &ShardView,
     table: &Table,
     level: Consistency,

@@ -82,7 +82,7 @@ struct ShortRowRead {
 }
 
 impl PagedReader {
-    pub(super) fn read_short_row(
+    pub(crate) fn read_short_row(
         self: &Rc<Self>,
         token: Token,
         table: &Arc<Table>,

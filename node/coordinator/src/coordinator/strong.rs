@@ -9,11 +9,11 @@ use cql_types::Consistency;
 use node_env::Deadline;
 use node_replica::{ShardView, WriteCause, WriteError};
 
-use super::outcome::WriteOutcome;
-use crate::coordinator::Coordinator;
+use super::Coordinator;
 use crate::options::RequestOptions;
 use crate::paxos::{CasError, CasOptions, CasOutcome};
 use crate::strong_write::{StrongWrite, by_partition};
+use crate::write::WriteOutcome;
 
 impl Coordinator {
     /// Writes to strongly consistent tables. `lists` change lists by what these hold, in other partitions than `mutations`.
