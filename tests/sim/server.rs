@@ -10,6 +10,7 @@ use messina::boot::NodeOptions;
 use messina_sim::machine::{Client, Machine, Node};
 use messina_tests::client::{QueryResponse, one};
 use messina_tests::render::{Outcome, render};
+use node_coordinator::WriteKind;
 use node_env::files::{Access, Crash, read_all};
 use node_env::simulation::runtime;
 use node_env::{Deadline, Files as _, SyncPoint};
@@ -157,10 +158,14 @@ impl Operator {
         let before: Vec<u64> = counts().collect();
         let coordinator = node.shards.first().unwrap().service.executor.coordinator();
         self.runtime.block_on(async {
-            let written =
-                coordinator.write(&coordinator.state(), rows, Consistency::One.into(), false);
+            let written = coordinator.write(
+                &coordinator.state(),
+                rows,
+                Consistency::One.into(),
+                WriteKind::Unlogged,
+            );
             let position = coordinator
-                .written(written.unwrap(), Consistency::One.into())
+                .await_write(written.unwrap(), Consistency::One.into())
                 .await
                 .unwrap();
             coordinator.durable_at(position).await.unwrap();

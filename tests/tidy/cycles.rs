@@ -35,7 +35,6 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     ),
     ("node/cluster/src", "system_cache system_keyspaces"),
     ("node/cluster/src", "tablet transition"),
-    ("node/coordinator/src", "read system_tables"),
     ("node/group0/src", "command error rows"),
     ("node/group0/src", "event state_machine"),
     (

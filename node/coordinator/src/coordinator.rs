@@ -1,7 +1,7 @@
 //! One shard's coordinator: creates its components, and is the interface of the query layer to them.
 
+mod cas;
 mod read;
-mod strong;
 mod write;
 
 use std::cell::RefCell;
@@ -37,6 +37,7 @@ use crate::options::CoordinatorOptions;
 use crate::paxos::{Ballots, MajorityChoice, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
+use crate::plan::Planner;
 use crate::raised_level::QuorumKeyspaces;
 use crate::read::{DroppedIndexGuard, PagedReader, ReplicatedReader};
 use crate::read_barrier::ReadBarrier;
@@ -115,6 +116,8 @@ pub struct Coordinator {
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) background: BackgroundBudget,
     counter_coordinator: Rc<CounterCoordinator>,
+    system: Rc<SystemTableReader>,
+    is_virtual: Box<dyn Fn(TableId) -> bool>,
     hints: Rc<HintManager>,
     view_sender: ViewSender,
     view_builder: ViewBuilder,
@@ -192,6 +195,14 @@ impl Coordinator {
         ));
         let tasks = Rc::new(BackgroundTasks::new(local.tracer().clone()));
 
+        let system = Rc::new(SystemTableReader {
+            local: Rc::clone(&local),
+            schemas: peer_schemas.clone(),
+            virtual_tables: Rc::clone(&virtual_tables),
+            virtual_memory: ReadMemory::new(virtual_bytes, large.clone()),
+            options: options.clone(),
+        });
+        let listed = Rc::clone(&virtual_tables);
         let reader = Rc::new(PagedReader {
             local: Rc::clone(&local),
             replicated: ReplicatedReader::new(
@@ -202,13 +213,6 @@ impl Coordinator {
                 Arc::clone(&counters),
                 bugs,
             ),
-            system: Rc::new(SystemTableReader {
-                local: Rc::clone(&local),
-                schemas: peer_schemas.clone(),
-                virtual_tables: Rc::clone(&virtual_tables),
-                virtual_memory: ReadMemory::new(virtual_bytes, large.clone()),
-                options: options.clone(),
-            }),
             dropped_index: DroppedIndexGuard {
                 local: Rc::clone(&local),
                 remote: Rc::clone(&remote),
@@ -331,6 +335,8 @@ impl Coordinator {
             paxos,
             strong,
             counter_coordinator,
+            system,
+            is_virtual: Box::new(move |table| listed.has(table)),
             virtual_tables,
             clock,
             options,
@@ -358,6 +364,16 @@ impl Coordinator {
     #[inline]
     pub fn fast_paths(&self) -> FastPaths {
         self.local.replica().fast_paths()
+    }
+
+    #[inline]
+    fn planner<'p>(&'p self, state: &'p ShardView) -> Planner<'p> {
+        Planner {
+            state,
+            shard: self.local.shard(),
+            uses_fast_paths: self.fast_paths().is_enabled(),
+            is_virtual: &*self.is_virtual,
+        }
     }
 
     /// Hinted handoff.
@@ -425,12 +441,6 @@ impl Coordinator {
     #[must_use]
     pub fn strong(&self) -> &Rc<StrongClient> {
         &self.strong.client
-    }
-
-    /// Counter updates.
-    #[must_use]
-    pub fn counter_coordinator(&self) -> &Rc<CounterCoordinator> {
-        &self.counter_coordinator
     }
 
     /// Stores traces.

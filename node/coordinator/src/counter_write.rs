@@ -5,23 +5,25 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{CounterUpdate, Mutation, MutationsByPartition};
+use cql_mutation::{CounterUpdate, Mutation};
 use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{Deadline, Setting, injected_bug};
 use node_replica::truncation::{check_same_tables, fence_of};
 use node_replica::{
-    FencingToken, LocalShards, LogPosition, Operation, ShardView, Update, Updated, WriteCause,
+    Fallback, FencingToken, LocalShards, LogPosition, Operation, RequestContext, ShardView, Update, Updated, WriteCause,
     WriteError,
 };
 use smallvec::SmallVec;
 
 use crate::options::{CoordinatorOptions, RequestOptions};
+use crate::plan::WritePath;
 use crate::quorum::{Quorum, check_single_replica};
 use crate::remote_replicas::{RemoteReplicas, UpdateCall};
-use crate::write::{Derived, PendingWrite, ReplicatedWriter, WriteOutcome, write_each};
+use crate::strong_write::by_partition;
+use crate::write::{Derived, Leader, PendingWrite, ReplicatedWriter, WriteOutcome, write_each};
 
 /// Coordinates the counter updates of one shard.
-pub struct CounterCoordinator {
+pub(crate) struct CounterCoordinator {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) remote: Rc<RemoteReplicas>,
     pub(crate) writer: Rc<ReplicatedWriter>,
@@ -33,76 +35,74 @@ impl CounterCoordinator {
     ///
     /// # Errors
     /// [`WriteError`] says whether anything may have been counted.
-    pub fn write(
+    pub(crate) fn write(
+        self: &Rc<Self>,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        options: RequestOptions,
+    ) -> Result<PendingWrite, WriteError> {
+        let mutations = self.merge_and_check(state, mutations, options.level)?;
+        Ok(self.write_partitions(state, mutations, options))
+    }
+
+    /// As [`CounterCoordinator::write`], for one partition of which this shard is a replica.
+    pub(crate) fn write_inline(
         self: &Rc<Self>,
         state: &Rc<ShardView>,
-        mut mutations: Vec<Mutation>,
+        mutations: Vec<Mutation>,
         options: RequestOptions,
     ) -> Result<WriteOutcome, WriteError> {
-        let level = options.level;
-        if mutations.len() > 1 {
-            let mut merged = MutationsByPartition::default();
-            mutations
-                .drain(..)
-                .for_each(|mutation| merged.add(mutation));
-            mutations.extend(merged.finish());
-        }
-        for mutation in &mutations {
-            self.local.tracer().note_table(mutation.table);
-            self.check(state, mutation, level)?;
-        }
-        let deadline = || {
-            Deadline::after(
-                options
-                    .timeout
-                    .unwrap_or_else(|| self.options.get().counter_timeout),
-            )
-        };
-        if let [one] = &mutations[..]
-            && state
-                .route(one.table)
-                .is_some_and(|route| route.read_owner(one.token) == Some(self.local.shard()))
+        let mut mutations = self.merge_and_check(state, mutations, options.level)?;
+        if mutations.len() == 1
             && let Some(mutation) = mutations.pop()
         {
-            match self.lead_now(state, mutation, level, &deadline)? {
+            match self.lead_now(state, mutation, options.level, &|| self.deadline(options))? {
                 Ok(outcome) => return Ok(outcome),
                 Err(mutation) => mutations.push(mutation),
             }
         }
-        let (counters, planned, deadline) = (Rc::clone(self), state.time(), deadline());
-        Ok(WriteOutcome::Pending(Box::pin(async move {
-            let writes = mutations
-                .into_iter()
-                .map(|mutation| counters.write_partition(mutation, level, planned, deadline));
-            write_each(writes).await
-        })))
+        self.local.note_fallback(WritePath::Counter, Fallback::UpdateMustWait);
+        Ok(WriteOutcome::Pending(self.write_partitions(state, mutations, options)))
     }
 
-    fn check(
+    fn deadline(&self, options: RequestOptions) -> Deadline {
+        Deadline::after(options.timeout.unwrap_or_else(|| self.options.get().counter_timeout))
+    }
+
+    /// Returns one mutation for each partition, unless too few replicas of one are up.
+    fn merge_and_check(
         &self,
         state: &ShardView,
-        mutation: &Mutation,
+        mutations: Vec<Mutation>,
         level: Consistency,
-    ) -> Result<(), WriteError> {
-        let refuse = |message| Err(WriteError::Rejected(WriteCause::Consistency(message)));
-        let table = || {
-            state
-                .schema
-                .table_by_id(mutation.table)
-                .ok_or_else(|| WriteError::no_table(mutation.table))
-        };
-        match level {
-            Consistency::Any => refuse(
-                "Consistency level ANY is not supported for counter tables; use ONE or higher",
-            ),
-            Consistency::Serial | Consistency::LocalSerial => {
-                refuse("Counter operations are inherently non-serializable")
+    ) -> Result<Vec<Mutation>, WriteError> {
+        let mutations = by_partition(mutations);
+        for mutation in &mutations {
+            if state.has_remote_replicas(mutation.table) {
+                self.writer.check_available(state, &quorum(state, mutation, level)?)?;
+            } else {
+                let table = state.schema.table_by_id(mutation.table);
+                let table = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
+                check_single_replica(state, table, level).map_err(WriteError::Unavailable)?;
             }
-            _ if state.has_remote_replicas(mutation.table) => self
-                .writer
-                .check_available(state, &quorum(state, mutation, level)?),
-            _ => check_single_replica(state, table()?, level).map_err(WriteError::Unavailable),
         }
+        Ok(mutations)
+    }
+
+    fn write_partitions(
+        self: &Rc<Self>,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        options: RequestOptions,
+    ) -> PendingWrite {
+        let context = RequestContext::new(state, options.level, self.deadline(options));
+        let (counters, planned) = (Rc::clone(self), state.time());
+        Box::pin(async move {
+            let writes = mutations
+                .into_iter()
+                .map(|mutation| counters.write_partition(mutation, planned, context));
+            write_each(writes).await
+        })
     }
 
     /// Leads in this poll, and replicates without waiting for the local sync. Gives the mutation back if it must wait.
@@ -131,7 +131,7 @@ impl CounterCoordinator {
                     &update,
                     totals,
                     level,
-                    (state.local.host_id, position),
+                    Leader { host: state.local.host_id, position },
                     deadline(),
                 )? {
                     Some(pending) => WriteOutcome::Pending(pending),
@@ -146,10 +146,10 @@ impl CounterCoordinator {
     async fn write_partition(
         &self,
         mutation: Mutation,
-        level: Consistency,
         planned: WriteTime,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<(), WriteError> {
+        let RequestContext { level, deadline, .. } = context;
         loop {
             let state = self.local.state();
             check_same_tables(&state, std::slice::from_ref(&mutation), planned)?;
@@ -179,7 +179,7 @@ impl CounterCoordinator {
                         call.update(),
                         totals,
                         level,
-                        (leader, LogPosition::NONE),
+                        Leader { host: leader, position: LogPosition::NONE },
                         deadline,
                     );
                     return match replicating.map_err(WriteError::into_partial)? {
@@ -251,7 +251,7 @@ impl CounterCoordinator {
         update: &Update,
         totals: Updated,
         level: Consistency,
-        leader: (HostId, LogPosition),
+        leader: Leader,
         deadline: Deadline,
     ) -> Result<Option<PendingWrite>, WriteError> {
         let Updated::Totals(totals) = totals else {

@@ -1,17 +1,18 @@
 //! The coordinator: writes and reads at a consistency level.
 //!
 //! ```text
-//! query ─► Coordinator ─ owned by this shard ──► Replica ─► a commit log position, inline
-//!                      ├ owned by one other shard ─► ShardClient ─► a request id, later a response
-//!                      └ several shards or nodes ─► future with a deadline
+//! query ─► plan ─► Coordinator ─ owned by this shard ──► Replica ─► a commit log position, inline
+//!                              ├ owned by one other shard ─► ShardClient ─► a request id
+//!                              └ several shards or nodes ─► a future with a RequestContext
 //! ```
 //!
-//! [`Coordinator`] serves the first two cases itself, and wires the components that serve the third. Each component holds
-//! only those that it calls, which are below it in this table:
+//! `plan` chooses the path of each request, and [`Coordinator`] executes it. It serves the first two
+//! cases itself, and wires the components that serve the third. Each component holds only those
+//! that it calls, which are below it in this table:
 //!
 //! | component | module | job |
 //! |---|---|---|
-//! | [`Paxos`], [`CounterCoordinator`] | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
+//! | [`Paxos`], `CounterCoordinator` | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
 //! | [`ViewCheck`] | `view_check` | compares a view with its base table, and repairs it |
 //! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
@@ -38,6 +39,7 @@ mod options;
 mod paxos;
 mod peer_schemas;
 mod placement;
+mod plan;
 mod quorum;
 mod raised_level;
 mod read;
@@ -50,6 +52,7 @@ mod shortfall;
 mod strong_write;
 mod system_tables;
 mod trace_store;
+mod traced_call;
 mod unique_ids;
 mod view_check;
 mod views;
@@ -60,7 +63,6 @@ pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
 pub use batchlog::{BatchlogLock, BatchlogManager};
 pub use clock_check::ClockOutvoted;
 pub use coordinator::{Coordinator, CoordinatorParts};
-pub use counter_write::CounterCoordinator;
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager, Missed, MissedWrites};
 pub use node_replica::{
@@ -71,6 +73,7 @@ pub use node_replica::{
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;
+pub use plan::{CasPath, GlobalIndex, ReadPath, Replicas, WriteKind, WritePath, plan_list_write};
 pub use read::{PendingRead, ReadOutcome};
 pub use read_barrier::ReadBarrier;
 pub use recall::{Recall, measure_recall};

@@ -34,4 +34,5 @@ pub use conditional::{CasOutcome, PendingCas};
 pub use error::CasError;
 pub(crate) use majority::MajorityChoice;
 pub(crate) use prune::Pruner;
+pub(crate) use service::Partition;
 pub use service::{CasOptions, Paxos};

@@ -1,20 +1,19 @@
-//! The read path. This file has the fast path: a few rows that one shard of this node can serve.
+//! The components that execute the [paths](crate::ReadPath) of reads beyond a single shard.
 //!
 //! ```text
-//!  read ─ a few rows on one shard ─► served inline, or by that shard
-//!       ├ one row on several nodes ─► short_row ─► digest, as below
-//!       └ otherwise ─► paged ─ a part on this node ─► its shard
-//!                            └ a part on several ─► digest ─ equal ─► rows
-//!                                                          └ mismatch ─► read_repair, or indexed
+//!  one row on several nodes ─► short_row ─► digest, as below
+//!  a page ─► paged ─ a part on this node ─► its shard
+//!                  └ a part on several ─► digest ─ equal ─► rows
+//!                                                └ mismatch ─► read_repair, or indexed
 //! ```
 //!
-//! `executor` chooses the replicas for the last two, and waits for enough of them. `global_index` reads the entries of an
+//! `executor` chooses the replicas of a part, and waits for enough of them. `global_index` reads the entries of an
 //! index and then its base rows that way. `nearest` does the same for the candidates of a vector search.
 //!
 //! # Cost
 //! A read whose replicas agree takes one round of calls, and the rows cross the network once at most.
 
-mod batchlog_v1;
+pub(crate) mod batchlog_v1;
 mod digest;
 mod dropped_index;
 mod executor;
@@ -31,7 +30,8 @@ mod speculation;
 
 pub(crate) use dropped_index::DroppedIndexGuard;
 pub(crate) use executor::ReplicatedReader;
+pub(crate) use global_index::IndexLookup;
 pub use outcome::{PendingRead, ReadOutcome};
-pub(crate) use paged::{PagedReader, check_level};
+pub(crate) use paged::{PagedRead, PagedReader, RowSource};
 pub(crate) use read_repair::REPAIR_BYTES;
 pub(crate) use speculation::Speculation;

@@ -1,7 +1,7 @@
 //! Calls from one shard to a single replica: one function for each verb. A call to this node skips the network.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -16,19 +16,20 @@ use node_cluster::ClusterState;
 use node_env::{Deadline, Reader};
 use node_replica::messages::read;
 use node_replica::messages::response::{decode_read, decode_write};
-use node_replica::messages::traced::{self, TracedResponse};
+use node_replica::messages::traced;
 use node_replica::messages::update;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
-    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, ShardView, Step, Trace,
+    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext, ShardView, Trace,
     Update, Updated, WriteCause, WriteError,
 };
 use node_rpc::{
-    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, SentCall, Verb, body, verb,
+    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, verb,
 };
 
 use crate::counters::CoordinatorCounters;
+use crate::traced_call::{ReplicaCall, TracedCall};
 
 /// About so many bytes of a [`FencedWriter`] are in flight at a time: a replica accepts only so much that it has not acknowledged.
 const WINDOW_BYTES: usize = 4 << 20;
@@ -40,6 +41,8 @@ pub(crate) struct RemoteReplicas {
     /// The nodes that the failure detector has marked down.
     down: RefCell<Reader<BTreeSet<HostId>>>,
     counters: Arc<CoordinatorCounters>,
+    /// The traced writes that wait for their callback, which comes by their deadline.
+    traced_writes: RefCell<BTreeMap<(usize, HostId), TracedCall>>,
 }
 
 impl RemoteReplicas {
@@ -54,6 +57,7 @@ impl RemoteReplicas {
             peers,
             down: RefCell::new(down),
             counters,
+            traced_writes: RefCell::default(),
         }
     }
 
@@ -88,9 +92,7 @@ impl RemoteReplicas {
             verb.name
         );
         let peer = peer(state, host);
-        let trace = self.local.tracer().current().filter(|_| {
-            verb_supported(state, &verb::TRACED) && verb.number != verb::AWAIT_SCHEMA.number
-        });
+        let trace = self.trace(state).filter(|_| verb.number != verb::AWAIT_SCHEMA.number);
         async move {
             let peer = peer.ok_or(CallError::NotSent(SendError::UnknownAddress))?;
             match trace {
@@ -110,32 +112,20 @@ impl RemoteReplicas {
         request: &[u8],
         deadline: Deadline,
     ) -> Result<Bytes, CallError> {
-        let (name, node) = (verb.name, peer.address.ip());
-        trace.note(format!("Sending {name} to {node}, {} bytes", request.len()));
-        let (sent, request) = (trace.elapsed(), traced::encode(verb, request));
-        let response = self
-            .peers
-            .call(peer, &verb::TRACED, &request, deadline)
-            .await;
-        let response = response.inspect_err(|error| {
-            trace.note(format!("No response to {name} from {node}: {error}"))
-        })?;
-        let TracedResponse { response, steps } =
-            body::from_bytes(&response).map_err(|bad| CallError::BadResponse(bad.into()))?;
-        for step in steps {
-            trace.add(Step {
-                at: sent.saturating_add(step.elapsed),
-                ..step
-            });
-        }
-        trace.note(format!(
-            "Response to {name} from {node}, {} bytes",
-            response.len()
-        ));
-        Ok(response.into())
+        let call = TracedCall::begin(trace, peer, verb, request.len());
+        let request = traced::encode(verb, request);
+        call.finish(self.peers.call(peer, &verb::TRACED, &request, deadline).await)
     }
 
-    /// Sends a write without a future, if the connection can take it now; `callback` gets the response under `tag`.
+    /// The trace of the current request, if it has one and other nodes can add to it.
+    #[inline]
+    fn trace(&self, state: &ClusterState) -> Option<Trace> {
+        let trace = self.local.tracer().current();
+        trace.filter(|_| verb_supported(state, &verb::TRACED))
+    }
+
+    /// Sends a write without a future, if the connection can take it now. `callback` gets the
+    /// response under `tag`, and must pass it to [`RemoteReplicas::write_response`].
     pub(crate) fn try_send_write(
         &self,
         state: &ClusterState,
@@ -145,16 +135,35 @@ impl RemoteReplicas {
         callback: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
-        peer(state, host).is_some_and(|peer| {
-            self.peers.try_send(
-                peer,
-                &verb::WRITE,
-                request.as_bytes(),
-                timeout,
-                callback,
-                tag,
-            )
-        })
+        let Some(peer) = peer(state, host) else {
+            return false;
+        };
+        let request = request.as_bytes();
+        let Some(trace) = self.trace(state) else {
+            return self.peers.try_send(peer, &verb::WRITE, request, timeout, callback, tag);
+        };
+        let wrapped = traced::encode(&verb::WRITE, request);
+        let is_sent = self.peers.try_send(peer, &verb::TRACED, &wrapped, timeout, callback, tag);
+        if is_sent {
+            let call = TracedCall::begin(trace, peer, &verb::WRITE, request.len());
+            self.traced_writes.borrow_mut().insert((tag, host), call);
+        }
+        is_sent
+    }
+
+    /// The result of a write that [`RemoteReplicas::try_send_write`] has sent under `tag`.
+    #[inline]
+    pub(crate) fn write_response(
+        &self,
+        tag: usize,
+        host: HostId,
+        response: Result<Bytes, CallError>,
+    ) -> Result<(), WriteError> {
+        let traced = self.traced_writes.borrow_mut().remove(&(tag, host));
+        match traced {
+            None => write_result(host, response),
+            Some(call) => write_result(host, call.finish(response)),
+        }
     }
 
     /// Writes to a replica on another node.
@@ -213,13 +222,13 @@ impl RemoteReplicas {
         table: &Arc<Table>,
         command: &ReadCommand,
         mode: ReadMode,
-        (version, deadline): (i64, Deadline),
+        context: RequestContext,
     ) -> Result<ReadResult, ReadError> {
         if host == self.local.state().local.host_id {
-            return self.local.read_local(table, command, mode, deadline).await;
+            return self.local.read_local(table, command, mode, context.deadline).await;
         }
         let decode = |content: &Bytes| Ok(ReadResult::decode_response(content, command)?);
-        self.call_read(host, &verb::READ, command, (version, deadline), decode)
+        self.call_read(host, &verb::READ, command, context, decode)
             .await
     }
 
@@ -228,10 +237,10 @@ impl RemoteReplicas {
         &self,
         host: HostId,
         command: &ReadCommand,
-        (version, deadline): (i64, Deadline),
+        context: RequestContext,
     ) -> Result<u128, ReadError> {
         let decode = |content: &Bytes| read::decode_digest(content);
-        self.call_read(host, &verb::DIGEST, command, (version, deadline), decode)
+        self.call_read(host, &verb::DIGEST, command, context, decode)
             .await
     }
 
@@ -241,11 +250,21 @@ impl RemoteReplicas {
         state: &ShardView,
         host: HostId,
         command: &ReadCommand,
-        (version, timeout): (i64, Duration),
-    ) -> Option<SentCall> {
-        let request = encode_read(state, command, version);
-        self.peers
-            .try_call(peer(state, host)?, &verb::DIGEST, &request, timeout)
+        version: i64,
+        timeout: Duration,
+    ) -> Option<ReplicaCall> {
+        let (peer, request) = (peer(state, host)?, encode_read(state, command, version));
+        let Some(trace) = self.trace(state) else {
+            let call = self.peers.try_call(peer, &verb::DIGEST, &request, timeout)?;
+            return Some(ReplicaCall { call, traced: None });
+        };
+        let wrapped = traced::encode(&verb::DIGEST, &request);
+        let call = self.peers.try_call(peer, &verb::TRACED, &wrapped, timeout)?;
+        let traced = TracedCall::begin(trace, peer, &verb::DIGEST, request.len());
+        Some(ReplicaCall {
+            call,
+            traced: Some(Box::new(traced)),
+        })
     }
 
     /// The digest in the response to [`RemoteReplicas::try_send_digest_read`].
@@ -264,12 +283,12 @@ impl RemoteReplicas {
         table: &Arc<Table>,
         command: &ReadCommand,
         mode: ReadMode,
-        (version, deadline): (i64, Deadline),
+        context: RequestContext,
     ) -> Result<ReplicaRows, ReadError> {
         if host == self.local.state().local.host_id {
             return self
                 .local
-                .read_mutations(table, command, mode, deadline)
+                .read_mutations(table, command, mode, context.deadline)
                 .await;
         }
         let decode = |content: &Bytes| Ok(ReplicaRows::decode(content, command, table)?);
@@ -277,7 +296,7 @@ impl RemoteReplicas {
             host,
             &verb::MUTATION_READ,
             command,
-            (version, deadline),
+            context,
             decode,
         )
         .await
@@ -288,11 +307,11 @@ impl RemoteReplicas {
         host: HostId,
         verb: &'static Verb,
         command: &ReadCommand,
-        (version, deadline): (i64, Deadline),
+        context: RequestContext,
         decode: impl FnOnce(&Bytes) -> Result<T, MessageError>,
     ) -> Result<T, ReadError> {
-        let request = encode_read(&self.local.state(), command, version);
-        let response = self.call(host, verb, &request, deadline).await;
+        let request = encode_read(&self.local.state(), command, context.version);
+        let response = self.call(host, verb, &request, context.deadline).await;
         self.decode_response(host, response, decode)
     }
 

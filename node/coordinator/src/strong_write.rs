@@ -8,10 +8,9 @@ use cql_mutation::{
     ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, MutationsByPartition,
 };
 use cql_schema::Table;
-use cql_types::{Consistency, TableId, Token, WriteTime};
+use cql_types::{TableId, Token, WriteTime};
 use futures_util::{StreamExt as _, stream};
-use node_env::Deadline;
-use node_replica::{ShardView, WriteCause, WriteError};
+use node_replica::{RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::{Operation, Outcome, StrongClient};
 
 use crate::write::{CONCURRENCY, write_each};
@@ -58,9 +57,9 @@ impl StrongWrite {
     pub(crate) fn conditional(
         state: &ShardView,
         table: Arc<Table>,
+        token: Token,
         update: Arc<ConditionalUpdate>,
     ) -> Self {
-        let token = table.token(&update.key);
         Self::of(state, table, token, Operation::Conditional(update))
     }
 
@@ -95,8 +94,7 @@ impl StrongWriter {
     async fn submit(
         &self,
         write: StrongWrite,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<Outcome, WriteError> {
         let StrongWrite {
             table,
@@ -106,7 +104,7 @@ impl StrongWriter {
         } = write;
         match self
             .client
-            .submit((&table, truncation), token, operation, level, deadline)
+            .submit((&table, truncation), token, operation, context)
             .await?
         {
             Outcome::Conditional(Err(error)) => {
@@ -120,10 +118,9 @@ impl StrongWriter {
     pub(crate) async fn update(
         &self,
         write: StrongWrite,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<ConditionalResult, WriteError> {
-        match self.submit(write, level, deadline).await? {
+        match self.submit(write, context).await? {
             Outcome::Conditional(Ok(result)) => Ok(result),
             other => unreachable!("a conditional update got {other:?}"),
         }
@@ -133,15 +130,14 @@ impl StrongWriter {
     pub(crate) async fn write(
         &self,
         writes: Vec<StrongWrite>,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<(), WriteError> {
         match <[StrongWrite; 1]>::try_from(writes) {
-            Ok([one]) => self.submit(one, level, deadline).await.map(drop),
+            Ok([one]) => self.submit(one, context).await.map(drop),
             Err(several) => {
                 let writes = several
                     .into_iter()
-                    .map(|write| self.submit(write, level, deadline));
+                    .map(|write| self.submit(write, context));
                 Box::pin(write_each(writes)).await
             }
         }
@@ -153,8 +149,7 @@ impl StrongWriter {
         &self,
         state: &ShardView,
         mutations: &[Mutation],
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<BTreeMap<(TableId, Token), WriteTime>, WriteError> {
         let mut tablets = BTreeMap::<_, BTreeSet<Token>>::new();
         for one in mutations {
@@ -170,7 +165,7 @@ impl StrongWriter {
             while let Some(&token) = tokens.first() {
                 let advance = Operation::Advance(WriteTime::MIN);
                 let advance = StrongWrite::of(state, Arc::clone(table), token, advance);
-                let (time, last) = match self.submit(advance, level, deadline).await? {
+                let (time, last) = match self.submit(advance, context).await? {
                     Outcome::Covered(time, last) => (time, last.max(token)),
                     other => unreachable!("the reservation of a write time got {other:?}"),
                 };
@@ -194,8 +189,7 @@ impl StrongWriter {
         &self,
         state: &ShardView,
         mutations: &[Mutation],
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<WriteTime, WriteError> {
         let (mut lowest, mut last) = (BTreeMap::new(), WriteTime::MIN);
         for &Mutation {
@@ -221,7 +215,7 @@ impl StrongWriter {
             StrongWrite::of(state, Arc::clone(table), token, Operation::Barrier)
         });
         let mut results = stream::iter(barriers)
-            .map(|barrier| self.submit(barrier, level, deadline))
+            .map(|barrier| self.submit(barrier, context))
             .buffer_unordered(CONCURRENCY);
         while let Some(result) = results.next().await {
             match result? {

@@ -4,5 +4,5 @@
 mod reader;
 mod store;
 
-pub(crate) use reader::{SystemRead, SystemTableReader};
+pub(crate) use reader::SystemTableReader;
 pub(crate) use store::{ReplayError, SystemTableStore};

@@ -11,7 +11,6 @@
 mod base_repair;
 mod builder;
 mod delivery;
-mod key_check;
 mod pairing;
 mod pending_deletions;
 mod replay;
@@ -19,5 +18,4 @@ mod sender;
 
 pub use builder::{BuildCursor, BuildError, ViewBuilder};
 pub use delivery::ViewDelivery;
-pub(crate) use key_check::{SHORT_WRITE_BYTES, check_view_keys};
 pub(crate) use sender::ViewSender;

@@ -1,12 +1,8 @@
-//! The write path. This file has the fast path: mutations that one shard owns, of tables without remote replicas.
+//! The components that execute the [paths](crate::WritePath) of writes beyond a single shard.
 //!
 //! ```text
-//!  mutations ─ one shard owns them ─► applied inline as one frame, or sent to that shard
-//!            ├ strongly consistent tables ─► strong ─► their Raft leaders
-//!            ├ a logged batch over several shards ─► batchlog ─┐
-//!            └ otherwise ─► replicated ◄───────────────────────┘
-//!                              ├ no remote replicas ─► the shards of this node
-//!                              └ all replicas ─► in_flight ─► response_handler ─► response; hints for those that miss it
+//!  replicated ─ no remote replicas ─► the shards of this node
+//!             └ all replicas ─► in_flight ─► response_handler ─► response; hints for those that miss it
 //! ```
 //!
 //! # Cost
@@ -23,4 +19,4 @@ pub use outcome::WriteOutcome;
 pub(crate) use partitions::{CONCURRENCY, write_each};
 pub use replicated::PendingWrite;
 pub(crate) use replicated::{ReplicatedWriter, WriteTargets};
-pub(crate) use response_handler::{Derived, HintPolicy, ReplicaGroup};
+pub(crate) use response_handler::{Derived, HintPolicy, Leader, ReplicaGroup};

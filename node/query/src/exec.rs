@@ -24,6 +24,7 @@ mod describe;
 mod execution;
 mod executor;
 mod explain;
+mod explain_path;
 mod full_page;
 mod large_request;
 mod list;

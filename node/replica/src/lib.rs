@@ -22,6 +22,7 @@ mod ballot_floors;
 pub mod batchlog_entry;
 mod counters;
 mod error;
+mod fallback;
 mod fencing;
 mod full_disk;
 mod handlers;
@@ -37,6 +38,7 @@ mod read_memory;
 mod read_routing;
 mod replica;
 mod request;
+mod request_context;
 mod search_routing;
 mod shard_client;
 mod shard_handle;
@@ -53,19 +55,23 @@ pub use error::{
     ApplyError, FetchError, MessageError, NoResponse, ReadCause, ReadError, ReplicaBehind,
     ResponseCounts, Unavailable, WriteCause, WriteError,
 };
+pub use fallback::{ApplyOutcome, Fallback, PointError};
 pub use fencing::{Fence, FencingToken, Origin};
 pub use full_disk::adds_data;
 pub use handlers::ReplicaService;
 pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
-pub use node_storage::{DiskState, LogError, LogPosition, UnflushedRows, WriteBatch};
+pub use node_storage::{
+    DiskState, LogError, LogPosition, UnflushedRows, WriteBatch, keys_of_single_rows,
+};
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
-pub use read_routing::{ReadHosts, RoutedParts, Scope, read_owner, route_read};
+pub use read_routing::{ReadHosts, RoutedParts, Scope, route_read};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};
-pub use request::{Read, ReplicaRequest, ReplicaResponse, Write};
+pub use request::{PointRead, Read, ReplicaRequest, ReplicaResponse, Write};
+pub use request_context::RequestContext;
 pub use search_routing::{SearchPart, route_search};
 pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
 pub use shard_handle::{
@@ -74,9 +80,9 @@ pub use shard_handle::{
 pub use trace::{Counts, Recording, Step, Trace, Tracer};
 pub use undecided::Undecided;
 pub use update::{Operation, Update, Updated, Vote};
-pub use view::{Route, ShardView};
+pub use view::{ReplicationFactors, Route, ShardView};
 pub use view_updates::{
     Applied, BaseWrite, LossCause, PendingUpdate, PossibleLoss, PossibleLosses, ViewBacklog,
     ViewCounters, ViewMutation, ViewWork,
 };
-pub use write_routing::{ShardWrite, group_by_shard, local_owner, sole_owner};
+pub use write_routing::{ShardWrite, group_by_shard, local_owner};

@@ -7,6 +7,7 @@ mod read;
 mod update;
 mod write;
 
+use std::fmt::Display;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use node_env::{Deadline, Published};
 use node_storage::{LogError, LogPosition};
 
 use crate::error::WriteError;
+use crate::fallback::Fallback;
 use crate::fencing::Fence;
 use crate::read_memory::ReadMemory;
 use crate::replica::Replica;
@@ -123,6 +125,19 @@ impl LocalShards {
     #[inline]
     pub fn note(&self, activity: impl FnOnce() -> String) {
         self.tracer.note(activity);
+    }
+
+    /// Records in the current trace which path its request takes.
+    #[inline]
+    pub fn note_path(&self, path: &impl Display) {
+        self.tracer.note(|| format!("Path: {path}"));
+    }
+
+    /// Records in the current trace that its request leaves a fast path for `path`.
+    #[cold]
+    pub fn note_fallback(&self, path: impl Display, why: Fallback) {
+        self.tracer
+            .note(|| format!("Falling back to {path}, because {why}"));
     }
 
     /// Waits for a state of the cluster of which something holds.

@@ -20,7 +20,9 @@ use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
 use crate::prefetch::Prefetch;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
-use crate::read_routing::{ReadHosts, ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
+use crate::read_routing::{
+    ReadHosts, ReadTarget, RoutedAt, RoutedPart, RoutedParts, Scope, route_read,
+};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
 const VISITS_PER_RESPONSE: u64 = 2_048;
@@ -200,7 +202,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     continue;
                 }
             }
-            let (part, routing) = (routed.part, (routed.moves, routed.version));
+            let RoutedPart { part, routed_at } = routed;
             command.partitions = part.partitions;
             command.resume = part.resume;
             if let Some(position) = &mut command.resume {
@@ -214,7 +216,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                         .await?;
                 }
                 command.page = self.response_limit(page_left, &permit);
-                let response = self.read_part(&part.target, &command, routing).await?;
+                let response = self.read_part(&part.target, &command, routed_at).await?;
                 if let Err(FetchError::Moved) = response {
                     // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
                     let RoutedParts(mut again) =
@@ -289,24 +291,18 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             row_bytes: share(command.page.row_bytes),
             ..command.page
         };
-        let reads = parts.iter().map(
-            async |RoutedPart {
-                       part,
-                       moves,
-                       version,
-                   }| {
-                let command = ReadCommand {
-                    partitions: part.partitions.clone(),
-                    resume: None,
-                    page,
-                    ..command.clone()
-                };
-                self.read_part(&part.target, &command, (*moves, *version))
-                    .await
-                    .ok()?
-                    .ok()
-            },
-        );
+        let reads = parts.iter().map(async |RoutedPart { part, routed_at }| {
+            let command = ReadCommand {
+                partitions: part.partitions.clone(),
+                resume: None,
+                page,
+                ..command.clone()
+            };
+            self.read_part(&part.target, &command, *routed_at)
+                .await
+                .ok()?
+                .ok()
+        });
         prefetch.responses = join_all(reads).await.into();
     }
 
@@ -325,13 +321,13 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         &self,
         target: &ReadTarget,
         command: &ReadCommand,
-        (moves, version): (u64, i64),
+        RoutedAt { moves, version }: RoutedAt,
     ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
         let hosts = match target {
             ReadTarget::Shard(shard) => {
                 let read = self
                     .local
-                    .read_shard(*shard, self.table, command, (moves, self.deadline.at))
+                    .read_shard(*shard, self.table, command, moves, self.deadline.at)
                     .await;
                 return Ok(read.inspect(|(rows, _)| self.local.tracer().note_read(*shard, rows)));
             }

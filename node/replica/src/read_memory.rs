@@ -54,8 +54,11 @@ impl ReadMode {
     }
 
     /// Storage measures only the rows that it reads in parts, so the size of a response is checked again.
+    ///
+    /// # Errors
+    /// [`ReadError::RowOutgrowsPage`] if the response needs a permit that this mode lacks.
     #[inline]
-    pub(crate) fn check_size(self, bytes: impl FnOnce() -> u64) -> Result<(), ReadError> {
+    pub fn check_size(self, bytes: impl FnOnce() -> u64) -> Result<(), ReadError> {
         match self {
             Self::ShortRow if bytes() > SHORT_ROW_BYTES => Err(ReadError::RowOutgrowsPage),
             Self::ShortRow | Self::Paged => Ok(()),

@@ -197,6 +197,12 @@ impl RoutedParts {
 
 pub(crate) struct RoutedPart {
     pub(crate) part: ReadPart,
+    pub(crate) routed_at: RoutedAt,
+}
+
+/// Identifies the state in which a part was routed.
+#[derive(Clone, Copy)]
+pub(crate) struct RoutedAt {
     /// The moves of the tablets by which the shard was found.
     pub(crate) moves: u64,
     /// Of the topology in that state.
@@ -214,12 +220,11 @@ pub fn route_read(
     scope: Scope,
 ) -> Result<RoutedParts, ReadError> {
     let parts = split(state, table, command, scope).ok_or_else(|| not_routed(state, table))?;
-    let (moves, version) = (state.tablets.moves(), state.topology.version);
-    let parts = parts.into_iter().map(|part| RoutedPart {
-        part,
-        moves,
-        version,
-    });
+    let routed_at = RoutedAt {
+        moves: state.tablets.moves(),
+        version: state.topology.version,
+    };
+    let parts = parts.into_iter().map(|part| RoutedPart { part, routed_at });
     Ok(RoutedParts(parts.collect()))
 }
 
@@ -263,7 +268,7 @@ fn is_empty(low: Bound<Token>, high: Bound<Token>) -> bool {
 
 /// The shard that owns all partitions that a read names, if one does.
 #[inline]
-pub fn read_owner(
+pub(crate) fn read_owner(
     table: &Table,
     command: &ReadCommand,
     owner: impl Fn(Token) -> Option<ShardId>,

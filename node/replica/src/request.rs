@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
+use cql_types::{ShardId, Token};
 use node_env::Deadline;
 
 use crate::error::{ApplyError, FetchError, WriteError};
+use crate::fallback::PointError;
 use crate::fencing::Origin;
 use crate::update::{Update, Updated};
 
@@ -20,7 +22,7 @@ pub enum ReplicaRequest {
     /// A vector search. Unlike a page it may take long, so it ends at the deadline.
     Search(Box<Read>, Deadline),
     /// A read, if it takes a few look-ups.
-    ReadNow(Box<Read>),
+    ReadNow(Box<PointRead>),
     /// Read what is there, dead or alive, to compare it with what other nodes have. Completes as a read.
     ReadMutations(Box<Read>),
     /// Read and write one partition under its lock, unless the deadline passes first. Completes when both are durable.
@@ -47,6 +49,17 @@ pub struct Read {
     pub moves: u64,
 }
 
+/// A read of a few single rows, with the route that was planned for it.
+#[derive(Debug)]
+pub struct PointRead {
+    /// What to read.
+    pub read: Read,
+    /// The shard that owns the rows.
+    pub shard: ShardId,
+    /// The token of the first partition.
+    pub token: Token,
+}
+
 /// The response of a replica.
 #[derive(Debug)]
 pub enum ReplicaResponse {
@@ -57,7 +70,7 @@ pub enum ReplicaResponse {
     /// To a read that compares.
     Mutations(Result<ReplicaRows, FetchError>),
     /// To a read that is done at once or not at all; it comes back for those who go on with it.
-    Now(Box<Read>, Result<Option<ReadResult>, FetchError>),
+    Now(Box<PointRead>, Result<ReadResult, PointError>),
     /// To an update; `None` if its tablet has moved and nothing was done.
     Updated(Box<Result<Option<Updated>, WriteError>>),
 }
@@ -97,7 +110,7 @@ impl ReplicaResponse {
     }
 
     /// The response to a read that is done at once or not at all.
-    pub fn read_now(self) -> (Box<Read>, Result<Option<ReadResult>, FetchError>) {
+    pub fn read_now(self) -> (Box<PointRead>, Result<ReadResult, PointError>) {
         match self {
             Self::Now(read, found) => (read, found),
             Self::Written(_) | Self::Rows(_) | Self::Mutations(_) | Self::Updated(_) => {

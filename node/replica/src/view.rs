@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{Mutation, PartitionUpdate, ViewUpdater};
-use cql_schema::Table;
+use cql_schema::{Replication, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{
     ClusterFeature, ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap, TabletReplica,
@@ -53,6 +53,7 @@ pub struct Route {
     /// Whether other nodes keep any of them, too. Raft groups count as that: no shard may write to their tablets by itself.
     has_remote_replicas: bool,
     has_transitions: bool,
+    factors: ReplicationFactors,
     /// This node.
     host: HostId,
     truncation: WriteTime,
@@ -67,7 +68,23 @@ pub struct Route {
     leader_hosts: Vec<HostId>,
 }
 
+/// The replicas that the keyspace of a table asks for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReplicationFactors {
+    /// The replicas in all data centers.
+    pub total: u32,
+    /// The replicas that count for the local consistency levels on this node.
+    pub local: u32,
+}
+
 impl Route {
+    /// The replication factors of the table. During a change, a tablet may have other numbers.
+    #[must_use]
+    #[inline]
+    pub fn factors(&self) -> ReplicationFactors {
+        self.factors
+    }
+
     /// The shard of this node that owns a token, if one does.
     #[must_use]
     #[inline]
@@ -246,6 +263,12 @@ impl ShardView {
         }
     }
 
+    /// A view that belongs to no replica, for routing in any state.
+    #[must_use]
+    pub fn of(state: Arc<ClusterState>) -> Self {
+        Self::new(state, Rc::default())
+    }
+
     /// The view of a later state.
     pub(crate) fn next(&self, state: Arc<ClusterState>) -> Self {
         let mut converted = self.converted.take();
@@ -395,6 +418,7 @@ impl ShardView {
             shards: local.shards,
             has_remote_replicas,
             has_transitions: tablets.has_transitions(),
+            factors: self.factors(table).unwrap_or_default(),
             host: local.host_id,
             truncation: self.state.truncation(table),
             created_with_id: self.state.created_with_id(table),
@@ -421,6 +445,19 @@ impl ShardView {
             known.insert(table, (Arc::clone(spaces), Rc::clone(&ranges)));
         }
         ranges
+    }
+
+    fn factors(&self, table: TableId) -> Option<ReplicationFactors> {
+        let table = self.schema.table_by_id(table)?;
+        let (total, local) = match &self.schema.keyspace(&table.keyspace)?.replication {
+            Replication::Local | Replication::Everywhere => (1, 1),
+            Replication::Simple { rf } => (*rf, *rf),
+            Replication::NetworkTopology { per_dc } => {
+                let local = per_dc.get(&*self.local.data_center).copied();
+                (per_dc.values().sum(), local.unwrap_or(0))
+            }
+        };
+        Some(ReplicationFactors { total, local })
     }
 
     fn leader_hosts(&self, table: TableId) -> Option<Vec<HostId>> {
@@ -479,13 +516,6 @@ impl ShardView {
     #[inline]
     pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.owner(token)
-    }
-
-    /// The shard that owns a token of a table which no other node has anything of.
-    #[must_use]
-    #[inline]
-    pub fn sole_owner(&self, table: TableId, token: Token) -> Option<ShardId> {
-        self.route(table)?.sole_owner(token)
     }
 
     /// The last [truncation](ClusterState::truncation) among these tables.

@@ -12,27 +12,12 @@ use crate::view::ShardView;
 /// What one shard is to apply.
 pub type ShardWrite = (ShardId, Vec<Mutation>);
 
-/// The shard that owns all of these partitions, if one does and no other node keeps their tables.
-#[inline]
-pub fn sole_owner(state: &ShardView, mutations: &[Mutation]) -> Option<ShardId> {
-    common_owner(
-        mutations
-            .iter()
-            .map(|one| state.sole_owner(one.table, one.token)),
-    )
-}
-
 /// The shard of this node that owns all of these partitions, whoever else keeps them.
 #[inline]
 pub fn local_owner(state: &ShardView, mutations: &[Mutation]) -> Option<ShardId> {
-    common_owner(
-        mutations
-            .iter()
-            .map(|one| state.owner(one.table, one.token)),
-    )
-}
-
-fn common_owner(mut owners: impl Iterator<Item = Option<ShardId>>) -> Option<ShardId> {
+    let mut owners = mutations
+        .iter()
+        .map(|one| state.owner(one.table, one.token));
     let first = owners.next()??;
     owners.all(|owner| owner == Some(first)).then_some(first)
 }

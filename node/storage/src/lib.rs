@@ -129,7 +129,7 @@ pub use properties::format::fuzz_properties;
 pub use purge::compaction_filter::offline_hooks;
 pub use purge::rules::{SpaceOptions, TombstoneHold};
 pub use purge::watermark;
-pub use read::{BareRow, ReadOutput};
+pub use read::{BareRow, ReadOutput, keys_of_single_rows};
 pub use repair::{
     LostRange, RepairChanges, RepairChunk, RepairRead, RepairSnapshot, RepairStorage, sketch,
 };

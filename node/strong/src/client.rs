@@ -15,7 +15,8 @@ use node_env::{Backoff, Deadline, Reader, SeededRng};
 use node_replica::messages::read;
 use node_replica::messages::response::decode_read;
 use node_replica::{
-    LocalShards, ReadCause, ReadError, ReadMode, ShardView, Unavailable, WriteCause, WriteError,
+    LocalShards, ReadCause, ReadError, ReadMode, RequestContext, ShardView, Unavailable,
+    WriteCause, WriteError,
 };
 use node_rpc::{CallError, Handlers, Peer, Peers, RemoteError, verb};
 
@@ -266,12 +267,11 @@ impl StrongClient {
         (table, truncation): (&Arc<Table>, WriteTime),
         token: Token,
         operation: Operation,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<Outcome, WriteError> {
         let (operation, counters) = (Arc::new(operation), self.handle().counters());
         let result = self
-            .submit_until((table, truncation), token, &operation, level, deadline)
+            .submit_until((table, truncation), token, &operation, context)
             .await;
         if operation.is_write() {
             counters.writes.add(1);
@@ -289,9 +289,11 @@ impl StrongClient {
         (table, truncation): (&Arc<Table>, WriteTime),
         token: Token,
         operation: &Arc<Operation>,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<Outcome, WriteError> {
+        let RequestContext {
+            level, deadline, ..
+        } = context;
         let (local, counters, mut attempts) = (
             &self.service.local,
             self.handle().counters(),
@@ -362,10 +364,12 @@ impl StrongClient {
         &self,
         table: &Arc<Table>,
         command: &ReadCommand,
-        level: Consistency,
         mode: ReadMode,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<ReadResult, ReadError> {
+        let RequestContext {
+            level, deadline, ..
+        } = context;
         let (local, counters, mut attempts) = (
             &self.service.local,
             self.handle().counters(),

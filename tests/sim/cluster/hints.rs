@@ -5,6 +5,7 @@ use std::time::Duration;
 use cql_protocol::ErrorCode;
 use cql_types::Consistency::{Any, One, Quorum};
 use cql_types::WriteTime;
+use node_coordinator::WriteKind;
 use node_env::files::Crash;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
@@ -155,9 +156,14 @@ fn a_hint_that_cannot_be_read_blocks_no_other() {
         };
         let damaged = messina_hints::insert(&key, &row, WriteTime(1)).into_mutations();
         let coordinator = sender.node.shards[0].service.executor.coordinator();
-        let writing = coordinator.write(&coordinator.state(), damaged.unwrap(), One.into(), false);
+        let writing = coordinator.write(
+            &coordinator.state(),
+            damaged.unwrap(),
+            One.into(),
+            WriteKind::Unlogged,
+        );
         coordinator
-            .written(writing.unwrap(), One.into())
+            .await_write(writing.unwrap(), One.into())
             .await
             .unwrap();
         members[2].inject("rpc_receive_write", Action::Fail);

@@ -5,12 +5,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_mutation::{
-    ClusteringKey, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand, RowBuilder,
+    ClusteringKey, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand, RowBuilder, Slice,
+    Slices,
 };
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, ShardId, Uuid, WriteTime};
 use messina_sim::machine::{Machine, Node};
-use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteError, WriteOutcome};
+use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteError, WriteKind, WriteOutcome};
 use node_env::Deadline;
 use node_env::files::Crash;
 use node_env::simulation::run;
@@ -77,9 +78,9 @@ async fn write_batch(
     batch: Vec<Mutation>,
 ) -> Result<(), WriteError> {
     let coordinator = coordinator(node);
-    let writing = coordinator.write(arrived, batch, Consistency::One.into(), true)?;
+    let writing = coordinator.write(arrived, batch, Consistency::One.into(), WriteKind::Logged)?;
     coordinator
-        .written(writing, Consistency::One.into())
+        .await_write(writing, Consistency::One.into())
         .await
         .map(drop)
 }
@@ -119,9 +120,14 @@ fn an_unlogged_batch_that_is_written_in_part_is_not_called_refused() {
         batch.push(row_of(table("u"), 1, 0));
         query(&node, "DROP TABLE k.u").await;
         let coordinator = coordinator(&node);
-        let writing = coordinator.write(&arrived, batch, Consistency::One.into(), false);
+        let writing = coordinator.write(
+            &arrived,
+            batch,
+            Consistency::One.into(),
+            WriteKind::Unlogged,
+        );
         let failed = coordinator
-            .written(writing.unwrap(), Consistency::One.into())
+            .await_write(writing.unwrap(), Consistency::One.into())
             .await
             .unwrap_err();
         // Who is told that nothing was written may send all of it again.
@@ -194,9 +200,9 @@ async fn leave_entry(node: &Node, written_at: i64, mutation: &Mutation) {
     let coordinator = coordinator(node);
     let state = coordinator.state();
     let entry = entry.into_mutations().unwrap();
-    let writing = coordinator.write(&state, entry, Consistency::One.into(), false);
+    let writing = coordinator.write(&state, entry, Consistency::One.into(), WriteKind::Unlogged);
     let position = coordinator
-        .written(writing.unwrap(), Consistency::One.into())
+        .await_write(writing.unwrap(), Consistency::One.into())
         .await
         .unwrap();
     coordinator.durable_at(position).await.unwrap();
@@ -238,7 +244,8 @@ fn a_write_that_has_moved_keeps_its_deadline() {
         let keys = Vec::from_iter(keys);
         node.move_tablet(token(keys[0]), 1, 0).await.unwrap();
         let batch = keys.iter().map(|key| row_of(table, *key, 1)).collect();
-        let writing = coordinator.write(&arrived, batch, Consistency::One.into(), true);
+        let writing =
+            coordinator.write(&arrived, batch, Consistency::One.into(), WriteKind::Logged);
         let Ok(WriteOutcome::OtherShard(request)) = writing else {
             panic!("it is not sent to its former shard");
         };
@@ -248,7 +255,7 @@ fn a_write_that_has_moved_keeps_its_deadline() {
         tokio::time::sleep(deadline.remaining() * 3 / 4).await;
         machine.stall.hold(LATER);
         let again = coordinator.on_shard_write(response, Consistency::One, deadline);
-        let written = coordinator.written(again.unwrap(), Consistency::One.into());
+        let written = coordinator.await_write(again.unwrap(), Consistency::One.into());
         let grace = Deadline::after(deadline.remaining() * 2);
         grace.run(written).await.expect("it waits").unwrap_err();
     });
@@ -272,7 +279,8 @@ fn a_read_that_has_moved_keeps_its_deadline() {
         // After any move, a shard sends back the reads that were routed before it.
         node.move_tablet(token(key_on(0)), 0, 1).await.unwrap();
         let keys = Partitions::Keys(vec![partition(key_on(1))]);
-        let command = ReadCommand::all_of(table, keys, Seconds(0));
+        let mut command = ReadCommand::all_of(table, keys, Seconds(0));
+        command.slices = Slices::new(vec![Slice::row(&[])]);
         let reading = coordinator.read(&arrived, table, &command, Consistency::One.into());
         let Ok(ReadOutcome::OtherShard(request)) = reading else {
             panic!("it is not sent to the other shard");
@@ -287,7 +295,7 @@ fn a_read_that_has_moved_keeps_its_deadline() {
             Deadline::after(Duration::from_millis(10)).run(write_batch(&node, &state, row()));
         writing.await.unwrap_err();
         let again = coordinator.on_shard_read(response, Consistency::One, deadline);
-        let page = coordinator.page(again.unwrap(), Consistency::One.into());
+        let page = coordinator.await_read(again.unwrap(), Consistency::One.into());
         let grace = Deadline::after(deadline.remaining() * 2);
         assert!(grace.run(page).await.expect("it waits").is_err());
     });

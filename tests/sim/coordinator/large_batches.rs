@@ -6,7 +6,7 @@ use cql_mutation::{ClusteringKey, Liveness, Mutation, PartitionUpdate, RowBuilde
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, ShardId, WriteTime};
 use messina_sim::machine::Machine;
-use node_coordinator::WriteError;
+use node_coordinator::{WriteError, WriteKind};
 use node_env::simulation::run;
 
 fn insert(table: &Table, number: i32) -> Mutation {
@@ -47,9 +47,10 @@ fn a_batch_that_does_not_fit_into_the_log_of_a_shard_is_refused() {
         for count in most / (usual + 10)..=most / usual + 1 {
             let rows = first.iter().take(count).chain(second.first());
             let rows = rows.cloned().collect();
-            let outcome = coordinator.write(&state, rows, Consistency::One.into(), true);
+            let outcome =
+                coordinator.write(&state, rows, Consistency::One.into(), WriteKind::Logged);
             match coordinator
-                .written(outcome.unwrap(), Consistency::One.into())
+                .await_write(outcome.unwrap(), Consistency::One.into())
                 .await
             {
                 Ok(_) => written += 1,

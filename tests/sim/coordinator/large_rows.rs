@@ -10,7 +10,7 @@ use cql_mutation::{
 };
 use cql_types::{Consistency, PartitionKey, Seconds, WriteTime};
 use messina_sim::machine::{Client, Machine, Node};
-use node_coordinator::{Coordinator, PendingRead, ReadError, ReadPage};
+use node_coordinator::{Coordinator, PendingRead, ReadError, ReadPage, WriteKind};
 use node_env::Deadline;
 use node_env::simulation::run;
 
@@ -39,9 +39,14 @@ async fn write(node: &Node, update: PartitionUpdate) {
     let state = coordinator.state();
     let table = state.schema.table("k", "t").unwrap();
     let mutation = Mutation::new(table, key(), update);
-    let written = coordinator.write(&state, vec![mutation], Consistency::One.into(), false);
+    let written = coordinator.write(
+        &state,
+        vec![mutation],
+        Consistency::One.into(),
+        WriteKind::Unlogged,
+    );
     let position = coordinator
-        .written(written.unwrap(), Consistency::One.into())
+        .await_write(written.unwrap(), Consistency::One.into())
         .await
         .unwrap();
     coordinator.durable_at(position).await.unwrap();

@@ -14,7 +14,7 @@ use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, WriteTime};
 use goldenscript::{Context, Runner};
 use messina_sim::machine::{Machine, Node};
-use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteOutcome};
+use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteKind, WriteOutcome};
 use node_env::simulation::runtime;
 use rstest::rstest;
 use tokio::runtime::LocalRuntime;
@@ -140,9 +140,14 @@ impl Run {
         });
         let coordinator = self.coordinator(shard);
         let mutations = mutations.collect();
-        let written = self.runtime.block_on(async {
-            coordinator.write(state, mutations, level_of(level).into(), logged)
-        });
+        let kind = if logged {
+            WriteKind::Logged
+        } else {
+            WriteKind::Unlogged
+        };
+        let written = self
+            .runtime
+            .block_on(async { coordinator.write(state, mutations, level_of(level).into(), kind) });
         let (place, result) = match written {
             Ok(WriteOutcome::Local(position)) => {
                 let durable = self.runtime.block_on(coordinator.durable_at(position));
@@ -155,7 +160,7 @@ impl Run {
                 };
                 let written = self
                     .runtime
-                    .block_on(coordinator.written(outcome, Consistency::One.into()));
+                    .block_on(coordinator.await_write(outcome, Consistency::One.into()));
                 (
                     place,
                     written.map(|_| ()).map_err(|error| error.to_string()),
@@ -202,7 +207,7 @@ impl Run {
                         let level = level_of(level);
                         match self
                             .runtime
-                            .block_on(coordinator.page(outcome, level.into()))
+                            .block_on(coordinator.await_read(outcome, level.into()))
                         {
                             Ok(page) => (place, page.into_result()),
                             Err(error) => return format!("! {error}"),

@@ -10,7 +10,7 @@ use cql_types::{Consistency, HostId, Seconds, WriteTime};
 use node_env::Deadline;
 use node_replica::batchlog_entry::{VERSION, age};
 use node_replica::truncation::tables_of;
-use node_replica::{AllPinned, Fence, ShardView, WriteCause, WriteError};
+use node_replica::{AllPinned, Fence, RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::Operation;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
@@ -320,9 +320,8 @@ impl BatchlogManager {
         self.writer
             .write_groups(state, groups, None, HintPolicy::NoHint, deadline)
             .await?;
-        self.strong
-            .write(strong, Consistency::Quorum, deadline)
-            .await
+        let context = RequestContext::new(state, Consistency::Quorum, deadline);
+        self.strong.write(strong, context).await
     }
 
     /// Moves an entry to the second stage, where it holds up no clean-up; returns whether it did.

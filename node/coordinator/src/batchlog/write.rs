@@ -7,7 +7,7 @@ use node_env::{Deadline, injected_bug};
 use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
 use node_replica::truncation::{check_same_tables, request_truncation, tables_of};
 use node_replica::{
-    ApplyError, LogError, Origin, ShardView, Unavailable, WriteBatch, WriteCause, WriteError,
+    ApplyError, LogError, Origin, RequestContext, ShardView, Unavailable, WriteBatch, WriteCause, WriteError,
 };
 use node_strong::{ENTRY_BYTES_MAX, Operation};
 use system_tables::Timestamp;
@@ -25,10 +25,10 @@ impl BatchlogManager {
     pub(crate) async fn write(
         &self,
         mutations: Vec<Mutation>,
-        level: Consistency,
         assigned: Option<WriteTime>,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<(), WriteError> {
+        let RequestContext { level, deadline, .. } = context;
         // Its clustering key tells it from the entries of earlier runs. Its cells have steady time, or their tombstones might stay for days.
         let (order, at) = (self.clock.write_time(), self.clock.newest_time());
         let (key, row) = self.new_entry(&mutations, order);
@@ -58,7 +58,7 @@ impl BatchlogManager {
                     writing.await
                 };
                 return self
-                    .write_replicated((key, row), level, deadline, apply)
+                    .write_replicated(key, row, context, apply)
                     .await;
             }
         };
@@ -148,8 +148,7 @@ impl BatchlogManager {
         &self,
         state: &ShardView,
         mut mutations: Vec<Mutation>,
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<(), WriteError> {
         /// More than a Raft entry takes beside a mutation.
         const OVERHEAD: usize = 4 << 10;
@@ -166,7 +165,7 @@ impl BatchlogManager {
             return Err(WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max)));
         }
         let times = self
-            .strong_times(state, &mutations, level, deadline)
+            .strong_times(state, &mutations, context)
             .await?;
         for (mutation, time) in mutations.iter_mut().zip(&times) {
             let table = state
@@ -175,7 +174,7 @@ impl BatchlogManager {
                 .ok_or_else(|| WriteError::no_table(mutation.table))?;
             mutation.update = mutation.update.at_time(table, *time);
         }
-        let entry = self.new_entry(&mutations, self.clock.write_time());
+        let (key, row) = self.new_entry(&mutations, self.clock.write_time());
         let logged = |(mutation, time)| {
             StrongWrite::new(state, mutation, |_, mutation| {
                 Operation::Logged(mutation, time)
@@ -187,8 +186,8 @@ impl BatchlogManager {
             .map(logged)
             .collect::<Result<_, _>>()?;
         self.local.note(|| "Writing the batchlog entry".to_owned());
-        self.write_replicated(entry, level, deadline, async || {
-            self.strong.write(writes, level, deadline).await
+        self.write_replicated(key, row, context, async || {
+            self.strong.write(writes, context).await
         })
         .await
     }
@@ -198,8 +197,7 @@ impl BatchlogManager {
         &self,
         state: &ShardView,
         mutations: &[Mutation],
-        level: Consistency,
-        deadline: Deadline,
+        context: RequestContext,
     ) -> Result<Vec<WriteTime>, WriteError> {
         let strong = &self.strong;
         // A leader of release 0.4 commits no time without a write.
@@ -207,13 +205,13 @@ impl BatchlogManager {
             || injected_bug!(state.local.bugs, BatchTimeOutsideTabletLog)
         {
             let last = strong
-                .last_write_time(state, mutations, level, deadline)
+                .last_write_time(state, mutations, context)
                 .await?;
             let time = WriteTime(last.max(self.clock.newest_time()).0.saturating_add(1));
             return Ok(vec![time; mutations.len()]);
         }
         let times = strong
-            .reserve_times(state, mutations, level, deadline)
+            .reserve_times(state, mutations, context)
             .await?;
         let time_of = |one: &Mutation| match times.get(&(one.table, one.token)) {
             Some(time) => *time,
@@ -225,14 +223,14 @@ impl BatchlogManager {
     /// Stores the entry of a batch on other nodes, has it applied, and removes the entry.
     async fn write_replicated(
         &self,
-        (mut key, mut row): (batchlog_v2::Key, batchlog_v2::Row),
-        level: Consistency,
-        deadline: Deadline,
+        mut key: batchlog_v2::Key,
+        mut row: batchlog_v2::Row,
+        context: RequestContext,
         apply: impl AsyncFnOnce() -> Result<(), WriteError>,
     ) -> Result<(), WriteError> {
         // Other nodes take only the current format.
         let endpoints = if key.version == VERSION {
-            self.endpoints(level)?
+            self.endpoints(context.level)?
         } else {
             vec![self.local.state().local.host_id]
         };
@@ -262,7 +260,7 @@ impl BatchlogManager {
                 entry,
                 None,
                 HintPolicy::NoHint,
-                Deadline::after(LATE).or_earlier(deadline),
+                Deadline::after(LATE).or_earlier(context.deadline),
             )
             .await
         {

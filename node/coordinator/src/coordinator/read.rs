@@ -1,29 +1,50 @@
-//! The coordinator's entry points for reads.
+//! Executes the [path](ReadPath) of a read.
 
+use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey};
+use cql_types::{Consistency, ShardId, Token};
 use node_env::Deadline;
 use node_replica::{
-    FetchError, LogPosition, Read, ReadError, ReadPage, ReplicaRequest, ShardResult, ShardView,
-    check_tombstones, read_owner,
+    Fallback, FetchError, LogPosition, PointError, PointRead, Read, ReadDeadline, ReadError,
+    ReadPage, ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones,
 };
+use system_tables::system::batchlog_v2;
 
 use super::Coordinator;
 use crate::options::RequestOptions;
-use crate::paxos::Paxos;
-use crate::quorum::needs_one_replica;
-use crate::read::{PendingRead, ReadOutcome, check_level, fragments};
-use crate::system_tables::SystemRead;
+use crate::plan::{ReadPath, Replicas, plan_read};
+use crate::read::{
+    IndexLookup, PagedRead, PendingRead, ReadOutcome, RowSource, batchlog_v1, fragments,
+};
 
 impl Coordinator {
-    /// Reads a page; inline if this shard can do it by a few look-ups.
+    /// The path that [`Coordinator::read`] takes.
     ///
     /// # Errors
-    /// As [`Coordinator::read_async`].
+    /// The table is gone, or it cannot be read at this level.
+    #[inline]
+    pub fn plan_read<'p>(
+        &'p self,
+        state: &'p ShardView,
+        table: &'p Table,
+        command: &'p ReadCommand,
+        level: Consistency,
+    ) -> Result<ReadPath<'p>, ReadError> {
+        plan_read(self.planner(state), table, command, level)
+    }
+
+    /// Reads a page, wherever the partitions are; inline if this shard can do it by a few lookups.
+    ///
+    /// A page with a limit of rows may end earlier when half of its time is over, even without a
+    /// row. Without such a limit nobody could resume it, so the response is whole.
+    ///
+    /// # Errors
+    /// [`ReadError::Tombstones`] if it scans as many tombstones as the page may have,
+    /// [`ReadError::Overloaded`] if there is no memory for it in time, and the others.
     pub fn read(
         &self,
         state: &Rc<ShardView>,
@@ -32,89 +53,55 @@ impl Coordinator {
         options: RequestOptions,
     ) -> Result<ReadOutcome, ReadError> {
         self.local.tracer().note_table(table.id);
-        if command.nearest.is_some() {
-            let page = self.reader.read_async(
-                Rc::clone(state),
-                Arc::clone(table),
-                command.clone(),
-                options,
-            );
-            return Ok(ReadOutcome::Pending(page));
-        }
-        // A table with a route is kept in shards, and its keyspace need not be looked up.
-        let route = state.route(table.id);
-        if route.is_none()
-            && let Some(read) = self.reader.read_system(state, table, command, options)?
-        {
-            return Ok(match read {
-                SystemRead::Cached(result) => ReadOutcome::Local(result, LogPosition::NONE),
-                SystemRead::Virtual(page) => ReadOutcome::Pending(page),
-            });
-        }
-        if let Some(page) = self.read_serial(state, table, command, options) {
-            return Ok(ReadOutcome::Pending(page));
-        }
-        check_level(state, table, options.level)?;
-        let owner = read_owner(table, command, |token| {
-            // A replica here is the nearest one.
-            if needs_one_replica(options.level) {
-                route.as_ref()?.read_owner(token)
-            } else {
-                route.as_ref()?.sole_owner(token)
-            }
-        });
-        if owner == Some(self.local.shard())
-            && let Some(response) = self
-                .local
-                .replica()
-                .read_now(table, command, state.tablets.moves())
-                .map_err(|error| ReadError::from_fetch(error, &command.page))?
-        {
-            self.local
-                .tracer()
-                .note_read(self.local.shard(), &response.result);
-            check_tombstones(&response.result.stats, &command.page)?;
-            return Ok(ReadOutcome::Local(response.result, response.depends_on));
-        }
-        // A traced read takes the slow path, which records the shard that responded.
-        if let Some(other) = owner.filter(|owner| *owner != self.local.shard())
-            && self.local.tracer().current().is_none()
-        {
-            let read = Read {
-                table: Arc::clone(table),
-                command: command.clone(),
-                moves: state.tablets.moves(),
-            };
-            let deadline = Deadline::after(self.reader.page_timeout(command, options));
-            let request = ReplicaRequest::ReadNow(Box::new(read));
-            if let Ok(request_id) = self.local.shard_client().send(other, request, deadline) {
-                return Ok(ReadOutcome::OtherShard(request_id));
-            }
-        }
-        if owner.is_none()
-            && let Some(key) = key_of_one_row(command)
-            && route.is_some()
-        {
-            return Ok(ReadOutcome::Pending(self.reader.read_short_row(
-                table.token(key),
-                table,
-                command,
-                options,
-            )));
-        }
-        Ok(ReadOutcome::Pending(self.read_async(
-            Rc::clone(state),
-            Arc::clone(table),
-            command.clone(),
-            options,
-        )))
+        let path = self.plan_read(state, table, command, options.level)?;
+        self.execute_read(state, path, table, command, options)
     }
 
-    /// Takes the response of the shard that a read was sent to: it has the rows, or the read takes the slow path
-    /// until its first `deadline`.
+    /// Reads a page of `table`, the mutation fragments of `base`, from this node alone.
     ///
     /// # Errors
-    /// As [`Coordinator::read_async`].
+    /// As [`Coordinator::read`].
+    #[cold]
+    pub fn read_fragments(
+        &self,
+        state: &Rc<ShardView>,
+        base: &Arc<Table>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> Result<ReadOutcome, ReadError> {
+        self.execute_read(state, ReadPath::MutationFragments(base), table, command, options)
+    }
+
+    /// As [`Coordinator::read`], but always on a general path, and with all errors in the future.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub fn read_async(
+        &self,
+        state: Rc<ShardView>,
+        table: Arc<Table>,
+        command: ReadCommand,
+        options: RequestOptions,
+    ) -> PendingRead {
+        self.local.tracer().note_table(table.id);
+        let path = plan_read(self.planner(&state).general(), &table, &command, options.level);
+        let outcome = path.and_then(|path| self.execute_read(&state, path, &table, &command, options));
+        match outcome {
+            Ok(ReadOutcome::Pending(page)) => page,
+            Ok(ReadOutcome::Local(result, position)) => {
+                Box::pin(ready(Ok(ReadPage::of(result, position))))
+            }
+            Ok(ReadOutcome::OtherShard(_)) => unreachable!("a general read has taken a fast path"),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    /// Takes the response of the shard that a read was sent to. It has the rows, or the read takes
+    /// the general path until its first `deadline`.
+    ///
+    /// # Errors
+    /// As [`Coordinator::read`].
     pub fn on_shard_read(
         &self,
         response: ShardResult,
@@ -124,32 +111,34 @@ impl Coordinator {
         let response = response.map_err(|error| {
             ReadError::from_fetch(FetchError::NoResponse(error), &PageLimit::NONE)
         })?;
-        let (read, found) = response.read_now();
+        let (point, found) = response.read_now();
         match found {
-            Ok(Some(result)) => {
-                check_tombstones(&result.stats, &read.command.page)?;
+            Ok(result) => {
+                self.local.tracer().note_read(point.shard, &result);
+                check_tombstones(&result.stats, &point.read.command.page)?;
                 // The other shard responds when what it read is durable there.
                 Ok(ReadOutcome::Local(result, LogPosition::NONE))
             }
-            Ok(None) => {
-                let Read { table, command, .. } = *read;
-                let timeout = Some(deadline.remaining());
-                let options = RequestOptions { level, timeout };
-                let page = self.read_async(self.local.state(), table, command, options);
+            Err(PointError::Declined(why)) => {
+                let Read { table, command, .. } = point.read;
+                let context = RequestContext::new(&self.local.state(), level, deadline);
+                let page = self.reader.fall_back(table, command, context, why);
                 Ok(ReadOutcome::Pending(page))
             }
-            Err(error) => Err(ReadError::from_fetch(error, &read.command.page)),
+            Err(PointError::Failed(error)) => {
+                Err(ReadError::from_fetch(error, &point.read.command.page))
+            }
         }
     }
 
-    /// Waits until a page is there, wherever it is read.
+    /// Waits for the page of a read, wherever it is read.
     ///
     /// # Errors
-    /// As [`Coordinator::read_async`].
+    /// As [`Coordinator::read`].
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn page(
+    pub async fn await_read(
         &self,
         mut outcome: ReadOutcome,
         options: RequestOptions,
@@ -167,77 +156,154 @@ impl Coordinator {
         }
     }
 
-    /// Reads a page, wherever the partitions are.
-    ///
-    /// A page with a limit of rows may end earlier when half of its time is over, even without a row. Without such a
-    /// limit nobody could go on, so the response is whole.
-    ///
-    /// # Errors
-    /// [`ReadError::Tombstones`] if it comes over as many tombstones as the page may have, [`ReadError::Overloaded`] if there
-    /// is no memory for it in time, and the others.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub fn read_async(
-        &self,
-        state: Rc<ShardView>,
-        table: Arc<Table>,
-        command: ReadCommand,
-        options: RequestOptions,
-    ) -> PendingRead {
-        match self.read_serial(&state, &table, &command, options) {
-            Some(page) => page,
-            None => self.reader.read_async(state, table, command, options),
-        }
+    /// How often this shard has entered a general path to read a table, for a client or not.
+    #[cfg(feature = "simulation")]
+    #[must_use]
+    pub fn general_reads(&self, table: cql_types::TableId) -> u64 {
+        let counts = self.reader.replicated.general_reads.borrow();
+        counts.get(&table).copied().unwrap_or(0)
     }
 
-    /// Reads a page of `table`, the mutation fragments of `base`, from this node alone.
-    #[cold]
-    pub fn read_fragments(
+    #[inline]
+    fn execute_read(
         &self,
-        base: &Arc<Table>,
+        state: &Rc<ShardView>,
+        path: ReadPath<'_>,
         table: &Arc<Table>,
         command: &ReadCommand,
         options: RequestOptions,
-    ) -> PendingRead {
-        Box::pin(fragments::read(
-            Rc::clone(&self.reader),
-            Arc::clone(base),
-            Arc::clone(table),
-            command.clone(),
-            options,
-        ))
+    ) -> Result<ReadOutcome, ReadError> {
+        self.local.note_path(&path);
+        let reader = &self.reader;
+        let context = || {
+            let deadline = Deadline::after(reader.page_timeout(command, options));
+            RequestContext::new(state, options.level, deadline)
+        };
+        let paged = |source, replicas| self.read_paged(state, table, command, source, replicas, options);
+        let page: PendingRead = match path {
+            ReadPath::Inline { shard, token, route } => {
+                match self.local.replica().read_inline(state, &route, table, command, token) {
+                    Ok(found) => {
+                        self.local.tracer().note_read(shard, &found.result);
+                        check_tombstones(&found.result.stats, &command.page)?;
+                        return Ok(ReadOutcome::Local(found.result, found.depends_on));
+                    }
+                    Err(PointError::Declined(why)) => {
+                        let replicas = Replicas::of(table, options.level);
+                        self.local.note_fallback(ReadPath::Paged(replicas), why);
+                        paged(RowSource::Partitions, replicas)
+                    }
+                    Err(PointError::Failed(error)) => {
+                        return Err(ReadError::from_fetch(error, &command.page));
+                    }
+                }
+            }
+            ReadPath::OtherShard { shard, token } => {
+                return Ok(self.send_read(state, shard, token, table, command, context()));
+            }
+            ReadPath::RowAndDigest(token) => {
+                reader.read_row_and_digest(token, table, command, context())
+            }
+            ReadPath::ShortRow(token, replicas) => {
+                reader.read_short_row(token, replicas, table, command, context())
+            }
+            ReadPath::Paged(replicas) => paged(RowSource::Partitions, replicas),
+            ReadPath::GlobalIndex(index, replicas) => {
+                paged(RowSource::GlobalIndex(IndexLookup::new(table, &index)), replicas)
+            }
+            ReadPath::VectorSearch(replicas) => paged(RowSource::VectorSearch, replicas),
+            ReadPath::Paxos => self.read_serial(table, command, options),
+            ReadPath::CachedSystemTable => {
+                let result = self.system.read_cached(state, table, command)?;
+                return Ok(ReadOutcome::Local(result, LogPosition::NONE));
+            }
+            ReadPath::VirtualTable => {
+                self.system.read_virtual(Arc::clone(table), command.clone(), options)
+            }
+            ReadPath::BatchlogV1 => self.read_batchlog_v1(command, options),
+            ReadPath::MutationFragments(base) => Box::pin(fragments::read(
+                Rc::clone(reader),
+                Arc::clone(base),
+                Arc::clone(table),
+                command.clone(),
+                options,
+            )),
+        };
+        Ok(ReadOutcome::Pending(page))
     }
 
-    /// `None` unless the read takes Paxos. A scan at SERIAL is one of a majority.
-    #[inline]
-    fn read_serial(
+    #[inline(never)]
+    fn send_read(
         &self,
         state: &ShardView,
+        shard: ShardId,
+        token: Token,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        context: RequestContext,
+    ) -> ReadOutcome {
+        let read = Read {
+            table: Arc::clone(table),
+            command: command.clone(),
+            moves: state.tablets.moves(),
+        };
+        let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
+        match self.local.shard_client().send(shard, request, context.deadline) {
+            Ok(request_id) => ReadOutcome::OtherShard(request_id),
+            Err(_) => {
+                let (table, command) = (Arc::clone(table), command.clone());
+                let page = self.reader.fall_back(table, command, context, Fallback::QueueFull);
+                ReadOutcome::Pending(page)
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn read_paged(
+        &self,
+        state: &Rc<ShardView>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        source: RowSource,
+        replicas: Replicas,
+        options: RequestOptions,
+    ) -> PendingRead {
+        let read = PagedRead {
+            state: Rc::clone(state),
+            table: Arc::clone(table),
+            command: command.clone(),
+            source,
+            replicas,
+        };
+        self.reader.read(read, options)
+    }
+
+    #[inline(never)]
+    fn read_serial(
+        &self,
         table: &Arc<Table>,
         command: &ReadCommand,
         options: RequestOptions,
-    ) -> Option<PendingRead> {
-        match (options.level, &command.partitions) {
-            (Consistency::Serial | Consistency::LocalSerial, Partitions::Keys(keys))
-                if Paxos::applies_to(state, table) && command.nearest.is_none() =>
-            {
-                Some(
-                    self.paxos
-                        .read(Arc::clone(table), keys.clone(), command.clone(), options),
-                )
-            }
-            _ => None,
-        }
+    ) -> PendingRead {
+        let Partitions::Keys(keys) = &command.partitions else {
+            unreachable!("a scan was planned as a read by Paxos")
+        };
+        self.paxos.read(Arc::clone(table), keys.clone(), command.clone(), options)
     }
-}
 
-fn key_of_one_row(command: &ReadCommand) -> Option<&PartitionKey> {
-    let Partitions::Keys(keys) = &command.partitions else {
-        return None;
-    };
-    match (&keys[..], command.slices_of(keys.first()?).as_slice()) {
-        ([key], [slice]) if slice.single_row().is_some() && command.resume.is_none() => Some(key),
-        _ => None,
+    #[cold]
+    fn read_batchlog_v1(&self, command: &ReadCommand, options: RequestOptions) -> PendingRead {
+        let (reader, system) = (Rc::clone(&self.reader), Rc::clone(&self.system));
+        let deadline = ReadDeadline::after(reader.page_timeout(command, options));
+        let command = command.clone();
+        let reading = async move {
+            let _slot = system.acquire_slot().await;
+            let read_stored = |command| reader.read_stored(batchlog_v2::TABLE.schema(), command);
+            batchlog_v1::read(&command, read_stored).await
+        };
+        Box::pin(async move {
+            let page = deadline.at.run(reading).await;
+            page.map_err(|_| deadline.timed_out())?
+        })
     }
 }

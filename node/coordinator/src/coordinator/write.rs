@@ -1,26 +1,49 @@
-//! The coordinator's entry points for writes.
+//! Executes the [path](WritePath) of a write.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
-use cql_mutation::Mutation;
-use cql_types::{Consistency, WriteTime};
+use cql_mutation::{ConditionalUpdate, Mutation};
+use cql_types::{Consistency, ShardId, WriteTime};
 use node_env::Deadline;
-use node_replica::truncation::check_same_tables;
+use node_replica::truncation::{check_same_tables, tables_of};
 use node_replica::{
-    ApplyError, LogPosition, Origin, ShardResult, ShardView, Write, WriteCause, WriteError,
-    sole_owner,
+    ApplyError, ApplyOutcome, Fallback, LogPosition, Origin, RequestContext, ShardResult,
+    ShardView, Write, WriteError, group_by_shard,
 };
 
 use super::Coordinator;
 use crate::options::RequestOptions;
-use crate::quorum::{check_single_replica, needs_one_replica};
-use crate::views::check_view_keys;
-use crate::write::WriteOutcome;
+use crate::plan::{WriteKind, WritePath, plan_list_write, plan_write};
+use crate::strong_write::{StrongWrite, by_partition};
+use crate::write::{PendingWrite, WriteOutcome, WriteTargets};
+
+/// A write that has left its inline path, or never had one.
+struct ClientWrite {
+    mutations: Vec<Mutation>,
+    kind: WriteKind,
+    context: RequestContext,
+    /// The time of the state in which it was planned. A later table with the same id rejects it.
+    planned: WriteTime,
+}
 
 impl Coordinator {
-    /// Writes mutations; all of one partition become visible in one poll.
+    /// The path that [`Coordinator::write`] takes.
     ///
-    /// `logged` asks for all or nothing.
+    /// # Errors
+    /// A table is gone, the level does not suit it, or a view could have no key for a row.
+    #[inline]
+    pub fn plan_write(
+        &self,
+        state: &ShardView,
+        mutations: &[Mutation],
+        level: Consistency,
+        kind: WriteKind,
+    ) -> Result<WritePath, WriteError> {
+        plan_write(self.planner(state), mutations, level, kind)
+    }
+
+    /// Writes mutations; all of one partition become visible in one poll.
     ///
     /// # Errors
     /// [`WriteError`] says whether anything may have been written.
@@ -28,96 +51,42 @@ impl Coordinator {
         self: &Rc<Self>,
         state: &Rc<ShardView>,
         mutations: Vec<Mutation>,
-        RequestOptions { level, timeout }: RequestOptions,
-        logged: bool,
+        options: RequestOptions,
+        kind: WriteKind,
     ) -> Result<WriteOutcome, WriteError> {
-        let (mut checked, mut route, mut has_unrouted) = (None, None, false);
-        for mutation in &mutations {
-            if checked != Some(mutation.table) {
-                route = state.route(mutation.table);
-                if route
-                    .as_ref()
-                    .is_some_and(|route| route.is_strongly_consistent())
-                {
-                    return self.write_strong(
-                        state,
-                        mutations,
-                        Vec::new(),
-                        RequestOptions { level, timeout },
-                        logged,
-                    );
-                }
-                // Most writes want one replica of a table that the shard knows, and the schema need not be asked for them.
-                if !needs_one_replica(level) || route.is_none() {
-                    check_level(state, mutation, level)?;
-                    has_unrouted |= route.is_none();
-                }
-                checked = Some(mutation.table);
-                self.local.tracer().note_table(mutation.table);
-            }
-            if let Some(route) = route.as_deref().filter(|route| !route.views().is_empty()) {
-                check_view_keys(route, mutation)?;
-            }
+        let path = self.plan_write(state, &mutations, options.level, kind);
+        if self.local.tracer().current().is_some() {
+            self.note_write(path.as_ref().ok(), &mutations);
         }
-        if mutations.is_empty() {
-            return Ok(WriteOutcome::Local(LogPosition::NONE));
-        }
-        let owner = sole_owner(state, &mutations);
-        if has_unrouted && let Some(write) = self.virtual_tables.write_stored(&mutations) {
-            return Ok(WriteOutcome::Pending(write));
-        }
-        if has_unrouted && owner.is_none() && self.write_virtual(&mutations)? {
-            return Ok(WriteOutcome::Local(LogPosition::NONE));
-        }
-        let (assigned, planned) = (Some(self.clock.newest_time()), state.time());
-        let mut mutations = mutations;
-        self.local.note(|| {
-            let destination = owner.map_or("their replicas".to_owned(), |shard| {
-                format!("shard {shard}")
-            });
-            let bytes: usize = mutations.iter().map(Mutation::encoded_len).sum();
-            format!(
-                "Writing {} mutations of {bytes} bytes to {destination}",
-                mutations.len()
-            )
-        });
-        if owner == Some(self.local.shard()) && self.local.replica().can_admit(&mutations) {
-            mutations = match self
-                .local
-                .replica()
-                .apply(mutations, Origin::planned(assigned, planned))
-            {
-                Ok(position) => return Ok(WriteOutcome::Local(position)),
-                Err(ApplyError::Moved(mutations) | ApplyError::MustWait(mutations)) => mutations,
-                Err(error) => return Err(error.into()),
-            };
-        }
-        let deadline = Deadline::after(timeout.unwrap_or_else(|| self.options.get().write_timeout));
-        if let Some(other) = owner.filter(|owner| *owner != self.local.shard()) {
-            let write = Write {
-                mutations,
-                origin: Origin::planned(assigned, planned).at(level),
-            };
-            match self.local.shard_client().send_write(other, write, deadline) {
-                Ok(request_id) => return Ok(WriteOutcome::OtherShard(request_id)),
-                Err(write) => mutations = write.mutations,
-            }
-        }
-        if logged {
-            let coordinator = Rc::clone(self);
-            return Ok(WriteOutcome::Pending(Box::pin(async move {
-                check_same_tables(&coordinator.state(), &mutations, planned)?;
-                let writing = coordinator.write_batch(mutations, level, assigned, deadline);
-                writing.await
-            })));
-        }
-        let targets = self.writer.targets(state, mutations, level)?;
-        Ok(WriteOutcome::Pending(
-            self.writer.write(state, targets, assigned, deadline),
-        ))
+        self.execute_write(state, path?, mutations, options, kind, None)
     }
 
-    /// Takes the response of the shard that a write was sent to. A write that has moved is sent again, until its first `deadline`.
+    /// Writes to strongly consistent tables. `lists` change lists by what these hold, in other
+    /// partitions than `mutations`.
+    ///
+    /// # Errors
+    /// As [`Coordinator::write`].
+    pub fn write_lists(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        mutations: Vec<Mutation>,
+        lists: Vec<ConditionalUpdate>,
+        options: RequestOptions,
+        kind: WriteKind,
+    ) -> Result<WriteOutcome, WriteError> {
+        if lists.is_empty() {
+            return self.write(state, mutations, options, kind);
+        }
+        let mutations = by_partition(mutations);
+        let path = plan_list_write(mutations.len() + lists.len(), options.level, kind)?;
+        self.note_write(Some(&path), &mutations);
+        let context = self.write_context(state, options);
+        let writing = self.write_strong(state, mutations, lists, context)?;
+        Ok(WriteOutcome::Pending(writing))
+    }
+
+    /// Takes the response of the shard that a write was sent to. A write that has moved is sent
+    /// again, until its first `deadline`.
     ///
     /// # Errors
     /// As [`Coordinator::write`].
@@ -130,25 +99,29 @@ impl Coordinator {
         match response?.written() {
             Ok(()) => Ok(WriteOutcome::Local(LogPosition::NONE)),
             Err(ApplyError::Moved(mutations)) => {
-                let assigned = Some(self.clock.newest_time());
-                let coordinator = Rc::clone(self);
-                Ok(WriteOutcome::Pending(Box::pin(async move {
-                    let writing = coordinator.write_batch(mutations, level, assigned, deadline);
-                    writing.await
-                })))
+                let state = self.local.state();
+                let write = ClientWrite {
+                    mutations,
+                    // It may have been a logged batch whose tablets have parted since.
+                    kind: WriteKind::Logged,
+                    context: RequestContext::new(&state, level, deadline),
+                    planned: state.time(),
+                };
+                self.fall_back(write, Fallback::TabletMoved)
             }
             Err(error) => Err(error.into()),
         }
     }
 
-    /// Waits until a write is done, wherever that is. It is durable when this position of the shard's log is.
+    /// Waits until a write is done, wherever that is. It is durable when the returned position of
+    /// the shard's log is.
     ///
     /// # Errors
     /// As [`Coordinator::write`].
     ///
     /// # Cancel safety
     /// Nobody knows then whether it was written.
-    pub async fn written(
+    pub async fn await_write(
         self: &Rc<Self>,
         mut outcome: WriteOutcome,
         options: RequestOptions,
@@ -169,71 +142,186 @@ impl Coordinator {
         }
     }
 
-    /// Writes all of the mutations or none: on the one shard that owns them, or by the batchlog.
-    async fn write_batch(
-        &self,
-        mut mutations: Vec<Mutation>,
-        level: Consistency,
-        assigned: Option<WriteTime>,
-        deadline: Deadline,
-    ) -> Result<(), WriteError> {
-        loop {
-            let state = self.local.state();
-            let Some(shard) = sole_owner(&state, &mutations) else {
-                if let [one] = &mutations[..]
-                    && state.has_remote_replicas(one.table)
-                {
-                    // One partition is whole on each replica, whatever happens.
-                    let targets = self.writer.targets(&state, mutations, level)?;
-                    let writing = self.writer.write(&state, targets, assigned, deadline);
-                    drop(state);
-                    return writing.await;
-                }
-                drop(state);
-                self.local.note(|| "Writing the batchlog entry".to_owned());
-                // Also when their tablets have parted since they were sent to one shard.
-                return self
-                    .batchlog
-                    .write(mutations, level, assigned, deadline)
-                    .await;
-            };
-            let origin = Origin::planned(assigned, state.time()).at(level);
-            let writing = self.local.write_shard(shard, mutations, origin, deadline);
-            mutations = writing.await?;
-            if mutations.is_empty() {
-                return Ok(());
+    /// A write that falls back brings its `first_context`; any other gets one when it needs one.
+    #[inline]
+    fn execute_write(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        path: WritePath,
+        mutations: Vec<Mutation>,
+        options: RequestOptions,
+        kind: WriteKind,
+        first_context: Option<&RequestContext>,
+    ) -> Result<WriteOutcome, WriteError> {
+        let context = || match first_context {
+            Some(first) => first.at_version(state.topology.version),
+            None => self.write_context(state, options),
+        };
+        let leave_inline_path = |mutations| ClientWrite {
+            mutations,
+            kind,
+            context: context(),
+            planned: state.time(),
+        };
+        let writing: PendingWrite = match path {
+            WritePath::Inline(_) => {
+                let origin = Origin::planned(Some(self.clock.newest_time()), state.time());
+                return match self.local.replica().try_apply(mutations, origin)? {
+                    ApplyOutcome::Applied(position) => Ok(WriteOutcome::Local(position)),
+                    ApplyOutcome::Declined(back, why) => self.fall_back(leave_inline_path(back), why),
+                };
+            }
+            WritePath::OtherShard(shard) => return self.send_write(shard, leave_inline_path(mutations)),
+            WritePath::OneShard(shard) => self.write_on_shard(shard, leave_inline_path(mutations)),
+            WritePath::LocalShards => {
+                let targets = WriteTargets::Shards(group_by_shard(state, mutations)?, options.level);
+                let assigned = Some(self.clock.newest_time());
+                self.writer.write(state, targets, assigned, context().deadline)
+            }
+            WritePath::Replicated => {
+                let groups = self.writer.group_by_replicas(state, mutations, options.level)?;
+                let (targets, assigned) = (WriteTargets::Nodes(groups), Some(self.clock.newest_time()));
+                self.writer.write(state, targets, assigned, context().deadline)
+            }
+            WritePath::Batchlog => self.write_logged(leave_inline_path(mutations)),
+            WritePath::StronglyConsistent => {
+                self.write_strong(state, by_partition(mutations), Vec::new(), context())?
+            }
+            WritePath::StronglyConsistentBatchlog => {
+                let (batchlog, state) = (Rc::clone(&self.batchlog), Rc::clone(state));
+                let (mutations, context) = (by_partition(mutations), context());
+                Box::pin(async move { batchlog.write_strong(&state, mutations, context).await })
+            }
+            WritePath::InlineCounter(_) => {
+                return self.counter_coordinator.write_inline(state, mutations, options);
+            }
+            WritePath::Counter => self.counter_coordinator.write(state, mutations, options)?,
+            WritePath::SystemTable => match self.virtual_tables.write_stored(&mutations) {
+                Some(writing) => writing,
+                None => unreachable!("a table that superusers may write is no system table"),
+            },
+            WritePath::VirtualTable => {
+                self.virtual_tables.write(&mutations)?;
+                return Ok(WriteOutcome::Local(LogPosition::NONE));
+            }
+            WritePath::Nothing => return Ok(WriteOutcome::Local(LogPosition::NONE)),
+        };
+        Ok(WriteOutcome::Pending(writing))
+    }
+
+    /// Plans a write of which nothing was applied again, in the newest state and on a general path.
+    #[cold]
+    #[inline(never)]
+    fn fall_back(self: &Rc<Self>, write: ClientWrite, why: Fallback) -> Result<WriteOutcome, WriteError> {
+        let ClientWrite { mutations, kind, context, planned } = write;
+        let state = self.local.state();
+        check_same_tables(&state, &mutations, planned)?;
+        let path = plan_write(self.planner(&state).general(), &mutations, context.level, kind)?;
+        self.local.note_fallback(path, why);
+        self.execute_write(&state, path, mutations, context.level.into(), kind, Some(&context))
+    }
+
+    fn write_context(&self, state: &ShardView, options: RequestOptions) -> RequestContext {
+        let timeout = options.timeout.unwrap_or_else(|| self.options.get().write_timeout);
+        RequestContext::new(state, options.level, Deadline::after(timeout))
+    }
+
+    fn origin(&self, write: &ClientWrite) -> Origin {
+        Origin::planned(Some(self.clock.newest_time()), write.planned).at(write.context.level)
+    }
+
+    #[inline(never)]
+    fn send_write(self: &Rc<Self>, shard: ShardId, write: ClientWrite) -> Result<WriteOutcome, WriteError> {
+        let origin = self.origin(&write);
+        let request = Write {
+            mutations: write.mutations,
+            origin,
+        };
+        match self.local.shard_client().send_write(shard, request, write.context.deadline) {
+            Ok(request_id) => Ok(WriteOutcome::OtherShard(request_id)),
+            Err(Write { mutations, .. }) => {
+                self.fall_back(ClientWrite { mutations, ..write }, Fallback::QueueFull)
             }
         }
     }
 
-    /// Writes to virtual tables; returns `false` if nothing is written to any.
-    fn write_virtual(&self, mutations: &[Mutation]) -> Result<bool, WriteError> {
-        let is_virtual = |mutation: &Mutation| self.virtual_tables.has(mutation.table);
-        if !mutations.iter().any(is_virtual) {
-            return Ok(false);
-        }
-        if !mutations.iter().all(is_virtual) {
-            return Err(WriteError::Rejected(WriteCause::MixedVirtualBatch));
-        }
-        self.virtual_tables.write(mutations)?;
-        Ok(true)
+    #[inline(never)]
+    fn write_on_shard(self: &Rc<Self>, shard: ShardId, write: ClientWrite) -> PendingWrite {
+        let (coordinator, origin) = (Rc::clone(self), self.origin(&write));
+        let ClientWrite { mutations, kind, context, planned } = write;
+        Box::pin(async move {
+            let writing = coordinator.local.write_shard(shard, mutations, origin, context.deadline);
+            let mutations = writing.await?;
+            if mutations.is_empty() {
+                return Ok(());
+            }
+            let moved = ClientWrite { mutations, kind, context, planned };
+            match coordinator.fall_back(moved, Fallback::TabletMoved)? {
+                WriteOutcome::Pending(writing) => writing.await,
+                WriteOutcome::Local(_) | WriteOutcome::OtherShard(_) => {
+                    unreachable!("a general write has taken a fast path")
+                }
+            }
+        })
     }
-}
 
-fn check_level(
-    state: &ShardView,
-    mutation: &Mutation,
-    level: Consistency,
-) -> Result<(), WriteError> {
-    let Some(table) = state.schema.table_by_id(mutation.table) else {
-        return Err(WriteError::no_table(mutation.table));
-    };
-    match level {
-        Consistency::Serial | Consistency::LocalSerial => {
-            Err(WriteError::Rejected(WriteCause::SerialConsistency))
+    #[inline(never)]
+    fn write_logged(&self, write: ClientWrite) -> PendingWrite {
+        let (batchlog, assigned) = (Rc::clone(&self.batchlog), Some(self.clock.newest_time()));
+        Box::pin(async move {
+            let ClientWrite { mutations, context, planned, .. } = write;
+            check_same_tables(&batchlog.local.state(), &mutations, planned)?;
+            batchlog.local.note(|| "Writing the batchlog entry".to_owned());
+            batchlog.write(mutations, assigned, context).await
+        })
+    }
+
+    /// `mutations` and `lists` have one element for each partition.
+    #[inline(never)]
+    fn write_strong(
+        &self,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        lists: Vec<ConditionalUpdate>,
+        context: RequestContext,
+    ) -> Result<PendingWrite, WriteError> {
+        let mut writes = Vec::with_capacity(mutations.len() + lists.len());
+        for mutation in mutations {
+            writes.push(StrongWrite::plain(state, mutation)?);
         }
-        // Where other nodes have replicas, those that live are counted for each partition.
-        _ if state.has_remote_replicas(mutation.table) => Ok(()),
-        _ => check_single_replica(state, table, level).map_err(WriteError::Unavailable),
+        for update in lists {
+            let table = state.schema.table_by_id(update.read.table);
+            let table = table.ok_or_else(|| WriteError::no_table(update.read.table))?;
+            let (table, token) = (Arc::clone(table), table.token(&update.key));
+            writes.push(StrongWrite::conditional(state, table, token, Arc::new(update)));
+        }
+        let writer = Rc::clone(&self.strong);
+        Ok(Box::pin(async move { writer.write(writes, context).await }))
+    }
+
+    /// Records the tables of a write in its trace, and its path unless it was rejected.
+    #[cold]
+    fn note_write(&self, path: Option<&WritePath>, mutations: &[Mutation]) {
+        tables_of(mutations).for_each(|table| self.local.tracer().note_table(table));
+        let Some(path) = path else { return };
+        self.local.note_path(path);
+        let destination = match path {
+            WritePath::Inline(shard) | WritePath::OtherShard(shard) | WritePath::OneShard(shard) => {
+                format!("shard {shard}")
+            }
+            WritePath::LocalShards | WritePath::Replicated | WritePath::Batchlog => {
+                "their replicas".to_owned()
+            }
+            WritePath::Nothing
+            | WritePath::SystemTable
+            | WritePath::VirtualTable
+            | WritePath::StronglyConsistent
+            | WritePath::StronglyConsistentBatchlog
+            | WritePath::InlineCounter(_)
+            | WritePath::Counter => return,
+        };
+        let bytes: usize = mutations.iter().map(Mutation::encoded_len).sum();
+        let count = mutations.len();
+        self.local.note(|| format!("Writing {count} mutations of {bytes} bytes to {destination}"));
     }
 }

@@ -74,7 +74,8 @@ impl HintManager {
         state: &ClusterState,
         target: HostId,
         mutations: Vec<Mutation>,
-        (began, retention): (WriteTime, Retention),
+        began: WriteTime,
+        retention: Retention,
     ) -> Option<HintReceipt> {
         let options = self.options.get().hints;
         let Ok(shard) = i16::try_from(self.local.shard().0) else {

@@ -11,7 +11,7 @@ use cql_types::{Consistency, HostId};
 use node_env::injected_bug;
 use node_paxos::{Ballot, Next, Proposal, Proposer, Summary, Value, state_row};
 use node_replica::{
-    LogPosition, Operation, ReadCause, ReadError, ReadPage, WriteCause, WriteError,
+RequestContext,    LogPosition, Operation, ReadCause, ReadError, ReadPage, WriteCause, WriteError,
 };
 use smallvec::SmallVec;
 
@@ -20,8 +20,8 @@ use super::old_commit::update_to_resend;
 use super::prune::Committed;
 use super::round::Acceptors;
 use super::service::{CasOptions, Paxos};
-use crate::options::RequestOptions;
 use crate::quorum::Quorum;
+use crate::read::PagedRead;
 use crate::write::{Derived, PendingWrite};
 
 /// What a transaction does once nothing is in progress.
@@ -153,7 +153,7 @@ impl Attempt<'_> {
         self.paxos
             .local
             .note(|| "Paxos: sending the last commit to the replicas that lack it".to_owned());
-        let update = update_to_resend(self.paxos, self.acceptors, holders, (ballot, value)).await?;
+        let update = update_to_resend(self.paxos, self.acceptors, holders, ballot, value).await?;
         self.commit(ballot, value, Some(update), self.acceptors.quorum.clone())?
             .await
     }
@@ -258,16 +258,14 @@ impl Attempt<'_> {
             Goal::Read(command) => command.clone(),
             Goal::Settle(_) => unreachable!("settling reads no rows"),
         };
-        let request = RequestOptions {
-            level: options.serial,
-            timeout: Some(acceptors.deadline.remaining()),
-        };
-        let reading = paxos.reader.read_async(
+        let context = RequestContext::new(&acceptors.state, options.serial, acceptors.deadline);
+        let read = PagedRead::of_partitions(
             Rc::clone(&acceptors.state),
             Arc::clone(&acceptors.partition.table),
             command,
-            request,
+            context.level,
         );
+        let reading = paxos.reader.read_within(read, context);
         let page = reading.await.map_err(Failure::Read)?;
         if matches!(goal, Goal::Write(_))
             && (page.more.is_some() || page.byte_count() >= options.read_limit.bytes)

@@ -5,12 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation};
-use cql_schema::Table;
 use cql_types::Consistency;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{
-    FencingToken, LogPosition, Operation, ShardView, Update, Updated, WriteCause, WriteError,
+    Fallback, FencingToken, LogPosition, Operation, ShardView, Update, Updated, WriteCause, WriteError,
 };
 
 use super::attempt::{Decided, Goal};
@@ -18,8 +17,8 @@ use super::error::CasError;
 use super::round::Acceptors;
 use super::service::{CasOptions, Partition, Paxos};
 use super::transaction::Transaction;
+use crate::plan::{CasPath, SHORT_WRITE_BYTES, check_view_keys};
 use crate::quorum::{Quorum, check_single_replica};
-use crate::views::{SHORT_WRITE_BYTES, check_view_keys};
 
 /// A conditional update in flight; its result is durable.
 pub type PendingCas = Pin<Box<dyn Future<Output = Result<ConditionalResult, CasError>>>>;
@@ -33,56 +32,74 @@ pub enum CasOutcome {
 }
 
 impl Paxos {
-    /// Applies an update if its conditions hold.
-    ///
-    /// # Errors
-    /// [`CasError`] says whether it may have been applied.
-    pub fn update(
-        self: &Rc<Self>,
+    /// Decides an update in this poll, on the shard that is its only replica; `None` if nothing was
+    /// done, because it must wait.
+    pub(crate) fn update_inline(
+        &self,
         state: &ShardView,
-        table: Arc<Table>,
+        partition: &Partition,
+        conditional: &Arc<ConditionalUpdate>,
+    ) -> Result<Option<CasOutcome>, CasError> {
+        self.local
+            .note(|| "Evaluating the conditions on the only replica".to_owned());
+        let Partition { table, key, token } = partition.clone();
+        let update = Update {
+            table,
+            key,
+            token,
+            fencing_token: FencingToken::Planned(state.time()),
+            operation: Operation::Conditional(Arc::clone(conditional)),
+        };
+        match self.local.replica().update_now(&update) {
+            Ok(Some((Updated::Conditional(Some(result)), position))) => {
+                Ok(Some(CasOutcome::Local(result, position)))
+            }
+            Ok(_) | Err(WriteError::Stale) => Ok(None),
+            Err(error) => Err(CasError::of_single_call(error)),
+        }
+    }
+
+    /// Has the only replica decide an update, and falls back to Paxos if that cannot.
+    pub(crate) fn update_on_only_replica(
+        self: &Rc<Self>,
+        partition: Partition,
         conditional: Arc<ConditionalUpdate>,
         options: CasOptions,
-    ) -> Result<CasOutcome, CasError> {
-        let partition = Partition::new(table, conditional.key.clone());
-        self.local.tracer().note_table(partition.table.id);
-        self.check(state, &partition, &conditional, &options)
-            .map_err(CasError::Refused)?;
-        if state.sole_owner(partition.table.id, partition.token) == Some(self.local.shard()) {
-            self.local
-                .note(|| "Evaluating the conditions on the only replica".to_owned());
-            let Partition { table, key, token } = partition.clone();
-            let operation = Operation::Conditional(Arc::clone(&conditional));
-            let update = Update {
-                table,
-                key,
-                token,
-                fencing_token: FencingToken::Planned(state.time()),
-                operation,
-            };
-            match self.local.replica().update_now(&update) {
-                Ok(Some((Updated::Conditional(Some(result)), position))) => {
-                    return Ok(CasOutcome::Local(result, position));
-                }
-                Ok(_) | Err(WriteError::Stale) => {}
-                Err(error) => return Err(CasError::of_single_call(error)),
-            }
-        }
+        deadline: Deadline,
+    ) -> PendingCas {
         let paxos = Rc::clone(self);
-        let deadline = Deadline::after(
-            options
-                .timeout
-                .unwrap_or_else(|| self.options.get().cas_timeout()),
-        );
-        Ok(CasOutcome::Pending(Box::pin(async move {
+        Box::pin(async move {
+            // The tablet may have got a second replica since the update was planned.
+            let route = paxos.local.state().route(partition.table.id);
+            if route.is_some_and(|route| route.replica_sets(partition.token).is_single) {
+                let sending = paxos.update_only_replica(&partition, &conditional, &options, deadline);
+                if let Some(result) = sending.await? {
+                    return Ok(result);
+                }
+            }
+            paxos.local.note_fallback(CasPath::Paxos, Fallback::NeedsPaxos);
+            paxos.update(partition, conditional, options, deadline).await
+        })
+    }
+
+    /// Decides an update by Paxos.
+    pub(crate) fn update(
+        self: &Rc<Self>,
+        partition: Partition,
+        conditional: Arc<ConditionalUpdate>,
+        options: CasOptions,
+        deadline: Deadline,
+    ) -> PendingCas {
+        let paxos = Rc::clone(self);
+        Box::pin(async move {
             paxos
                 .update_replicas(&partition, &conditional, &options, deadline)
                 .await
-        })))
+        })
     }
 
     /// Refuses what could be decided but not committed.
-    fn check(
+    pub(crate) fn check(
         &self,
         state: &ShardView,
         partition: &Partition,
@@ -90,7 +107,6 @@ impl Paxos {
         options: &CasOptions,
     ) -> Result<(), WriteError> {
         let table = &partition.table;
-        options.check_levels()?;
         if !state.feature_enabled(ClusterFeature::LightweightTransactions) {
             return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
         }
@@ -131,14 +147,6 @@ impl Paxos {
         options: &CasOptions,
         deadline: Deadline,
     ) -> Result<ConditionalResult, CasError> {
-        let route = self.local.state().route(partition.table.id);
-        if route.is_some_and(|route| route.replica_sets(partition.token).is_single)
-            && let Some(result) =
-                Box::pin(self.update_only_replica(partition, conditional, options, deadline))
-                    .await?
-        {
-            return Ok(result);
-        }
         let short_read = Some(Arc::new(conditional.read.clone()));
         match Transaction::new(self, partition, options, deadline)
             .run(Goal::Write(conditional), short_read)

@@ -8,10 +8,10 @@
 use cql_mutation::{
     PartitionUpdate, PartitionUpdateBuilder, Partitions, ReadCommand, Slice, Slices,
 };
-use cql_types::HostId;
+use cql_types::{Consistency, HostId};
 use node_env::injected_bug;
 use node_paxos::{Ballot, Value};
-use node_replica::{ReadError, ReadMode, WriteCause, WriteError};
+use node_replica::{ReadError, ReadMode, RequestContext, WriteCause, WriteError};
 
 use super::round::Acceptors;
 use super::service::Paxos;
@@ -30,7 +30,8 @@ pub(super) async fn update_to_resend(
     paxos: &Paxos,
     acceptors: &Acceptors,
     holders: &[HostId],
-    (ballot, value): (Ballot, &Value),
+    ballot: Ballot,
+    value: &Value,
 ) -> Result<PartitionUpdate, WriteError> {
     let (table, token) = (&acceptors.partition.table, acceptors.partition.token);
     let (now, written) = (
@@ -98,10 +99,14 @@ async fn read_rows(
         } else {
             command.slices = Slices::new(asked.clone().map(|key| Slice::row(key)));
         }
-        let terms = (acceptors.fence.version, acceptors.deadline);
+        let context = RequestContext {
+            level: Consistency::One,
+            deadline: acceptors.deadline,
+            version: acceptors.fence.version,
+        };
         let reading = paxos
             .remote
-            .read_mutations(host, table, &command, ReadMode::Paged, terms);
+            .read_mutations(host, table, &command, ReadMode::Paged, context);
         let page = reading.await?.partitions.pop();
         let last = page.as_ref().and_then(|page| page.complete_to.as_ref());
         let count = asked

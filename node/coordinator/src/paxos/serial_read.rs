@@ -6,11 +6,10 @@ use std::sync::Arc;
 use cql_mutation::{ConditionalUpdate, PageLimit, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey};
-use node_cluster::ClusterFeature;
 use node_env::Deadline;
-use node_paxos::{Summary, state_row};
+use node_paxos::Summary;
 use node_replica::{
-    LogPosition, Operation, ReadCause, ReadError, ReadPage, ShardView, check_tombstones,
+    LogPosition, Operation, ReadCause, ReadError, ReadPage, RequestContext, check_tombstones,
 };
 
 use super::attempt::{Decided, Goal};
@@ -19,18 +18,9 @@ use super::round::{Acceptors, Promises};
 use super::service::{CasOptions, Partition, Paxos};
 use super::transaction::Transaction;
 use crate::options::RequestOptions;
-use crate::read::PendingRead;
+use crate::read::{PagedRead, PendingRead};
 
 impl Paxos {
-    /// Whether a table can have lightweight transactions. If not, a SERIAL read of it is one of a majority.
-    pub(crate) fn applies_to(state: &ShardView, table: &Table) -> bool {
-        state.route(table.id).is_some()
-            && table.partitioner == state_row::TABLE.partitioner
-            && !table.is_counter()
-            && !table.is_strongly_consistent
-            && state.feature_enabled(ClusterFeature::LightweightTransactions)
-    }
-
     /// Reads a page of these partitions. With several, it has all values that were decided before it, and perhaps parts of later ones.
     pub(crate) fn read(
         self: &Rc<Self>,
@@ -150,13 +140,10 @@ impl Paxos {
         options: &CasOptions,
         deadline: Deadline,
     ) -> Result<ReadPage, ReadError> {
-        let request = RequestOptions {
-            level: options.serial,
-            timeout: Some(deadline.remaining()),
-        };
-        self.reader
-            .read_async(self.local.state(), table, command.clone(), request)
-            .await
+        let state = self.local.state();
+        let context = RequestContext::new(&state, options.serial, deadline);
+        let read = PagedRead::of_partitions(state, table, command.clone(), context.level);
+        self.reader.read_within(read, context).await
     }
 
     async fn settle_unless_quiet(

@@ -99,14 +99,14 @@ impl CasOptions {
 
 /// The partition of a transaction.
 #[derive(Clone)]
-pub(super) struct Partition {
-    pub(super) table: Arc<Table>,
+pub(crate) struct Partition {
+    pub(crate) table: Arc<Table>,
     pub(super) key: PartitionKey,
-    pub(super) token: Token,
+    pub(crate) token: Token,
 }
 
 impl Partition {
-    pub(super) fn new(table: Arc<Table>, key: PartitionKey) -> Self {
+    pub(crate) fn new(table: Arc<Table>, key: PartitionKey) -> Self {
         Self {
             token: table.token(&key),
             table,

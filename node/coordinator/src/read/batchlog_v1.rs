@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 16 << 20;
 const ENTRIES_PER_PAGE: u64 = 128;
 
 /// Serves a read from the pages that `read_stored` gives of `system.batchlog_v2`.
-pub(super) async fn read(
+pub(crate) async fn read(
     command: &ReadCommand,
     read_stored: impl Fn(ReadCommand) -> PendingRead,
 ) -> Result<ReadPage, ReadError> {

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use cql_mutation::{IndexedCondition, Partitions, ReadCommand, ReadResult};
 use cql_schema::{Index, Table};
-use cql_types::{Consistency, HostId};
+use cql_types::HostId;
 use node_cluster::ClusterFeature;
-use node_env::{Deadline, injected_bug};
-use node_replica::{ReadCause, ReadError, ReadHosts, ReadMode};
+use node_env::injected_bug;
+use node_replica::{ReadCause, ReadError, ReadHosts, ReadMode, RequestContext};
 use node_rpc::verb;
 use smallvec::SmallVec;
 
@@ -27,34 +27,25 @@ impl ReplicatedReader {
     /// Reads a part of a page whose partitions these nodes keep in the current topology, from as many as the level needs.
     ///
     /// It fails as [stale](ReadError::stale) once this node has a newer topology to route it by.
-    pub(crate) fn read(
-        &self,
-        hosts: &ReadHosts,
-        table: &Arc<Table>,
-        command: &ReadCommand,
-        level: Consistency,
-        mode: ReadMode,
-        deadline: Deadline,
-    ) -> impl Future<Output = Result<ReadResult, ReadError>> {
-        self.read_with(None, hosts, table, command, (level, mode), deadline)
-    }
-
-    /// As [`ReplicatedReader::read`]; one replica may have been asked for its digest already.
-    pub(super) async fn read_with(
+    /// One replica may have been `sent` the request for its digest already.
+    pub(super) async fn read(
         &self,
         sent: Option<SentDigest>,
         hosts: &ReadHosts,
         table: &Arc<Table>,
         command: &ReadCommand,
-        (level, mode): (Consistency, ReadMode),
-        deadline: Deadline,
+        mode: ReadMode,
+        context: RequestContext,
     ) -> Result<ReadResult, ReadError> {
-        if table.is_strongly_consistent && !needs_one_replica(level) {
-            return Box::pin(self.strong.read(table, command, level, mode, deadline)).await;
-        }
+        debug_assert!(
+            !table.is_strongly_consistent || needs_one_replica(context.level),
+            "a linearizable read was planned without its read barrier"
+        );
+        #[cfg(feature = "simulation")]
+        self.count_general_read(table.id);
         let hold = self.local.replica().hold_version();
-        let version = hold.version();
-        let mut read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
+        let (version, deadline) = (hold.version(), context.deadline);
+        let mut read = self.choose_replicas(hosts, table, command, mode, context.at_version(version))?;
         // In another topology, its replica may no longer be one.
         let sent = sent.filter(|sent| sent.version == version);
         if let Some(sent) = &sent {
@@ -109,18 +100,17 @@ impl ReplicatedReader {
         rows
     }
 
-    pub(super) fn plan<'r>(
+    pub(super) fn choose_replicas<'r>(
         &self,
         ReadHosts { hosts, pending }: &ReadHosts,
         table: &'r Arc<Table>,
         command: &ReadCommand,
-        level: Consistency,
         mode: ReadMode,
-        (version, deadline): (i64, Deadline),
+        context: RequestContext,
     ) -> Result<ReplicatedRead<'r>, ReadError> {
         let state = self.local.replica().state_seen();
         let of = |hosts: &[HostId]| {
-            let quorum = Quorum::for_table(&state, table, level, hosts.iter().copied());
+            let quorum = Quorum::for_table(&state, table, context.level, hosts.iter().copied());
             quorum.ok_or_else(|| ReadError::no_table(table))
         };
         let mut quorum = of(hosts)?;
@@ -142,8 +132,7 @@ impl ReplicatedReader {
         }
         Ok(ReplicatedRead {
             table,
-            version,
-            deadline,
+            context,
             mode,
             quorum,
             hosts: nearest,
@@ -161,8 +150,7 @@ impl ReplicatedReader {
     ) -> Result<Option<ReadResult>, ReadError> {
         let ReplicatedRead {
             table,
-            version,
-            deadline,
+            context,
             mode,
             ..
         } = *read;
@@ -177,12 +165,12 @@ impl ReplicatedReader {
             match kind {
                 ReadKind::Digest if host != self.local.state().local.host_id => self
                     .remote
-                    .read_digest(host, command, (version, deadline))
+                    .read_digest(host, command, context)
                     .await
                     .map(ReadResponse::Digest),
                 ReadKind::Rows | ReadKind::Digest => self
                     .remote
-                    .read_rows(host, table, command, mode, (version, deadline))
+                    .read_rows(host, table, command, mode, context)
                     .await
                     .map(ReadResponse::Rows),
             }

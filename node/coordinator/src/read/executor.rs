@@ -13,7 +13,7 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::ClusterState;
 use node_env::{Deadline, InjectedBugs, NodeClock};
-use node_replica::{LocalShards, ReadCause, ReadError, ReadMode, ResponseCounts};
+use node_replica::{LocalShards, ReadCause, ReadError, ReadMode, RequestContext, ResponseCounts};
 use node_strong::StrongClient;
 use smallvec::SmallVec;
 
@@ -36,14 +36,16 @@ pub(crate) struct ReplicatedReader {
     pub(super) speculation: RefCell<Speculation>,
     /// Replicas that hang or whose read repair has failed, and until when reads contact them last.
     unrepaired: RefCell<BTreeMap<HostId, Deadline>>,
+    /// How often a general path was entered for each table, so that tests see the path of a read.
+    #[cfg(feature = "simulation")]
+    pub(crate) general_reads: RefCell<BTreeMap<cql_types::TableId, u64>>,
 }
 
 /// A part of a page whose partitions have the same replicas.
 pub(super) struct ReplicatedRead<'r> {
     pub(super) table: &'r Arc<Table>,
-    /// Of the topology that names its replicas.
-    pub(super) version: i64,
-    pub(super) deadline: Deadline,
+    /// Its version is that of the topology that names the replicas.
+    pub(super) context: RequestContext,
     pub(super) mode: ReadMode,
     pub(super) quorum: Quorum,
     /// Those that live, nearest first.
@@ -120,7 +122,14 @@ impl ReplicatedReader {
             clock,
             speculation: RefCell::default(),
             unrepaired: RefCell::default(),
+            #[cfg(feature = "simulation")]
+            general_reads: RefCell::default(),
         }
+    }
+
+    #[cfg(feature = "simulation")]
+    pub(super) fn count_general_read(&self, table: cql_types::TableId) {
+        *self.general_reads.borrow_mut().entry(table).or_default() += 1;
     }
 
     /// The responses of as many replicas as the level needs; the nearest are contacted first.
@@ -141,7 +150,7 @@ impl ReplicatedReader {
         let (mut delay, mut retry) = (self.speculation_delay(read), None);
         // One timer: first for a slow replica, then for the end. That comes before the page gives up, which
         // knows nothing of who has responded.
-        let end = read.deadline.instant();
+        let end = read.context.deadline.instant();
         let slow_at =
             delay.and_then(|delay| Deadline::after(delay).instant().checked_sub(read.waited));
         let mut timer = pin!(tokio::time::sleep_until(
@@ -164,10 +173,10 @@ impl ReplicatedReader {
                 biased;
                 next = pending.next() => next,
                 () = &mut timer => {
-                    if read.deadline.has_passed() {
+                    if read.context.deadline.has_passed() {
                         return Err(too_few_responses(&self.local.state(), &quorum, errors, has_rows));
                     }
-                    timer.as_mut().reset(read.deadline.instant());
+                    timer.as_mut().reset(read.context.deadline.instant());
                     let is_always = delay.take() == Some(Duration::ZERO);
                     let is_spare = |host: &&HostId| !contacted.contains(host) && quorum.can_use(**host);
                     if let Some(host) = read.hosts.iter().find(is_spare)
@@ -202,7 +211,7 @@ impl ReplicatedReader {
                 }
                 // Waiting for the others would only hold up the barrier that has fenced it.
                 Err(error)
-                    if error.is_stale() && self.local.state().topology.version > read.version =>
+                    if error.is_stale() && self.local.state().topology.version > read.context.version =>
                 {
                     return Err(error);
                 }

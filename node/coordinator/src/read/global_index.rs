@@ -4,32 +4,27 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{Candidates, IndexedCondition, PageLimit, ReadCommand};
-use cql_schema::{Index, Table};
+use cql_mutation::{Candidates, PageLimit, ReadCommand};
+use cql_schema::Table;
 use cql_types::PartitionKey;
-use node_replica::{ReadError, ReadPage, ReadPermit, ShardView, check_tombstones};
+use node_replica::{ReadError, ReadPage, ReadPermit, check_tombstones};
 
 use super::indexed::candidate_count;
 use super::page_reader::{PageReader, split};
+use crate::plan::GlobalIndex;
 
 /// Where a global index has the entries of a read.
-pub(super) struct IndexLookup {
+pub(crate) struct IndexLookup {
     index: Arc<Table>,
     terms: Vec<PartitionKey>,
 }
 
 impl IndexLookup {
-    /// `None` unless the read starts from a global index that is built.
-    pub(super) fn of(state: &ShardView, table: &Table, command: &ReadCommand) -> Option<Self> {
-        if table.views().is_empty() {
-            return None;
+    pub(crate) fn new(table: &Table, index: &GlobalIndex<'_>) -> Self {
+        Self {
+            index: Arc::clone(index.entries),
+            terms: index.condition.index_partitions(table),
         }
-        let is_usable = |index: &Index| index.table.is_none_or(|id| state.is_view_built(id));
-        let condition = IndexedCondition::of(table, command, is_usable)?;
-        Some(Self {
-            index: Arc::clone(state.schema.table_by_id(condition.index.table?)?),
-            terms: condition.index_partitions(table),
-        })
     }
 
     /// Reads one page, in rounds of candidates.
@@ -52,7 +47,7 @@ impl IndexLookup {
             if page.byte_count() >= permit.response_bytes() {
                 reader
                     .memory
-                    .acquire_large(&mut permit, page.byte_count(), reader.deadline.at)
+                    .acquire_large(&mut permit, page.byte_count(), reader.context.deadline)
                     .await?;
             }
             let mut candidates = Candidates::new(table, &command);
@@ -85,7 +80,7 @@ impl IndexLookup {
                 ..limit
             };
             let is_full = command.page.rows == 0 || command.page.bytes == 0;
-            if page.more.is_none() || is_full || (may_end && reader.deadline.is_half_over()) {
+            if page.more.is_none() || is_full || (may_end && reader.deadline().is_half_over()) {
                 page.permit = Some(permit);
                 return Ok(page);
             }

@@ -32,8 +32,7 @@ impl ReplicatedReader {
     ) -> Result<ReadResult, ReadError> {
         let ReplicatedRead {
             table,
-            version,
-            deadline,
+            context,
             mode,
             ..
         } = read;
@@ -45,7 +44,7 @@ impl ReplicatedReader {
         }
         let answers = self.query_replicas(&read, |host, _| {
             self.remote
-                .read_rows(host, table, &keys, mode, (version, deadline))
+                .read_rows(host, table, &keys, mode, context)
         });
         for (_, answer) in answers.await? {
             candidates.add_replica(&answer);

@@ -7,19 +7,20 @@
 use std::sync::Arc;
 
 use cql_mutation::{
-    Nearest, Neighbour, PageLimit, Partitions, Ranking, ReadCommand, ReadResult, ReadStats, Scorer,
+    Neighbour, PageLimit, Partitions, Ranking, ReadCommand, ReadResult, ReadStats, Scorer,
 };
 use cql_schema::Table;
 use cql_types::{HostId, length_usize};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::injected_bug;
 use node_replica::{
-    PART_BYTES_MAX, ReadCause, ReadError, ReadHosts, ReadMode, ReadPage, ReadPermit, Scope,
+    PART_BYTES_MAX, ReadCause, ReadError, ReadHosts, ReadMode, ReadPage, ReadPermit,
     SearchPart, route_search,
 };
 
 use super::executor::ReplicatedRead;
 use super::page_reader::{PageReader, split};
+use crate::plan::Replicas;
 
 /// Of a page of candidates or of a scan.
 const PAGE_ROWS: u64 = 1_000;
@@ -31,9 +32,12 @@ const PARTS_IN_FLIGHT: usize = 16;
 pub(super) async fn read_page(
     reader: &PageReader<'_>,
     table: &Arc<Table>,
-    (command, nearest): (&ReadCommand, &Nearest),
+    command: &ReadCommand,
     mut permit: ReadPermit,
 ) -> Result<ReadPage, ReadError> {
+    let Some(nearest) = &command.nearest else {
+        unreachable!("a read without a vector was planned as a search")
+    };
     let Ok(scorer) = Scorer::new(table, nearest, command.now) else {
         unreachable!("the vector of a search is checked when it is bound")
     };
@@ -48,7 +52,7 @@ pub(super) async fn read_page(
         ..command.clone()
     };
     let (mut next, mut stats) = (limit, ReadStats::default());
-    while !reader.deadline.at.has_passed() {
+    while !reader.context.deadline.has_passed() {
         let count = next;
         next = count.saturating_mul(4).saturating_add(8);
         let mut candidates;
@@ -66,7 +70,7 @@ pub(super) async fn read_page(
                     candidates.rows().iter().map(Neighbour::row),
                 );
                 let named = nearest.read_of(table, &search, rows);
-                (candidates, permit) = rank(reader, table, named, (&scorer, limit), permit).await?;
+                (candidates, permit) = rank(reader, table, named, &scorer, limit, permit).await?;
                 if !is_final(candidates.threshold(), unseen) {
                     continue;
                 }
@@ -77,7 +81,7 @@ pub(super) async fn read_page(
                 row_limit: None,
                 ..search.clone()
             };
-            (candidates, permit) = rank(reader, table, scan, (&scorer, limit), permit).await?;
+            (candidates, permit) = rank(reader, table, scan, &scorer, limit, permit).await?;
         }
         let named = nearest.read_of(table, command, candidates.rows().iter().map(Neighbour::row));
         let mut page = reader.read(table, named, permit).await?;
@@ -96,7 +100,7 @@ pub(super) async fn read_page(
         }
         (_, permit) = split(page);
     }
-    Err(reader.deadline.timed_out())
+    Err(reader.deadline().timed_out())
 }
 
 /// Whether rows up to this distance are the nearest, if those that were not read are at `unseen` or beyond.
@@ -109,7 +113,8 @@ async fn rank(
     reader: &PageReader<'_>,
     table: &Arc<Table>,
     mut command: ReadCommand,
-    (scorer, limit): (&Scorer<'_>, usize),
+    scorer: &Scorer<'_>,
+    limit: usize,
     mut permit: ReadPermit,
 ) -> Result<(Ranking, ReadPermit), ReadError> {
     let mut ranking = Ranking::new(limit);
@@ -132,7 +137,7 @@ async fn rankings(
     table: &Arc<Table>,
     search: &ReadCommand,
 ) -> Result<Vec<ReadResult>, ReadError> {
-    let (local, deadline) = (reader.local, reader.deadline.at);
+    let (local, deadline) = (reader.local, reader.context.deadline);
     loop {
         let version = local.state().topology.version;
         match rankings_now(reader, table, search).await {
@@ -154,7 +159,7 @@ async fn rankings_now(
     table: &Arc<Table>,
     search: &ReadCommand,
 ) -> Result<Vec<ReadResult>, ReadError> {
-    let (replicated, level, deadline) = (reader.replicated, reader.level, reader.deadline.at);
+    let (replicated, context) = (reader.replicated, reader.context);
     let route = reader
         .local
         .state()
@@ -165,16 +170,16 @@ async fn rankings_now(
         return Ok(vec![
             reader
                 .local
-                .read_local(table, search, ReadMode::Paged, deadline)
+                .read_local(table, search, ReadMode::Paged, context.deadline)
                 .await?,
         ]);
     }
-    let needs_several = reader.scope == Scope::Several;
-    let needs_barriers = needs_several && table.is_strongly_consistent;
+    let needs_several = reader.replicas == Replicas::Several;
+    let needs_barriers = reader.replicas == Replicas::StronglyConsistent;
     // A read barrier covers all tablets between the first and the last, so only neighbours can share one.
     let (mut run, mut before) = (0, None);
     let parts = route_search(&route, table, search, |token| {
-        let mut hosts = ReadHosts::new(route.replica_sets(token), needs_several && !needs_barriers);
+        let mut hosts = ReadHosts::new(route.replica_sets(token), needs_several);
         hosts.hosts.sort_unstable();
         if needs_barriers
             && matches!(search.partitions, Partitions::Range { .. })
@@ -193,9 +198,8 @@ async fn rankings_now(
                 .read(
                     table,
                     &part.command(search),
-                    level,
                     ReadMode::Paged,
-                    deadline,
+                    context,
                 )
                 .await
         });
@@ -205,17 +209,17 @@ async fn rankings_now(
             .await;
     }
     let hold = reader.local.replica().hold_version();
-    let routing = (hold.version(), deadline);
+    let context = context.at_version(hold.version());
     let mut reads: Vec<(ReplicatedRead<'_>, &SearchPart)> = Vec::new();
     for ((hosts, _), part) in &parts {
-        let mut read = replicated.plan(hosts, table, search, level, ReadMode::Paged, routing)?;
+        let mut read = replicated.choose_replicas(hosts, table, search, ReadMode::Paged, context)?;
         read.may_speculate = false;
         reads.push((read, part));
     }
     let send = async |host, part: &SearchPart| {
         replicated
             .remote
-            .read_rows(host, table, &part.command(search), ReadMode::Paged, routing)
+            .read_rows(host, table, &part.command(search), ReadMode::Paged, context)
             .await
     };
     if !needs_several && let Some(nodes) = by_nearest_replica(&reads) {

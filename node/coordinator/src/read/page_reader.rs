@@ -1,28 +1,37 @@
 //! Reads pages within one deadline and at one level, from the shards and replicas that own their partitions.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
-use cql_types::Consistency;
 use node_replica::{
     LocalShards, Pager, ReadDeadline, ReadError, ReadHosts, ReadMemory, ReadMode, ReadPage,
-    ReadPermit, RoutedParts, Scope, route_read,
+    ReadPermit, RequestContext, RoutedParts, route_read,
 };
 
 use super::executor::ReplicatedReader;
+use crate::plan::Replicas;
 
 /// What the reads of one request share.
 pub(super) struct PageReader<'r> {
     pub(super) local: &'r LocalShards,
     pub(super) replicated: &'r ReplicatedReader,
     pub(super) memory: &'r ReadMemory,
-    pub(super) level: Consistency,
-    pub(super) scope: Scope,
-    pub(super) deadline: ReadDeadline,
+    pub(super) replicas: Replicas,
+    pub(super) context: RequestContext,
+    /// The time that the page had in all.
+    pub(super) timeout: Duration,
 }
 
 impl PageReader<'_> {
+    pub(super) fn deadline(&self) -> ReadDeadline {
+        ReadDeadline {
+            at: self.context.deadline,
+            timeout: self.timeout,
+        }
+    }
+
     /// Routes a command by the current state, and reads a page of it.
     pub(super) async fn read(
         &self,
@@ -30,7 +39,7 @@ impl PageReader<'_> {
         command: ReadCommand,
         permit: ReadPermit,
     ) -> Result<ReadPage, ReadError> {
-        let parts = route_read(&self.local.state(), table, &command, self.scope)?;
+        let parts = route_read(&self.local.state(), table, &command, self.replicas.scope())?;
         self.read_parts(table, command, parts, permit).await
     }
 
@@ -45,23 +54,19 @@ impl PageReader<'_> {
         let pager = Pager {
             local: self.local,
             read_replicas: async |hosts: &ReadHosts, part: &ReadCommand| {
-                self.replicated
-                    .read(
-                        hosts,
-                        table,
-                        part,
-                        self.level,
-                        ReadMode::Paged,
-                        self.deadline.at,
-                    )
-                    .await
+                let (replicated, mode) = (self.replicated, ReadMode::Paged);
+                if self.replicas == Replicas::StronglyConsistent {
+                    Box::pin(replicated.strong.read(table, part, mode, self.context)).await
+                } else {
+                    replicated.read(None, hosts, table, part, mode, self.context).await
+                }
             },
             memory: self.memory,
             table,
-            scope: self.scope,
+            scope: self.replicas.scope(),
             // Without a limit of rows nobody could resume, so the response is whole.
             may_end: command.page.rows != u64::MAX,
-            deadline: self.deadline,
+            deadline: self.deadline(),
         };
         pager.read_page(command, parts, permit).await
     }

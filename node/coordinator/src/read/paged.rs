@@ -1,4 +1,5 @@
-//! The slow path of reads: reserves memory for a page, and reads it from the shards and replicas that own its partitions.
+//! The general path of reads: reserves memory for a page, and reads it from the shards and
+//! replicas that own its partitions.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -7,14 +8,12 @@ use std::time::Duration;
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
 use cql_types::Consistency;
-use node_env::Setting;
+use node_env::{Deadline, Setting};
 use node_replica::{
-    LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadMemory, ReadPage, Scope,
-    ShardView, route_read,
+    Fallback, LocalShards, ReadDeadline, ReadError, ReadMemory, RequestContext, ShardView,
+    route_read,
 };
-use system_tables::system::{batchlog, batchlog_v2};
 
-use super::batchlog_v1;
 use super::dropped_index::DroppedIndexGuard;
 use super::executor::ReplicatedReader;
 use super::global_index::IndexLookup;
@@ -22,150 +21,84 @@ use super::nearest;
 use super::outcome::PendingRead;
 use super::page_reader::PageReader;
 use crate::options::{CoordinatorOptions, RequestOptions};
-use crate::quorum::{check_single_replica, needs_one_replica};
-use crate::system_tables::{SystemRead, SystemTableReader};
+use crate::plan::{ReadPath, Replicas, plan_global_index};
 
-/// Reads a page of any table at a consistency level.
+/// Reads pages of the tables that are stored in shards.
 pub(crate) struct PagedReader {
     pub(crate) local: Rc<LocalShards>,
     pub(crate) replicated: ReplicatedReader,
-    pub(crate) system: Rc<SystemTableReader>,
     pub(crate) dropped_index: DroppedIndexGuard,
     pub(crate) memory: ReadMemory,
     pub(crate) options: Setting<CoordinatorOptions>,
 }
 
-impl PagedReader {
-    /// Reads a page, wherever the partitions are.
-    pub(crate) fn read_async(
-        self: &Rc<Self>,
-        mut state: Rc<ShardView>,
+/// A page whose path is planned.
+pub(crate) struct PagedRead {
+    /// The state in which it was planned.
+    pub(crate) state: Rc<ShardView>,
+    pub(crate) table: Arc<Table>,
+    pub(crate) command: ReadCommand,
+    pub(crate) source: RowSource,
+    pub(crate) replicas: Replicas,
+}
+
+/// How the rows of a page are found.
+pub(crate) enum RowSource {
+    /// The replicas read the partitions of the command, with their attached indexes if they can.
+    Partitions,
+    GlobalIndex(IndexLookup),
+    VectorSearch,
+}
+
+impl PagedRead {
+    /// A read of the partitions of a command, from the replicas that `level` needs.
+    pub(crate) fn of_partitions(
+        state: Rc<ShardView>,
         table: Arc<Table>,
         command: ReadCommand,
-        options: RequestOptions,
-    ) -> PendingRead {
-        let reader = Rc::clone(self);
-        Box::pin(async move {
-            let Self {
-                local,
-                replicated,
-                dropped_index,
-                memory,
-                ..
-            } = &*reader;
-            local.tracer().note_table(table.id);
-            if let Some(read) = reader.read_system(&state, &table, &command, options)? {
-                drop(state);
-                return match read {
-                    SystemRead::Cached(result) => Ok(ReadPage::of(result, LogPosition::NONE)),
-                    SystemRead::Virtual(page) => page.await,
-                };
-            }
-            let level = options.level;
-            let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
-            let mut lookup = IndexLookup::of(&state, &table, &command);
-            if lookup.is_some() && dropped_index.must_wait(&state, &table, &command, level) {
-                drop(state);
-                let is_current =
-                    Box::pin(dropped_index.await_schema(level, deadline.at.remaining())).await;
-                state = local.state();
-                lookup = IndexLookup::of(&state, &table, &command).filter(|_| is_current);
-            }
-            if state
-                .route(table.id)
-                .is_some_and(|route| route.has_replaced(&table))
-            {
-                return Err(ReadError::no_table(&table));
-            }
-            check_level(&state, &table, level)?;
-            let scope = if needs_one_replica(level) {
-                Scope::Nearest
-            } else {
-                Scope::Several
-            };
-            let parts = route_read(&state, &table, &command, scope)?;
-            if lookup.is_some() && !needs_one_replica(level) {
-                dropped_index.check_available(&state, &table, &parts, level)?;
-            }
-            // A read may take long, and the state is large.
-            drop(state);
-            let scheduler = &local.shard_client().scheduler;
-            let _admitted = memory
-                .admit(scheduler, command.page.bytes, deadline.at)
-                .await?;
-            let permit = memory.acquire(command.page.bytes, deadline.at).await?;
-            let pages = PageReader {
-                local,
-                replicated,
-                memory,
-                level,
-                scope,
-                deadline,
-            };
-            if let Some(vector) = &command.nearest {
-                let search = Box::pin(nearest::read_page(
-                    &pages,
-                    &table,
-                    (&command, vector),
-                    permit,
-                ));
-                return deadline
-                    .at
-                    .run(search)
-                    .await
-                    .map_err(|_| deadline.timed_out())?;
-            }
-            let page = match lookup {
-                Some(lookup) => {
-                    deadline
-                        .at
-                        .run(Box::pin(lookup.read_page(&pages, &table, command, permit)))
-                        .await
-                }
-                None => {
-                    deadline
-                        .at
-                        .run(pages.read_parts(&table, command, parts, permit))
-                        .await
-                }
-            };
-            page.map_err(|_| deadline.timed_out())?
-        })
+        level: Consistency,
+    ) -> Self {
+        Self {
+            replicas: Replicas::of(&table, level),
+            source: RowSource::Partitions,
+            state,
+            table,
+            command,
+        }
+    }
+}
+
+impl PagedReader {
+    /// Reads a page. Its time begins at the first poll, so a client that is slow to take earlier
+    /// responses does not use it up.
+    pub(crate) fn read(self: &Rc<Self>, read: PagedRead, options: RequestOptions) -> PendingRead {
+        self.begin(read, options, None)
     }
 
-    /// Reads a system table; `None` for a table that is stored in shards.
-    pub(crate) fn read_system(
+    /// Reads a page for a request that has begun earlier.
+    pub(crate) fn read_within(self: &Rc<Self>, read: PagedRead, context: RequestContext) -> PendingRead {
+        self.begin(read, context.level.into(), Some(context.deadline))
+    }
+
+    /// Reads what a fast path could not, in the newest state.
+    #[cold]
+    pub(crate) fn fall_back(
         self: &Rc<Self>,
-        state: &ShardView,
-        table: &Arc<Table>,
-        command: &ReadCommand,
-        options: RequestOptions,
-    ) -> Result<Option<SystemRead>, ReadError> {
-        if table.id != batchlog::TABLE.id() {
-            return self.system.read(state, table, command, options);
-        }
-        let (reader, command) = (Rc::clone(self), command.clone());
-        let deadline = ReadDeadline::after(self.page_timeout(&command, options));
-        let reading = async move {
-            let _slot = reader.system.acquire_slot().await;
-            let read_stored = |command| {
-                let table = Arc::clone(batchlog_v2::TABLE.schema());
-                reader.read_async(
-                    reader.local.state(),
-                    table,
-                    command,
-                    Consistency::One.into(),
-                )
-            };
-            batchlog_v1::read(&command, read_stored).await
-        };
-        Ok(Some(SystemRead::Virtual(Box::pin(async move {
-            deadline
-                .at
-                .run(reading)
-                .await
-                .map_err(|_| deadline.timed_out())?
-        }))))
+        table: Arc<Table>,
+        command: ReadCommand,
+        context: RequestContext,
+        why: Fallback,
+    ) -> PendingRead {
+        let read = PagedRead::of_partitions(self.local.state(), table, command, context.level);
+        self.local.note_fallback(ReadPath::Paged(read.replicas), why);
+        self.read_within(read, context)
+    }
+
+    /// Reads a page of a system table that the shards of this node store.
+    pub(crate) fn read_stored(self: &Rc<Self>, table: &Arc<Table>, command: ReadCommand) -> PendingRead {
+        let (state, level) = (self.local.state(), Consistency::One);
+        let read = PagedRead::of_partitions(state, Arc::clone(table), command, level);
+        self.read(read, level.into())
     }
 
     /// How long a page may take.
@@ -174,17 +107,68 @@ impl PagedReader {
             .timeout
             .unwrap_or_else(|| self.options.get().page_timeout(command))
     }
-}
 
-pub(crate) fn check_level(
-    state: &ShardView,
-    table: &Table,
-    level: Consistency,
-) -> Result<(), ReadError> {
-    match level {
-        Consistency::Any => Err(ReadError::Rejected(ReadCause::WriteOnlyConsistency(level))),
-        // Where other nodes have replicas, those that live are counted for each partition.
-        _ if needs_one_replica(level) || state.has_remote_replicas(table.id) => Ok(()),
-        _ => check_single_replica(state, table, level).map_err(ReadError::Unavailable),
+    fn begin(
+        self: &Rc<Self>,
+        read: PagedRead,
+        options: RequestOptions,
+        first_deadline: Option<Deadline>,
+    ) -> PendingRead {
+        let (reader, level) = (Rc::clone(self), options.level);
+        let PagedRead { mut state, table, command, mut source, replicas } = read;
+        #[cfg(feature = "simulation")]
+        self.replicated.count_general_read(table.id);
+        Box::pin(async move {
+            let Self { local, replicated, dropped_index, memory, .. } = &*reader;
+            let deadline = match first_deadline {
+                Some(at) => ReadDeadline { at, timeout: at.remaining() },
+                None => ReadDeadline::after(reader.page_timeout(&command, options)),
+            };
+            let is_by_index = |source: &RowSource| matches!(source, RowSource::GlobalIndex(_));
+            if is_by_index(&source) && dropped_index.must_wait(&state, &table, &command, level) {
+                drop(state);
+                let is_current =
+                    Box::pin(dropped_index.await_schema(level, deadline.at.remaining())).await;
+                state = local.state();
+                source = match plan_global_index(&state, &table, &command) {
+                    Some(index) if is_current => RowSource::GlobalIndex(IndexLookup::new(&table, &index)),
+                    Some(_) | None => RowSource::Partitions,
+                };
+            }
+            if state.route(table.id).is_some_and(|route| route.has_replaced(&table)) {
+                return Err(ReadError::no_table(&table));
+            }
+            let parts = route_read(&state, &table, &command, replicas.scope())?;
+            if is_by_index(&source) && replicas != Replicas::Nearest {
+                dropped_index.check_available(&state, &table, &parts, level)?;
+            }
+            let pages = PageReader {
+                local,
+                replicated,
+                memory,
+                replicas,
+                context: RequestContext::new(&state, level, deadline.at),
+                timeout: deadline.timeout,
+            };
+            // A read may take long, and the state is large.
+            drop(state);
+            let scheduler = &local.shard_client().scheduler;
+            let _admitted = memory.admit(scheduler, command.page.bytes, deadline.at).await?;
+            let permit = memory.acquire(command.page.bytes, deadline.at).await?;
+            let page = match source {
+                RowSource::Partitions => {
+                    deadline.at.run(pages.read_parts(&table, command, parts, permit)).await
+                }
+                RowSource::GlobalIndex(lookup) => {
+                    let reading = Box::pin(lookup.read_page(&pages, &table, command, permit));
+                    deadline.at.run(reading).await
+                }
+                RowSource::VectorSearch => {
+                    let search = Box::pin(nearest::read_page(&pages, &table, &command, permit));
+                    deadline.at.run(search).await
+                }
+            };
+            page.map_err(|_| deadline.timed_out())?
+        })
     }
 }

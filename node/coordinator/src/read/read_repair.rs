@@ -109,11 +109,11 @@ impl ReplicatedReader {
     ) -> Result<Round, ReadError> {
         let ReplicatedRead {
             table,
-            version,
-            deadline,
+            context,
             mode,
             ..
         } = *read;
+        let (version, deadline) = (context.version, context.deadline);
         let fence = Fence {
             version,
             ..fence_of(&self.local.state(), [table.id])
@@ -121,7 +121,7 @@ impl ReplicatedReader {
         let wide = widened(command, factor);
         let responses = self.query_replicas(read, |host, _| {
             self.remote
-                .read_mutations(host, table, &wide, mode, (version, deadline))
+                .read_mutations(host, table, &wide, mode, context)
         });
         let (hosts, mut responses): (Vec<HostId>, Vec<ReplicaRows>) =
             responses.await?.into_iter().unzip();
@@ -196,9 +196,9 @@ impl ReplicatedReader {
             self.counters.read_repairs.add(missing.len() as u64);
             // One whose writes hang leaves time for its substitute.
             let deadline = if read.can_exclude(host) {
-                Deadline::after(read.deadline.remaining() / 2)
+                Deadline::after(read.context.deadline.remaining() / 2)
             } else {
-                read.deadline
+                read.context.deadline
             };
             let writing = self
                 .remote

@@ -3,7 +3,7 @@
 //! There are permits for a few pages at a time only, and so few would be on their way between nodes; a short row takes no more
 //! than its request, which is counted.
 //!
-//! The usual read at QUORUM has the row on this shard, and needs one digest. It is tried first, with one call and one timer.
+//! The usual read at QUORUM has the row on this shard, and needs one digest. That path takes one call and one timer.
 //! A slow replica or disk, an error or a mismatch hands that call to the general read, which decides as if it had made it.
 
 use std::rc::Rc;
@@ -13,21 +13,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::{PageLimit, ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::{Consistency, HostId, Token};
+use cql_types::{HostId, Token};
 use futures_util::future::{MaybeDone, maybe_done};
 use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::messages::read::decode_digest;
 use node_replica::messages::response::decode_read;
-use node_replica::{LogPosition, ReadError, ReadHosts, ReadMode, ReadPage, check_tombstones};
-use node_rpc::{CallError, SentCall, verb};
+use node_replica::{Fallback, LogPosition, PointError, ReadError, ReadHosts, ReadMode, ReadPage, RequestContext, check_tombstones};
+use node_rpc::CallError;
 
 use super::executor::ReplicatedReader;
 use super::outcome::PendingRead;
 use super::paged::PagedReader;
-use crate::options::RequestOptions;
-use crate::quorum::needs_one_replica;
-use crate::remote_replicas::verb_supported;
+use crate::plan::{ReadPath, Replicas};
+use crate::traced_call::ReplicaCall;
 
 /// The general read takes over long before the deadline, so that its timeout counts the same responses.
 const WAIT_MAX: Duration = Duration::from_millis(100);
@@ -39,7 +38,7 @@ pub(super) struct SentDigest {
     pub(super) version: i64,
     /// By the monotonic clock.
     pub(super) at: Duration,
-    call: MaybeDone<SentCall>,
+    call: MaybeDone<ReplicaCall>,
 }
 
 impl SentDigest {
@@ -77,42 +76,50 @@ struct ShortRowRead {
     command: ReadCommand,
     /// That of the client.
     limit: PageLimit,
-    options: RequestOptions,
-    deadline: Deadline,
+    replicas: Replicas,
+    context: RequestContext,
 }
 
 impl PagedReader {
+    /// Executes [`ReadPath::ShortRow`].
     pub(crate) fn read_short_row(
+        self: &Rc<Self>,
+        token: Token,
+        replicas: Replicas,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        context: RequestContext,
+    ) -> PendingRead {
+        let read = ShortRowRead::new(self, token, replicas, table, command, context);
+        Box::pin(read.run(None))
+    }
+
+    /// Executes [`ReadPath::RowAndDigest`].
+    pub(crate) fn read_row_and_digest(
         self: &Rc<Self>,
         token: Token,
         table: &Arc<Table>,
         command: &ReadCommand,
-        options: RequestOptions,
+        context: RequestContext,
     ) -> PendingRead {
-        let mut read = ShortRowRead {
-            reader: Rc::clone(self),
-            token,
-            table: Arc::clone(table),
-            command: command.clone(),
-            limit: command.page,
-            options,
-            deadline: Deadline::after(self.page_timeout(command, options)),
-        };
-        read.command.page = ReadMode::short_row_limit(read.limit);
+        let read = ShortRowRead::new(self, token, Replicas::Several, table, command, context);
         Box::pin(async move {
             // Not before the first poll: a client that reads no responses would hold the topology version.
             let replicated = &read.reader.replicated;
-            let Some(mut local) = replicated.begin_with_local_row(&read) else {
-                return Box::pin(read.run(None)).await;
+            let mut local = match replicated.begin_with_local_row(&read) {
+                Ok(local) => local,
+                Err(why) => return read.fall_back(None, why).await,
             };
             let confirmed = async {
                 (&mut local.sent.call).await;
                 local.sent.has_digest_of(&local.rows)
                     && replicated.local.durable_at(local.depends_on).await.is_ok()
             };
-            if !matches!(local.hand_over_at.run(confirmed).await, Ok(true)) {
+            let is_confirmed = local.hand_over_at.run(confirmed).await;
+            if is_confirmed != Ok(true) {
                 drop(local.hold);
-                return Box::pin(read.run(Some(local.sent))).await;
+                let why = is_confirmed.map_or(Fallback::SlowReplica, |_| Fallback::NotConfirmed);
+                return read.fall_back(Some(local.sent), why).await;
             }
             let latency = replicated.clock.monotonic() - local.sent.at;
             let mut speculation = replicated.speculation.borrow_mut();
@@ -125,53 +132,45 @@ impl PagedReader {
 }
 
 impl ReplicatedReader {
-    /// `None`, and nothing is sent, unless this shard has the row at hand and one digest completes the level.
+    /// Nothing is sent unless this shard has the row at hand and one digest completes the level.
     #[inline]
-    fn begin_with_local_row(&self, read: &ShortRowRead) -> Option<LocalRow> {
-        let (table, command, level) = (&read.table, &read.command, read.options.level);
-        let state = self.local.state();
-        let is_plain = matches!(
-            level,
-            Consistency::Two | Consistency::Quorum | Consistency::LocalQuorum
-        ) && !table.is_strongly_consistent
-            && command.filter.is_empty()
-            && command.digests_suffice()
-            && self.local.tracer().current().is_none()
-            && verb_supported(&state, &verb::DIGEST);
-        let route = state.route(table.id).filter(|_| is_plain)?;
-        if route.owner(read.token) != Some(self.local.shard()) {
-            return None;
-        }
+    fn begin_with_local_row(&self, read: &ShortRowRead) -> Result<LocalRow, Fallback> {
+        let (table, command, mode) = (&read.table, &read.command, ReadMode::ShortRow);
+        // The state may be newer than that of the plan.
+        let (state, shard) = (self.local.state(), self.local.shard());
+        let route = state.route(table.id);
+        let route = route.filter(|route| route.owner(read.token) == Some(shard));
+        let route = route.ok_or(Fallback::TabletMoved)?;
         let hosts = ReadHosts::new(route.replica_sets(read.token), true);
         let hold = self.local.replica().hold_version();
-        let (version, mode) = (hold.version(), ReadMode::ShortRow);
-        let plan = self.plan(
-            &hosts,
-            table,
-            command,
-            level,
-            mode,
-            (version, read.deadline),
-        );
-        let plan = plan.as_ref().ok()?;
-        let [nearest, host] = *plan.hosts.first_chunk()?;
-        let delay = self.speculation_delay(plan);
+        let version = hold.version();
+        let chosen = self.choose_replicas(&hosts, table, command, mode, read.context.at_version(version));
+        let chosen = chosen.as_ref().map_err(|_| Fallback::OtherReplicas)?;
+        let [nearest, host] = *chosen.hosts.first_chunk().ok_or(Fallback::OtherReplicas)?;
+        let delay = self.speculation_delay(chosen);
         if nearest != state.local.host_id
-            || !plan.quorum.is_reached_by([nearest, host])
+            || !chosen.quorum.is_reached_by([nearest, host])
             || delay == Some(Duration::ZERO)
         {
-            return None;
+            return Err(Fallback::OtherReplicas);
         }
-        let found = self.local.read_local_now(table, command, mode).ok()?;
-        let (rows, depends_on) = found.filter(|(rows, _)| rows.more.is_none())?;
-        let timeout = read.deadline.remaining();
+        let found = self.local.replica().read_inline(&state, &route, table, command, read.token);
+        let found = found.map_err(|error| match error {
+            PointError::Declined(why) => why,
+            PointError::Failed(_) => Fallback::ReadFailed,
+        })?;
+        let rows = found.result;
+        if rows.more.is_some() || mode.check_size(|| rows.byte_count() as u64).is_err() {
+            return Err(Fallback::LongRow);
+        }
+        self.local.tracer().note_read(shard, &rows);
+        let timeout = read.context.deadline.remaining();
         let wait = delay.unwrap_or(WAIT_MAX).min(WAIT_MAX).min(timeout / 2);
-        let call = self
-            .remote
-            .try_send_digest_read(&state, host, command, (version, timeout))?;
-        Some(LocalRow {
+        let call = self.remote.try_send_digest_read(&state, host, command, version, timeout);
+        let call = call.ok_or(Fallback::ConnectionNotReady)?;
+        Ok(LocalRow {
             rows,
-            depends_on,
+            depends_on: found.depends_on,
             sent: SentDigest {
                 host,
                 version,
@@ -185,34 +184,60 @@ impl ReplicatedReader {
 }
 
 impl ShortRowRead {
-    /// The general read; a row that is not short is read again as a page.
+    #[inline]
+    fn new(
+        reader: &Rc<PagedReader>,
+        token: Token,
+        replicas: Replicas,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        context: RequestContext,
+    ) -> Self {
+        let mut read = Self {
+            reader: Rc::clone(reader),
+            token,
+            table: Arc::clone(table),
+            command: command.clone(),
+            limit: command.page,
+            replicas,
+            context,
+        };
+        read.command.page = ReadMode::short_row_limit(read.limit);
+        read
+    }
+
+    /// Continues as a read from all replicas that the level needs.
+    #[cold]
+    fn fall_back(self, sent: Option<SentDigest>, why: Fallback) -> PendingRead {
+        let path = ReadPath::ShortRow(self.token, self.replicas);
+        self.reader.local.note_fallback(path, why);
+        Box::pin(self.run(sent))
+    }
+
+    /// Reads the row from its replicas; a row that is not short is read again as a page.
     async fn run(mut self, sent: Option<SentDigest>) -> Result<ReadPage, ReadError> {
-        let (reader, table, level) = (self.reader, self.table, self.options.level);
-        let route = reader.local.state().route(table.id);
-        let route = route.ok_or_else(|| ReadError::no_table(&table))?;
-        let hosts = ReadHosts::new(route.replica_sets(self.token), !needs_one_replica(level));
-        drop(route);
-        let terms = (level, ReadMode::ShortRow);
-        let replicated = &reader.replicated;
-        match replicated
-            .read_with(sent, &hosts, &table, &self.command, terms, self.deadline)
-            .await
-        {
+        let (reader, table, context) = (self.reader, self.table, self.context);
+        let (replicated, mode) = (&reader.replicated, ReadMode::ShortRow);
+        let row = if self.replicas == Replicas::StronglyConsistent {
+            Box::pin(replicated.strong.read(&table, &self.command, mode, context)).await
+        } else {
+            let route = reader.local.state().route(table.id);
+            let route = route.ok_or_else(|| ReadError::no_table(&table))?;
+            let needs_several = self.replicas == Replicas::Several;
+            let hosts = ReadHosts::new(route.replica_sets(self.token), needs_several);
+            drop(route);
+            replicated.read(sent, &hosts, &table, &self.command, mode, context).await
+        };
+        let why = match row {
             Ok(row) if row.more.is_none() => {
                 check_tombstones(&row.stats, &self.limit)?;
                 return Ok(ReadPage::of(row, LogPosition::NONE));
             }
-            Ok(_) | Err(ReadError::RowOutgrowsPage) => {}
-            Err(error) if error.is_stale() => {}
+            Ok(_) | Err(ReadError::RowOutgrowsPage) => Fallback::LongRow,
+            Err(error) if error.is_stale() => Fallback::TabletMoved,
             Err(error) => return Err(error),
-        }
-        self.command.page = self.limit;
-        let options = RequestOptions {
-            timeout: Some(self.deadline.remaining()),
-            ..self.options
         };
-        reader
-            .read_async(reader.local.state(), table, self.command, options)
-            .await
+        self.command.page = self.limit;
+        reader.fall_back(table, self.command, context, why).await
     }
 }

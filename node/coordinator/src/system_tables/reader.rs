@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
-use cql_schema::{KeyspaceKind, Table};
+use cql_schema::Table;
 use node_env::Setting;
 use node_replica::{
     LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadMemory, ReadPage, ShardView,
@@ -14,14 +14,6 @@ use crate::options::{CoordinatorOptions, RequestOptions};
 use crate::peer_schemas::PeerSchemas;
 use crate::read::PendingRead;
 use crate::virtual_tables::{VirtualReadPermit, VirtualTables};
-
-/// The outcome of a read of a system table.
-pub(crate) enum SystemRead {
-    /// From the cache.
-    Cached(ReadResult),
-    /// From a virtual table.
-    Virtual(PendingRead),
-}
 
 /// Reads the cache and the virtual tables.
 pub(crate) struct SystemTableReader {
@@ -34,33 +26,22 @@ pub(crate) struct SystemTableReader {
 }
 
 impl SystemTableReader {
-    /// Reads a system table; `None` for a table that is stored in shards.
-    pub(crate) fn read(
-        self: &Rc<Self>,
+    /// Reads a system table from the cache.
+    pub(crate) fn read_cached(
+        &self,
         state: &ShardView,
-        table: &Arc<Table>,
+        table: &Table,
         command: &ReadCommand,
-        options: RequestOptions,
-    ) -> Result<Option<SystemRead>, ReadError> {
+    ) -> Result<ReadResult, ReadError> {
         let peers = self.schemas.read(state, table, command);
-        if let Some(result) =
-            peers.map_err(|error| ReadError::Failed(ReadCause::SystemTable(error)))?
-        {
-            self.local.tracer().note_read(self.local.shard(), &result);
-            return Ok(Some(SystemRead::Cached(result)));
-        }
-        let Some(result) = read_cache(state, table, command)? else {
-            return Ok(None);
-        };
-        Ok(Some(if self.virtual_tables.has(table.id) {
-            SystemRead::Virtual(self.read_virtual(Arc::clone(table), command.clone(), options))
-        } else {
-            self.local.tracer().note_read(self.local.shard(), &result);
-            SystemRead::Cached(result)
-        }))
+        let peers = peers.map_err(|error| ReadError::Failed(ReadCause::SystemTable(error)))?;
+        let result = peers.unwrap_or_else(|| state.read_system_table(table, command));
+        self.local.tracer().note_read(self.local.shard(), &result);
+        Ok(result)
     }
 
-    fn read_virtual(
+    /// Reads a page of a virtual table.
+    pub(crate) fn read_virtual(
         self: &Rc<Self>,
         table: Arc<Table>,
         mut command: ReadCommand,
@@ -111,26 +92,5 @@ impl SystemTableReader {
                 unreachable!("the semaphore of virtual tables is never closed: {closed}")
             }
         }
-    }
-}
-
-/// Serves reads of system tables from the cache, which has no rows of virtual ones.
-fn read_cache(
-    state: &ShardView,
-    table: &Table,
-    command: &ReadCommand,
-) -> Result<Option<ReadResult>, ReadError> {
-    let kind = state
-        .schema
-        .keyspace(&table.keyspace)
-        .map(|keyspace| keyspace.kind);
-    match kind {
-        Some(KeyspaceKind::User) => Ok(None),
-        // Some system tables are stored in shards, like those of users.
-        Some(KeyspaceKind::System) if state.tablets.get(table.id).is_some() => Ok(None),
-        Some(KeyspaceKind::System | KeyspaceKind::Virtual) => {
-            Ok(Some(state.read_system_table(table, command)))
-        }
-        None => Err(ReadError::no_table(table)),
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use cql_mutation::{Partitions, ReadCommand, ReadStats};
 use cql_schema::Table;
-use cql_types::{Consistency, Partitioner, ShardId};
+use cql_types::{Partitioner, ShardId};
 use node_cluster::SystemTableCache;
 use node_env::{Deadline, DeadlinePassed, NodeClock, Setting};
 use node_replica::{LocalShards, Origin, ReadError, WriteError};
@@ -63,13 +63,7 @@ impl SystemTableStore {
         table: &Arc<Table>,
         command: &mut ReadCommand,
     ) -> Result<(SystemTableCache, ReadStats), ReadError> {
-        let page = self.reader.read_async(
-            self.local.state(),
-            Arc::clone(table),
-            command.clone(),
-            Consistency::One.into(),
-        );
-        let page = page.await?;
+        let page = self.reader.read_stored(table, command.clone()).await?;
         let mut cache = SystemTableCache::default();
         for part in &page.parts {
             cache.load(table.id, part);

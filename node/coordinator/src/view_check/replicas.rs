@@ -10,10 +10,10 @@ use cql_mutation::{
     ReplicaRows, RowBuf, RowBuilder, Slice, Slices, Statics, flat_row, reconcile,
 };
 use cql_schema::Table;
-use cql_types::{HostId, PartitionKey, Token, WriteTime};
+use cql_types::{Consistency, HostId, PartitionKey, Token, WriteTime};
 use futures_util::future::try_join_all;
 use node_env::{Deadline, NodeClock, Setting};
-use node_replica::{Fence, LocalShards, ReadError, ReadMode, ShardView};
+use node_replica::{Fence, LocalShards, ReadError, ReadMode, RequestContext, ShardView};
 
 use super::error::ViewCheckError;
 use crate::options::CoordinatorOptions;
@@ -224,9 +224,13 @@ impl Replicas {
         command: &ReadCommand,
         version: i64,
     ) -> Result<ReplicaRows, ReadError> {
-        let deadline = Deadline::after(self.options.get().range_timeout);
+        let context = RequestContext {
+            level: Consistency::One,
+            deadline: Deadline::after(self.options.get().range_timeout),
+            version,
+        };
         self.remote
-            .read_mutations(host, table, command, ReadMode::Paged, (version, deadline))
+            .read_mutations(host, table, command, ReadMode::Paged, context)
             .await
     }
 }

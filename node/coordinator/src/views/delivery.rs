@@ -294,7 +294,7 @@ impl ViewDelivery {
             let began = self.clock.request_time();
             let receipt =
                 self.hints
-                    .submit(state, host, mutations.clone(), (began, Retention::Window));
+                    .submit(state, host, mutations.clone(), began, Retention::Window);
             if !self.hints.await_any_stored(Vec::from_iter(receipt)).await {
                 self.note_loss(mutations, LossCause::NoHint);
             }

@@ -22,7 +22,7 @@ use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::{fence_of, tables_of};
 use node_replica::{
-    ApplyError, FencingToken, LocalShards, LogPosition, Mailbox, Origin, ResponseCounts,
+    ApplyError, ApplyOutcome, Fallback, FencingToken, LocalShards, LogPosition, Mailbox, Origin, ResponseCounts,
     ShardResponse, ShardView, Write, WriteCause, WriteError, local_owner,
 };
 use node_rpc::{CallError, Peer, ResponseCallback};
@@ -34,8 +34,9 @@ use super::response_handler::{
 use crate::background::BackgroundTasks;
 use crate::hints::{HintManager, HintReceipt, Retention};
 use crate::options::CoordinatorOptions;
+use crate::plan::WritePath;
 use crate::quorum::{Quorum, Verdict};
-use crate::remote_replicas::{RemoteReplicas, addresses, write_result};
+use crate::remote_replicas::{RemoteReplicas, addresses};
 
 /// About what a handler and its calls take.
 const HANDLER_BYTES: usize = 1 << 10;
@@ -74,7 +75,7 @@ impl ResponseCallback for InFlightWrites {
         let Some(host) = by.host_id else {
             unreachable!("a write was sent to {by} without a host id")
         };
-        self.count_response(id, host, write_result(host, response));
+        self.count_response(id, host, self.remote.write_response(id, host, response));
     }
 }
 
@@ -109,7 +110,8 @@ impl InFlightWrites {
             mut mutations,
         }: ReplicaGroup,
         assigned: Option<WriteTime>,
-        (hint_policy, derived): (HintPolicy, Derived),
+        hint_policy: HintPolicy,
+        derived: Derived,
         deadline: Deadline,
     ) -> (WriteRequest, oneshot::Receiver<Decision>) {
         debug_assert!(
@@ -166,8 +168,8 @@ impl InFlightWrites {
             )
         };
         for host in quorum.hosts() {
-            if let Some((_, position)) = derived.leader.filter(|(leader, _)| *leader == host) {
-                self.count_leader(id, host, position);
+            if let Some(leader) = derived.leader.filter(|leader| leader.host == host) {
+                self.count_leader(id, host, leader.position);
             } else if host == state.local.host_id {
                 self.apply_local(
                     id,
@@ -187,18 +189,31 @@ impl InFlightWrites {
                     host,
                     Err(WriteError::Unreachable(WriteCause::NodeDown(host))),
                 );
-            } else if self.local.tracer().current().is_some() || !try_send(host) {
-                let (writes, request) = (Rc::clone(self), request.clone());
-                self.tasks.spawn("wait for a connection", async move {
-                    writes.count_response(
-                        id,
-                        host,
-                        writes.remote.write_remote(host, &request, deadline).await,
-                    );
-                });
+            } else if !self.local.replica().fast_paths().is_enabled() {
+                self.send_later(id, host, &request, deadline, Fallback::Disabled);
+            } else if !try_send(host) {
+                self.send_later(id, host, &request, deadline, Fallback::ConnectionNotReady);
             }
         }
         (request, decision)
+    }
+
+    /// Sends a write from a task, which can wait for the connection.
+    #[cold]
+    fn send_later(
+        self: &Rc<Self>,
+        id: usize,
+        host: HostId,
+        request: &WriteRequest,
+        deadline: Deadline,
+        why: Fallback,
+    ) {
+        self.local.note_fallback("a write that waits for its connection", why);
+        let (writes, request) = (Rc::clone(self), request.clone());
+        self.tasks.spawn("wait for a connection", async move {
+            let written = writes.remote.write_remote(host, &request, deadline).await;
+            writes.count_response(id, host, written);
+        });
     }
 
     fn count_leader(&self, id: usize, leader: HostId, position: LogPosition) {
@@ -227,22 +242,24 @@ impl InFlightWrites {
                             id,
                         );
                     }
-                    Err(back) => write = back,
+                    Err(back) => {
+                        self.local.note_fallback(WritePath::OneShard(other), Fallback::QueueFull);
+                        write = back;
+                    }
                 }
             }
-            Some(_) if self.local.replica().can_admit(&write.mutations) => {
-                match self.local.replica().apply(write.mutations, write.origin) {
-                    Ok(position) => {
-                        handlers.unsynced.borrow_mut().push_back((position, id));
-                        return handlers.has_unsynced.notify_one();
-                    }
-                    Err(ApplyError::Moved(back) | ApplyError::MustWait(back)) => {
-                        write.mutations = back
-                    }
-                    Err(error) => return self.count_local_response(id, Err(error.into())),
+            Some(shard) => match self.local.replica().try_apply(write.mutations, write.origin) {
+                Ok(ApplyOutcome::Applied(position)) => {
+                    handlers.unsynced.borrow_mut().push_back((position, id));
+                    return handlers.has_unsynced.notify_one();
                 }
-            }
-            Some(_) | None => {}
+                Ok(ApplyOutcome::Declined(back, why)) => {
+                    self.local.note_fallback(WritePath::OneShard(shard), why);
+                    write.mutations = back;
+                }
+                Err(error) => return self.count_local_response(id, Err(error.into())),
+            },
+            None => {}
         }
         let writes = Rc::clone(self);
         self.tasks.spawn("wait for shards", async move {
@@ -340,7 +357,7 @@ impl InFlightWrites {
             let mutations = handler.request.mutations();
             let receipt = self
                 .hints
-                .submit(&handler.state, *host, mutations, (began(), retention));
+                .submit(&handler.state, *host, mutations, began(), retention);
             // Its mutations may fit one by one, but a write at ANY cannot count on that.
             receipt.filter(|_| !error.is_rejection())
         });

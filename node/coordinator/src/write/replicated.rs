@@ -86,7 +86,7 @@ impl ReplicatedWriter {
     ///
     /// # Errors
     /// A table is gone, too few replicas of it live, or too many hints wait for the disk. Nothing was written.
-    fn group_by_replicas(
+    pub(crate) fn group_by_replicas(
         &self,
         state: &ShardView,
         mutations: Vec<Mutation>,
@@ -146,7 +146,7 @@ impl ReplicatedWriter {
                 state,
                 group,
                 assigned,
-                (hint_policy, Derived::default()),
+                hint_policy, Derived::default(),
                 deadline,
             )
         };
@@ -174,7 +174,7 @@ impl ReplicatedWriter {
                         .flat_map(|(request, _)| request.mutations())
                         .collect();
                     Box::pin(writer.retry_stale(
-                        (fence, planned),
+                        fence, planned,
                         mutations,
                         level,
                         assigned,
@@ -227,7 +227,7 @@ impl ReplicatedWriter {
         );
         let (request, decision) =
             self.in_flight
-                .send(state, group, None, (HintPolicy::Hint, derived), deadline);
+                .send(state, group, None, HintPolicy::Hint, derived, deadline);
         let writer = Rc::clone(self);
         Box::pin(async move {
             let Ok(Decision { written, .. }) = decision.await else {
@@ -262,7 +262,8 @@ impl ReplicatedWriter {
     /// Repeats a write that was stale, with the same times, to the replicas of a newer state.
     async fn retry_stale(
         self: &Rc<Self>,
-        (stale, planned): (Fence, WriteTime),
+        stale: Fence,
+        planned: WriteTime,
         mutations: Vec<Mutation>,
         level: Consistency,
         assigned: Option<WriteTime>,

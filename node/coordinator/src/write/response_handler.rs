@@ -42,11 +42,18 @@ impl ReplicaGroup {
     }
 }
 
+/// The replica that has derived a write, and so has it already.
+#[derive(Clone, Copy)]
+pub(crate) struct Leader {
+    pub(crate) host: HostId,
+    /// It counts as a response once this position of this shard's log is durable.
+    pub(crate) position: LogPosition,
+}
+
 /// What a Paxos commit or counter totals have beyond a plain write.
 #[derive(Default)]
 pub(crate) struct Derived {
-    /// The replica that has it already, once this position of this shard's log is durable.
-    pub(crate) leader: Option<(HostId, LogPosition)>,
+    pub(crate) leader: Option<Leader>,
     pub(crate) on_all_acknowledged: Option<Box<dyn FnOnce()>>,
 }
 

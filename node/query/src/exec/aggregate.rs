@@ -62,7 +62,7 @@ impl Aggregation {
             Err(error) => Err(self.reply.failure(&error)),
         };
         self.reply.check_written(written, &mut bytes);
-        let sync = SyncWait::read(self.position, self.reply.terms.level);
+        let sync = SyncWait::read(self.position, self.reply.options.level);
         Ok(Response::new(bytes, sync))
     }
 
@@ -74,23 +74,16 @@ impl Aggregation {
         mut state: Rc<ShardView>,
         mut groups: Box<Groups>,
     ) -> Result<Result<Box<Groups>, PlanError>, ErrorBody> {
-        let table = Arc::clone(self.reply.select.plan.table());
-        let level = self.reply.terms.level;
-
+        let options = self.reply.options;
         loop {
-            let (table, command) = (Arc::clone(&table), self.command.clone());
-            let page = match self.reply.select.plan.fragments_of() {
-                None => self
-                    .coordinator
-                    .read_async(state, table, command, self.reply.terms),
-                Some(base) => {
-                    self.coordinator
-                        .read_fragments(base, &table, &command, self.reply.terms)
-                }
+            let reading = self.reply.read(&self.coordinator, &state, &self.command);
+            drop(state);
+            let page = match reading {
+                Ok(reading) => self.coordinator.await_read(reading, options).await,
+                Err(error) => Err(error),
             };
-            let page = page.await;
             self.recorder.read_page(page.as_ref());
-            let mut page = page.map_err(|error| failure::read(&error, level))?;
+            let mut page = page.map_err(|error| failure::read(&error, options.level))?;
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {
                 self.summary.rows = page.parts.iter().map(ReadResult::row_count).sum();

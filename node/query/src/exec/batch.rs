@@ -201,7 +201,7 @@ impl BatchBinder {
             recorder.begin(subject, true, || statement.describe(&state.schema, true));
         }
         if index >= self.admitted {
-            caller.admit(statement, sent, self.writing.reply.terms.level, state)?;
+            caller.admit(statement, sent, self.writing.reply.options.level, state)?;
         }
         let failed = |error| failure::plan(&error, &statement.text);
         self.contents
@@ -214,7 +214,7 @@ impl BatchBinder {
         if plan.is_conditional() && self.conditional.is_none() {
             self.conditional = Some(Box::new(ConditionalBinder::for_batch()));
             (self.writes, self.drafts) = Default::default();
-            (self.admitted, self.writing.reply.terms.timeout) = (index + 1, caller.timeout);
+            (self.admitted, self.writing.reply.options.timeout) = (index + 1, caller.timeout);
             self.writing.reply.is_masked = caller.sees_masks(plan.table());
             return Ok(Added::Restart);
         }
@@ -245,7 +245,7 @@ impl BatchBinder {
             return Ok(Added::Bound);
         }
         caller.conceal(&mut writes.read_before_writes, &statement.text)?;
-        self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
+        self.writing.reply.options.timeout = writes.timeout.or(caller.timeout);
         self.writing.reply.is_limited = writes.is_limited;
         let drafts = std::mem::take(&mut writes.read_before_writes);
         self.drafts

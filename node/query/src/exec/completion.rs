@@ -33,13 +33,13 @@ impl Completer {
             Reply::Rows(reply, deadline) => {
                 let read = self
                     .coordinator
-                    .on_shard_read(response, reply.terms.level, deadline);
+                    .on_shard_read(response, reply.options.level, deadline);
                 read::reply_with(read, reply, &self.offload, &self.recorder, out)
             }
             Reply::Write(reply, deadline) => {
                 let written =
                     self.coordinator
-                        .on_shard_write(response, reply.terms.level, deadline);
+                        .on_shard_write(response, reply.options.level, deadline);
                 reply.reply_with(written, out)
             }
         }

@@ -120,8 +120,8 @@ pub(super) fn run(
     }
     let options = CasOptions {
         serial: serial.unwrap_or(Consistency::Serial),
-        commit: reply.terms.level,
-        timeout: timeout.or(reply.terms.timeout),
+        commit: reply.options.level,
+        timeout: timeout.or(reply.options.timeout),
         // One more than allowed, so that too much is seen without being held.
         read_limit: PageLimit {
             bytes: limits.unpaged_bytes + 1,
@@ -130,7 +130,7 @@ pub(super) fn run(
         },
     };
     let update = Arc::new(update);
-    let outcome = coordinator.update(&state, Arc::clone(&table), Arc::clone(&update), options);
+    let outcome = coordinator.cas(&state, Arc::clone(&table), Arc::clone(&update), options);
     let reply = ConditionalReply {
         reply,
         serial: options.serial,
@@ -230,6 +230,6 @@ impl ConditionalReply {
             CasError::Commit(_) => self.shared.counters.lwt_applied.add(1),
             CasError::Refused(_) | CasError::Read(_) => {}
         }
-        failure::cas(error, self.serial, self.reply.terms.level)
+        failure::cas(error, self.serial, self.reply.options.level)
     }
 }

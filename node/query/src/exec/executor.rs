@@ -22,6 +22,7 @@ use super::describe::{self, Page};
 use super::execution::Execution;
 use super::offload::OffloadQueue;
 use super::outcome::Outcome;
+use super::read::ReplyHandles;
 use super::read_reply::RowsReply;
 use super::schema_sync::SchemaSync;
 use super::write::{StatementDraft, WriteExecution};
@@ -159,6 +160,14 @@ impl Executor {
         self.begin(statement, keyspace, &state);
         let context = self.context();
         let Some(literals) = planned.literals.as_deref() else {
+            if let StatementKind::Explain(explain) = &statement.kind
+                && !explain.analyzes
+                && parameters.values.is_empty()
+                && !statement.markers.is_empty()
+            {
+                caller.admit(statement, None, parameters.consistency, &state)?;
+                return explain::explain_unbound(responder, explain, out);
+            }
             let execution =
                 Execution::new(responder, caller, &state, statement, parameters, context)?;
             return self.run(&mut session.keyspace, state, execution, out);
@@ -347,7 +356,7 @@ impl Executor {
                 read::fetch(
                     &self.coordinator,
                     &self.clients.rate_limiter,
-                    (&self.offload, &self.recorder),
+                    self.reply_handles(),
                     state,
                     &command,
                     reply,
@@ -375,6 +384,13 @@ impl Executor {
         }
     }
 
+    fn reply_handles(&self) -> ReplyHandles<'_> {
+        ReplyHandles {
+            offload: &self.offload,
+            recorder: &self.recorder,
+        }
+    }
+
     /// Binds a SELECT and reads.
     fn read(
         &self,
@@ -392,7 +408,7 @@ impl Executor {
         read::fetch(
             &self.coordinator,
             &self.clients.rate_limiter,
-            (&self.offload, &self.recorder),
+            self.reply_handles(),
             state,
             command,
             reply,

@@ -12,6 +12,7 @@ use node_coordinator::{Counts, Step};
 
 use super::bound::Bound;
 use super::completion::Completer;
+use super::explain_path::{UNBOUND, path_lines};
 use super::outcome::Outcome;
 use super::read_reply::write_cells;
 use crate::responder::Responder;
@@ -21,7 +22,7 @@ use crate::statement::Explain;
 /// A read gets advice when it passes so many rows or tombstones for each row that it keeps.
 const WASTE: u64 = 10;
 
-/// Responds with the plan and its replicas. With ANALYZE, `run` executes the statement under a trace.
+/// Responds with the plan, its replicas and its path. With ANALYZE, `run` executes the statement under a trace.
 pub(super) fn explain(
     completer: &Completer,
     responder: Responder,
@@ -38,6 +39,11 @@ pub(super) fn explain(
         let shards = Vec::from_iter(shards.iter().map(ToString::to_string));
         lines.push(format!("replica {node}: shard {}", shards.join(", ")));
     }
+    lines.extend(
+        bound
+            .iter()
+            .flat_map(|bound| path_lines(&completer.coordinator, bound)),
+    );
     let bound = bound.filter(|_| explain.analyzes);
     let write = move |lines: &[String], out: &mut BytesMut| {
         write_cells(
@@ -79,6 +85,24 @@ pub(super) fn explain(
         write(&lines, &mut bytes)?;
         Ok(Response::new(bytes, response.sync))
     }))
+}
+
+/// Responds with the plan of a statement whose markers have no values.
+#[cold]
+pub(super) fn explain_unbound(
+    responder: Responder,
+    explain: &Explain,
+    out: &mut BytesMut,
+) -> Result<Outcome, ErrorBody> {
+    let lines = explain.lines.iter().map(String::as_str).chain([UNBOUND]);
+    write_cells(
+        responder,
+        &explain.columns,
+        lines.map(|line| [Some(line)]),
+        None,
+        out,
+    )?;
+    Ok(Outcome::READY)
 }
 
 type Tokens = Vec<(TableId, RangeInclusive<Token>)>;

@@ -39,11 +39,33 @@ impl Execution<'_> {
     }
 }
 
+/// What a shard uses to turn rows into a response.
+#[derive(Clone, Copy)]
+pub(super) struct ReplyHandles<'h> {
+    pub(super) offload: &'h Rc<OffloadQueue>,
+    pub(super) recorder: &'h Rc<Recorder>,
+}
+
+/// The level at which a read runs whose client has asked for `level`.
+#[inline]
+pub(super) fn read_level(
+    coordinator: &Coordinator,
+    state: &ShardView,
+    command: &ReadCommand,
+    level: Consistency,
+) -> Consistency {
+    // A read at ANY is invalid, and must stay so.
+    if level == Consistency::Any {
+        return level;
+    }
+    coordinator.raised_level(state, std::iter::once(command.table), level)
+}
+
 /// Reads, and answers in this time slice if that is little work.
 pub(super) fn fetch(
     coordinator: &Rc<Coordinator>,
     rate_limiter: &RateLimiter,
-    (offload, recorder): (&Rc<OffloadQueue>, &Rc<Recorder>),
+    ReplyHandles { offload, recorder }: ReplyHandles<'_>,
     state: Rc<ShardView>,
     command: &ReadCommand,
     mut reply: RowsReply,
@@ -51,11 +73,7 @@ pub(super) fn fetch(
 ) -> Result<Outcome, ErrorBody> {
     let checked = coordinator.check_clock([command.table]);
     checked.map_err(failure::clock)?;
-    // A read at ANY is invalid, and must stay so.
-    if reply.terms.level != Consistency::Any {
-        let tables = std::iter::once(command.table);
-        reply.terms.level = coordinator.raised_level(&state, tables, reply.terms.level);
-    }
+    reply.options.level = read_level(coordinator, &state, command, reply.options.level);
     reply.limit_body(coordinator.read_memory().largest_row_bytes());
     let responder = reply.responder;
     if responder.wants_routing
@@ -97,17 +115,8 @@ pub(super) fn fetch(
         );
         return Ok(Outcome::later(responder, pages.respond(state, groups)));
     }
-    let table = reply.select.plan.table();
     reply.full_page = FullPage::of(command);
-    let read = match reply.select.plan.fragments_of() {
-        None => coordinator.read(&state, table, command, reply.terms),
-        Some(base) => Ok(ReadOutcome::Pending(coordinator.read_fragments(
-            base,
-            table,
-            command,
-            reply.terms,
-        ))),
-    };
+    let read = reply.read(coordinator, &state, command);
     reply_with(read, reply, offload, recorder, out)
 }
 
@@ -140,7 +149,7 @@ pub(super) fn reply_with(
     recorder: &Rc<Recorder>,
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
-    let (responder, level) = (reply.responder, reply.terms.level);
+    let (responder, level) = (reply.responder, reply.options.level);
     let offload = || Rc::clone(offload);
     if let Ok(ReadOutcome::Local(result, _)) = &read {
         recorder.read(result.row_count(), &result.stats);

@@ -4,12 +4,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{CrossPartitionMerge, CrossPartitionOrder, Position, ReadResult, ReadStats};
+use cql_mutation::{
+    CrossPartitionMerge, CrossPartitionOrder, Position, ReadCommand, ReadResult, ReadStats,
+};
 use cql_plan::{Groups, PlanError, RowContext, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::length_usize;
-use node_coordinator::{PART_BYTES_MAX, ReadPage, RequestOptions};
+use node_coordinator::{
+    Coordinator, PART_BYTES_MAX, ReadError, ReadOutcome, ReadPage, RequestOptions, ShardView,
+};
 use tokio::task::yield_now;
 
 use crate::exec::execution::Execution;
@@ -32,7 +36,7 @@ const NOTICEABLE_SCAN: u64 = 1_000;
 pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
-    pub(super) terms: RequestOptions,
+    pub(super) options: RequestOptions,
     /// Says that a view or an index that the read needs is still being built.
     pub(super) unbuilt: Option<String>,
     /// For a driver that has asked the wrong shard.
@@ -91,7 +95,7 @@ impl RowsReply {
         Ok(Self {
             responder: execution.responder,
             select: Arc::clone(select),
-            terms: RequestOptions {
+            options: RequestOptions {
                 level: parameters.consistency,
                 timeout: select
                     .plan
@@ -117,6 +121,21 @@ impl RowsReply {
             unpaged_bytes: limits.unpaged_bytes,
             tombstone_warn: limits.tombstone_warn,
         })
+    }
+
+    /// Begins to read a page of the statement.
+    #[inline]
+    pub(super) fn read(
+        &self,
+        coordinator: &Coordinator,
+        state: &Rc<ShardView>,
+        command: &ReadCommand,
+    ) -> Result<ReadOutcome, ReadError> {
+        let (plan, options) = (&self.select.plan, self.options);
+        match plan.fragments_of() {
+            None => coordinator.read(state, plan.table(), command, options),
+            Some(base) => coordinator.read_fragments(state, base, plan.table(), command, options),
+        }
     }
 
     /// Bounds the response: what was read is bounded, but a statement can name a large value many times.
@@ -186,7 +205,7 @@ impl RowsReply {
         mut page: ReadPage,
         offload: &OffloadQueue,
     ) -> Result<Response, ErrorBody> {
-        let sync = SyncWait::read(page.depends_on, self.terms.level);
+        let sync = SyncWait::read(page.depends_on, self.options.level);
         let writing = offload.run(move || {
             let permit = page.permit.take();
             let mut bytes = frame_for(page.byte_count());
@@ -206,7 +225,7 @@ impl RowsReply {
         let mut bytes = frame_for(page.byte_count());
         let written = self.write_parts(&mut page, &mut bytes).await;
         self.check_written(written, &mut bytes);
-        let sync = SyncWait::read(page.depends_on, self.terms.level);
+        let sync = SyncWait::read(page.depends_on, self.options.level);
         let permit = page
             .permit
             .map(|permit| Box::new(permit.shrink_to(bytes.len())));

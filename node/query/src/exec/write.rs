@@ -14,7 +14,6 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
 use cql_plan::{BoundConditional, ListUpdates, ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
-use cql_types::Consistency;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
     Coordinator, LogPosition, ReadError, RequestOptions, ShardView, WriteCause, WriteError,
@@ -94,7 +93,7 @@ impl Execution<'_> {
         self.caller
             .conceal(&mut writes.read_before_writes, &self.statement.text)?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
-        reply.terms.timeout = writes.timeout.or(self.caller.timeout);
+        reply.options.timeout = writes.timeout.or(self.caller.timeout);
         (reply.is_limited, reply.is_counter) = (writes.is_limited, writes.is_counter);
         Ok((reply, writes))
     }
@@ -110,7 +109,7 @@ impl Execution<'_> {
         };
         let mut reply =
             WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
-        reply.terms.timeout = self.caller.timeout;
+        reply.options.timeout = self.caller.timeout;
         reply.is_masked = statement
             .plans()
             .iter()
@@ -182,7 +181,11 @@ impl WriteExecution {
             let count = chunk.len();
             let writing = self.coordinate(chunk);
             let last = match writing {
-                Ok(writing) => self.coordinator.written(writing, self.reply.terms).await,
+                Ok(writing) => {
+                    self.coordinator
+                        .await_write(writing, self.reply.options)
+                        .await
+                }
                 Err(error) => Err(error),
             };
             let last = last.map_err(|error| match written {
@@ -211,14 +214,9 @@ impl WriteExecution {
         if self.reply.is_limited | self.limits.guards_write_levels {
             self.check_limits(mutations)?;
         }
-        let (tables, level) = (
-            mutations.iter().map(|one| one.table),
-            self.reply.terms.level,
-        );
-        // A counter update at ANY is invalid, and must stay so.
-        if level != Consistency::Any || !self.reply.is_counter {
-            self.reply.terms.level = self.coordinator.raised_level(&self.state, tables, level);
-        }
+        self.reply.options.level =
+            self.reply
+                .raised_level(&self.coordinator, &self.state, mutations);
         Ok(())
     }
 
@@ -241,7 +239,7 @@ impl WriteExecution {
         // The statement that takes a guardrail away must get past it.
         if tables().any(|(_, table)| &*table.keyspace != "system") {
             check
-                .write_level(self.reply.terms.level)
+                .write_level(self.reply.options.level)
                 .map_err(failure::guardrail)?;
         }
         // Statements of a batch add up.
@@ -279,7 +277,7 @@ impl WriteExecution {
     ) -> Response {
         let WriteReply {
             responder,
-            terms: RequestOptions { level, .. },
+            options: RequestOptions { level, .. },
             kind,
             ..
         } = self.reply;
@@ -332,13 +330,13 @@ impl WriteExecution {
             check_concealed_size(&measured)?;
         }
         self.admit(&measured)?;
-        let (terms, logged) = (self.reply.terms, self.reply.kind == WriteType::Batch);
+        let (options, kind) = (self.reply.options, self.reply.write_kind());
         let written =
             match self
                 .coordinator
-                .write_strong(&self.state, mutations, updates, terms, logged)
+                .write_lists(&self.state, mutations, updates, options, kind)
             {
-                Ok(writing) => self.coordinator.written(writing, terms).await,
+                Ok(writing) => self.coordinator.await_write(writing, options).await,
                 Err(error) => Err(error),
             };
         match written {
@@ -404,13 +402,13 @@ impl WriteExecution {
             },
             ..draft.command().clone()
         };
-        let terms = self.reply.terms;
-        let failed = |error: &ReadError| failure::read_first(error, terms.level);
+        let options = self.reply.options;
+        let failed = |error: &ReadError| failure::read_first(error, options.level);
         let reading = self
             .coordinator
-            .read(&self.state, draft.table(), &command, terms);
+            .read(&self.state, draft.table(), &command, options);
         let reading = reading.map_err(|error| failed(&error))?;
-        let page = self.coordinator.page(reading, terms).await;
+        let page = self.coordinator.await_read(reading, options).await;
         let page = page.map_err(|error| failed(&error))?;
         let position = page.depends_on;
         let found = page.into_result();
@@ -431,7 +429,11 @@ impl WriteExecution {
 
     async fn write_and_wait(mut self, mutations: Vec<Mutation>) -> Result<Response, ErrorBody> {
         let written = match self.begin(mutations) {
-            Ok(writing) => self.coordinator.written(writing, self.reply.terms).await,
+            Ok(writing) => {
+                self.coordinator
+                    .await_write(writing, self.reply.options)
+                    .await
+            }
             Err(error) => Err(error),
         };
         self.reply.respond(written)
@@ -450,26 +452,9 @@ impl WriteExecution {
 
     #[inline]
     fn coordinate(&self, mutations: Vec<Mutation>) -> Result<WriteOutcome, WriteError> {
-        let WriteReply {
-            terms,
-            kind,
-            is_counter,
-            ..
-        } = self.reply;
-        // The Raft leader of a strongly consistent table adds to its counters.
-        let is_strong = |one: &Mutation| {
-            self.state
-                .route(one.table)
-                .is_some_and(|route| route.is_strongly_consistent())
-        };
-        if is_counter && !mutations.first().is_some_and(is_strong) {
-            return self
-                .coordinator
-                .counter_coordinator()
-                .write(&self.state, mutations, terms);
-        }
+        let (options, kind) = (self.reply.options, self.reply.write_kind());
         self.coordinator
-            .write(&self.state, mutations, terms, kind == WriteType::Batch)
+            .write(&self.state, mutations, options, kind)
     }
 }
 

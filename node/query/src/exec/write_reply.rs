@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use cql_mutation::Mutation;
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
-use node_coordinator::{LogPosition, RequestOptions, WriteError, WriteOutcome};
+use node_coordinator::{
+    Coordinator, LogPosition, RequestOptions, ShardView, WriteError, WriteKind, WriteOutcome,
+};
 
 use crate::counters::RequestCounters;
 use crate::exec::outcome::{Outcome, Reply};
@@ -17,7 +20,7 @@ use crate::routing::Routing;
 #[derive(Debug)]
 pub(crate) struct WriteReply {
     pub(super) responder: Responder,
-    pub(super) terms: RequestOptions,
+    pub(super) options: RequestOptions,
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     pub(super) kind: WriteType,
@@ -36,7 +39,7 @@ impl WriteReply {
     pub(super) fn new(responder: Responder, consistency: Consistency, kind: WriteType) -> Self {
         Self {
             responder,
-            terms: consistency.into(),
+            options: consistency.into(),
             routing: None,
             kind,
             warnings: Vec::new(),
@@ -45,6 +48,34 @@ impl WriteReply {
             is_masked: false,
             counters: None,
         }
+    }
+
+    /// The kind by which the coordinator plans the write.
+    #[inline]
+    pub(super) fn write_kind(&self) -> WriteKind {
+        if self.is_counter {
+            WriteKind::Counter
+        } else if self.kind == WriteType::Batch {
+            WriteKind::Logged
+        } else {
+            WriteKind::Unlogged
+        }
+    }
+
+    /// The level at which these mutations are written.
+    #[inline]
+    pub(super) fn raised_level(
+        &self,
+        coordinator: &Coordinator,
+        state: &ShardView,
+        mutations: &[Mutation],
+    ) -> Consistency {
+        let level = self.options.level;
+        // A counter update at ANY is invalid, and must stay so.
+        if level == Consistency::Any && self.is_counter {
+            return level;
+        }
+        coordinator.raised_level(state, mutations.iter().map(|one| one.table), level)
     }
 
     /// The kind that errors report.
@@ -69,7 +100,7 @@ impl WriteReply {
         }
         SyncWait {
             until: position,
-            request_kind: RequestKind::Write(self.terms.level, self.write_type()),
+            request_kind: RequestKind::Write(self.options.level, self.write_type()),
         }
     }
 
@@ -88,7 +119,7 @@ impl WriteReply {
         if let Some(counters) = self.counters.as_ref().filter(|_| error.may_be_applied()) {
             counters.counter_unknown.add(1);
         }
-        failure::write(error, self.terms.level, self.write_type())
+        failure::write(error, self.options.level, self.write_type())
     }
 
     /// Answers with what became of a write.

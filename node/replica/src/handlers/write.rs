@@ -7,7 +7,8 @@ use node_rpc::{Reply, Request};
 
 use super::service::ReplicaService;
 use crate::batchlog_entry::{batch_in_entry, redirect_late_entry};
-use crate::error::{ApplyError, WriteError};
+use crate::error::WriteError;
+use crate::fallback::ApplyOutcome;
 use crate::fencing::Origin;
 use crate::messages::response::{encode_write, encode_write_for};
 use crate::messages::write::decode;
@@ -46,11 +47,15 @@ pub(super) fn serve(
     if owner == Some(local.shard())
         && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
         && unknown_batch.is_none()
-        && local.replica().can_admit(&mutations)
     {
-        mutations = match local.replica().apply(mutations, origin) {
-            Ok(position) => return Reply::WhenDurable(position.0, encode_write(Ok(()))),
-            Err(ApplyError::Moved(mutations) | ApplyError::MustWait(mutations)) => mutations,
+        mutations = match local.replica().try_apply(mutations, origin) {
+            Ok(ApplyOutcome::Applied(position)) => {
+                return Reply::WhenDurable(position.0, encode_write(Ok(())));
+            }
+            Ok(ApplyOutcome::Declined(mutations, why)) => {
+                local.note_fallback("a write that waits for its shard", why);
+                mutations
+            }
             Err(error) => return failed(error.into()),
         };
     }

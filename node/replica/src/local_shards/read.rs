@@ -56,6 +56,9 @@ impl LocalShards {
         command: &ReadCommand,
         mode: ReadMode,
     ) -> Result<Option<(ReadResult, LogPosition)>, ReadError> {
+        if !self.replica.fast_paths().is_enabled() {
+            return Ok(None);
+        }
         let state = self.state();
         if read_owner(table, command, |token| state.owner(table.id, token)) != Some(self.shard()) {
             return Ok(None);
@@ -76,7 +79,8 @@ impl LocalShards {
         shard: ShardId,
         table: &Arc<Table>,
         command: &ReadCommand,
-        (moves, deadline): (u64, Deadline),
+        moves: u64,
+        deadline: Deadline,
     ) -> Result<(ReadResult, LogPosition), FetchError> {
         if shard == self.shard() {
             let response = self.replica.read(table, command, moves).await?;
@@ -121,7 +125,7 @@ impl LocalShards {
             drop(state);
             let searches = parts.iter().map(async |(shard, part)| {
                 let response = self
-                    .read_shard(*shard, table, &part.command(command), (moves, deadline))
+                    .read_shard(*shard, table, &part.command(command), moves, deadline)
                     .await;
                 response.inspect(|(rows, _)| self.tracer.note_read(*shard, rows))
             });

@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
+use cql_types::Token;
 use node_storage::{LiveRows, ReadOutput, SpaceRange, WithTombstones};
 
 use super::Replica;
 use crate::error::FetchError;
+use crate::fallback::{Fallback, PointError};
 use crate::request::Read;
-use crate::view::Route;
+use crate::view::{Route, ShardView};
 
 impl Replica {
     /// Serves a read of a few single rows inline; `None` if it asks for more or must wait for its tablets.
@@ -36,6 +38,70 @@ impl Replica {
         Ok(self
             .store
             .read_now(table, command, route.ranges(), LiveRows)?)
+    }
+
+    /// Serves a [point read](crate::keys_of_single_rows) that this shard has routed to itself in
+    /// the state `planned`. `token` is that of the first partition.
+    ///
+    /// # Errors
+    /// [`PointError`] says whether the general read can serve it.
+    #[inline]
+    pub fn read_inline(
+        &self,
+        planned: &ShardView,
+        route: &Route,
+        table: &Table,
+        command: &ReadCommand,
+        token: Token,
+    ) -> Result<ReadOutput, PointError> {
+        if std::ptr::eq(&*self.state(), planned) {
+            self.read_routed(route, table, command, token)
+        } else {
+            self.read_point(table, command, token, planned.tablets.moves())
+        }
+    }
+
+    /// As [`Replica::read_inline`], for a read that was routed after so many `moves` of tablets.
+    pub(super) fn read_point(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        token: Token,
+        moves: u64,
+    ) -> Result<ReadOutput, PointError> {
+        let state = self.state();
+        if state.tablets.moves() != moves {
+            return Err(PointError::Declined(Fallback::TabletMoved));
+        }
+        match state.route(table.id) {
+            Some(route) => self.read_routed(&route, table, command, token),
+            None => Err(PointError::Failed(FetchError::NoTable(table.id))),
+        }
+    }
+
+    /// `route` is of the newest state, and leads to this shard.
+    fn read_routed(
+        &self,
+        route: &Route,
+        table: &Table,
+        command: &ReadCommand,
+        token: Token,
+    ) -> Result<ReadOutput, PointError> {
+        if self.pending_tablets.borrow().any_pending() {
+            return Err(PointError::Declined(Fallback::TabletMoved));
+        }
+        if route.has_replaced(table) {
+            return Err(PointError::Failed(FetchError::NoTable(table.id)));
+        }
+        match self
+            .store
+            .try_read_now(table, command, Some(token), route.ranges())
+        {
+            Ok(Some(output)) => Ok(output),
+            Ok(None) => Err(PointError::Declined(Fallback::LongRow)),
+            Err(error) if error.is_would_block() => Err(PointError::Declined(Fallback::NeedsDisk)),
+            Err(error) => Err(PointError::Failed(error.into())),
+        }
     }
 
     /// As [`Replica::read_now`], for one partition as it is stored, with its deletions.

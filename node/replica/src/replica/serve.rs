@@ -15,6 +15,7 @@ use tokio::task::yield_now;
 
 use super::Replica;
 use crate::error::{ApplyError, FetchError, NoResponse};
+use crate::fallback::{ApplyOutcome, Fallback, PointError};
 use crate::request::{ReplicaRequest, ReplicaResponse, Write};
 use crate::shard_client::{ShardClient, ShardResult};
 use crate::shard_handle::{Control, Incoming, RequestEnvelope, RequestQueue, SlotNumber};
@@ -132,30 +133,30 @@ impl ShardServer {
         };
         let replica = Rc::clone(&self.replica);
         match envelope.request {
-            ReplicaRequest::Write(write) if replica.can_admit(&write.mutations) => {
-                match replica.apply(write.mutations, write.origin) {
-                    Ok(position) => {
+            ReplicaRequest::Write(Write { mutations, origin }) => {
+                match replica.try_apply(mutations, origin) {
+                    Ok(ApplyOutcome::Applied(position)) => {
                         self.hold(position, responder, ReplicaResponse::Written(Ok(())))
                     }
-                    Err(ApplyError::MustWait(mutations)) => self.write(
-                        Write {
-                            mutations,
-                            origin: write.origin,
-                        },
-                        responder,
-                    ),
+                    // Only the sender can route it again.
+                    Ok(ApplyOutcome::Declined(mutations, Fallback::TabletMoved)) => {
+                        let moved = Err(ApplyError::Moved(mutations));
+                        responder.respond(ReplicaResponse::Written(moved));
+                    }
+                    Ok(ApplyOutcome::Declined(mutations, _)) => {
+                        self.write(Write { mutations, origin }, responder)
+                    }
                     Err(error) => responder.respond(ReplicaResponse::Written(Err(error))),
                 }
             }
-            ReplicaRequest::Write(write) => self.write(write, responder),
-            ReplicaRequest::ReadNow(read) => {
-                match replica.read_now(&read.table, &read.command, read.moves) {
-                    Ok(Some(found)) => {
-                        let rows = ReplicaResponse::Now(read, Ok(Some(found.result)));
+            ReplicaRequest::ReadNow(point) => {
+                let read = &point.read;
+                match replica.read_point(&read.table, &read.command, point.token, read.moves) {
+                    Ok(found) => {
+                        let rows = ReplicaResponse::Now(point, Ok(found.result));
                         self.hold(found.depends_on, responder, rows);
                     }
-                    Ok(None) => responder.respond(ReplicaResponse::Now(read, Ok(None))),
-                    Err(error) => responder.respond(ReplicaResponse::Now(read, Err(error))),
+                    Err(error) => responder.respond(ReplicaResponse::Now(point, Err(error))),
                 }
             }
             ReplicaRequest::ReadMutations(read) => self.spawn(async move {
@@ -247,7 +248,8 @@ impl ShardServer {
                         ApplyError::Log(error.clone()).into(),
                     ))),
                     ReplicaResponse::Now(read, _) => {
-                        ReplicaResponse::Now(read, Err(FetchError::Log(error.clone())))
+                        let failed = PointError::Failed(FetchError::Log(error.clone()));
+                        ReplicaResponse::Now(read, Err(failed))
                     }
                 });
             }

@@ -15,6 +15,7 @@ use node_storage::{LogPosition, WriteBatch};
 use super::Replica;
 use super::views::ViewWriter;
 use crate::error::ApplyError;
+use crate::fallback::{ApplyOutcome, Fallback};
 use crate::fencing::{FencingToken, Origin};
 use crate::full_disk;
 use crate::known_columns::SCHEMA_TIMEOUT;
@@ -35,6 +36,32 @@ pub(super) enum Tables {
 }
 
 impl Replica {
+    /// The fast path of all writes: applies mutations of this shard if that needs no wait.
+    ///
+    /// # Errors
+    /// As [`Replica::apply`], except those that return the mutations.
+    #[inline]
+    pub fn try_apply(
+        &self,
+        mutations: Vec<Mutation>,
+        origin: Origin,
+    ) -> Result<ApplyOutcome, ApplyError> {
+        if !self.store.fast_paths().is_enabled() {
+            return Ok(ApplyOutcome::Declined(mutations, Fallback::Disabled));
+        }
+        if !self.can_admit(&mutations) {
+            return Ok(ApplyOutcome::Declined(mutations, Fallback::NotAdmitted));
+        }
+        match self.apply(mutations, origin) {
+            Ok(position) => Ok(ApplyOutcome::Applied(position)),
+            Err(ApplyError::Moved(back)) => Ok(ApplyOutcome::Declined(back, Fallback::TabletMoved)),
+            Err(ApplyError::MustWait(back)) => {
+                Ok(ApplyOutcome::Declined(back, Fallback::WriteMustWait))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
     /// Applies mutations of this shard in one poll, as one frame of the log.
     ///
     /// # Errors
@@ -181,8 +208,7 @@ impl Replica {
     }
 
     /// Whether a write of these mutations need not wait.
-    #[must_use]
-    pub fn can_admit(&self, mutations: &[Mutation]) -> bool {
+    fn can_admit(&self, mutations: &[Mutation]) -> bool {
         !self.pending_tablets.borrow().any_pending()
             && self.store.can_admit(WriteBatch::bytes_of(mutations))
     }

@@ -8,7 +8,7 @@ use cql_mutation::{
     RangeTombstone, ReadCommand, Reconciler, RowRef, Slice, merge,
 };
 use cql_schema::Table;
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, Token};
 use smallvec::SmallVec;
 
 use super::cached_rows::{CacheAccess, stored_row};
@@ -29,8 +29,9 @@ const LOOKUPS_MAX: usize = 16;
 const WORK_MAX: u64 = 128;
 
 /// The partitions of a command that asks for a few single rows or static rows.
+#[must_use]
 #[inline]
-pub(crate) fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKey]> {
+pub fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKey]> {
     let Partitions::Keys(keys) = &command.partitions else {
         return None;
     };
@@ -43,11 +44,22 @@ pub(crate) fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKe
     (is_single && command.resume.is_none() && command.nearest.is_none()).then_some(keys)
 }
 
+/// The partitions of such a command.
+#[derive(Clone, Copy)]
+pub(crate) struct SingleKeys<'c> {
+    pub(crate) keys: &'c [PartitionKey],
+    /// The token of the first key, if the caller has routed the read by it.
+    pub(crate) first_token: Option<Token>,
+}
+
 /// Answers such a command now; `None` if its rows are large.
 pub(crate) fn read_single_rows(
     table: &Table,
     command: &ReadCommand,
-    keys: &[PartitionKey],
+    SingleKeys {
+        keys,
+        mut first_token,
+    }: SingleKeys<'_>,
     owned_ranges: &[SpaceRange],
     memtables: &[&Memtable],
     reader: Reader,
@@ -65,7 +77,9 @@ pub(crate) fn read_single_rows(
     };
     for key in keys {
         let slices = command.slices_of(key).as_slice();
-        match read.partition(key, owned_ranges, slices)? {
+        let token = first_token.take().unwrap_or_else(|| table.token(key));
+        debug_assert_eq!(token, table.token(key), "a read was routed by another key");
+        match read.partition(key, token, owned_ranges, slices)? {
             None => return Ok(None),
             Some(Progress::Stop) => break,
             Some(_) => {}
@@ -92,10 +106,10 @@ impl<'a> SingleRows<'a> {
     fn partition(
         &mut self,
         key: &'a PartitionKey,
+        token: Token,
         owned_ranges: &[SpaceRange],
         slices: &[Slice],
     ) -> Result<Option<Progress>, StorageError> {
-        let token = self.table.token(key);
         let space = space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
         let depends_on = &mut self.depends_on;
         let found = self.memtables.iter().filter_map(|memtable| {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, Reconciler, ReplicaRows};
 use cql_schema::Table;
-use cql_types::PartitionKey;
 
 use super::read_threads::on_thread;
 use super::shard::Shard;
@@ -106,7 +105,7 @@ impl Shard {
         &self,
         table: &Table,
         command: &ReadCommand,
-        keys: &[PartitionKey],
+        keys: read::SingleKeys<'_>,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
         let access = CacheAccess {

@@ -65,7 +65,7 @@ impl TombstoneMode for LiveRows {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
-        unless_blocking(store.try_read_now(table, command, owned_ranges))
+        unless_blocking(store.try_read_now(table, command, None, owned_ranges))
     }
 
     #[inline]
@@ -199,11 +199,17 @@ impl ShardStore {
         })
     }
 
+    /// As [`ShardStore::read_now`] for live rows, for a caller that must know why it got none.
+    /// `first_token` is that of the command's first key, if the caller has it.
+    ///
+    /// # Errors
+    /// As [`ShardStore::read_now`], and one that [would block](StorageError::is_would_block).
     #[inline]
-    fn try_read_now(
+    pub fn try_read_now(
         &self,
         table: &Table,
         command: &ReadCommand,
+        first_token: Option<Token>,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
         let Some(keys) = read::keys_of_single_rows(command) else {
@@ -211,6 +217,7 @@ impl ShardStore {
         };
         let shard = &self.shard;
         let mut timer = shard.activity.begin(table.id, Operation::Read);
+        let keys = read::SingleKeys { keys, first_token };
         let output = shard.read_single_rows(table, command, keys, owned_ranges);
         if let Ok(Some(output)) = &output {
             shard.counters.reads.add(1);
@@ -233,7 +240,7 @@ impl ShardStore {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<ReadOutput, StorageError> {
-        let mut needs_disk = match self.try_read_now(table, command, owned_ranges) {
+        let mut needs_disk = match self.try_read_now(table, command, None, owned_ranges) {
             Ok(Some(output)) => return Ok(output),
             Ok(None) => false,
             Err(error) if error.is_would_block() => true,

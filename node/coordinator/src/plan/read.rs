@@ -1,0 +1,271 @@
+//! The paths of reads.
+
+use std::fmt;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::{IndexedCondition, Partitions, ReadCommand};
+use cql_schema::{Index, KeyspaceKind, Table};
+use cql_types::{Consistency, PartitionKey, ShardId, Token};
+use node_cluster::ClusterFeature;
+use node_paxos::state_row;
+use node_replica::{ReadCause, ReadError, Route, Scope, ShardView, keys_of_single_rows};
+use node_rpc::verb;
+use system_tables::system::batchlog;
+
+use super::planner::Planner;
+use crate::quorum::{check_single_replica, needs_one_replica};
+use crate::remote_replicas::verb_supported;
+
+/// How a page is read.
+pub enum ReadPath<'p> {
+    /// The table is in the cache of system tables.
+    CachedSystemTable,
+    /// The node makes the rows when they are read.
+    VirtualTable,
+    /// `system.batchlog` is made of the rows of `system.batchlog_v2`.
+    BatchlogV1,
+    /// This node's mutation fragments of a base table are read, whatever the level is.
+    MutationFragments(&'p Arc<Table>),
+    /// Replicas name their nearest rows, which are then read and scored again.
+    VectorSearch(Replicas),
+    /// The partitions are read at SERIAL or LOCAL_SERIAL.
+    Paxos,
+    /// A fast path: this shard reads a few single rows in the current poll.
+    Inline {
+        /// This shard.
+        shard: ShardId,
+        /// The token of the first partition.
+        token: Token,
+        /// The route to the table.
+        route: Rc<Route>,
+    },
+    /// A fast path: another shard of this node reads a few single rows in one poll.
+    OtherShard {
+        /// The shard that owns the rows.
+        shard: ShardId,
+        /// The token of the first partition.
+        token: Token,
+    },
+    /// A fast path: this shard has the row at this token, and one digest completes the level.
+    RowAndDigest(Token),
+    /// A fast path: the row at this token is read from its replicas without a memory permit.
+    ShortRow(Token, Replicas),
+    /// The entries of a global index are read, and then the rows that they name.
+    GlobalIndex(GlobalIndex<'p>, Replicas),
+    /// The general path: memory is reserved, and the page is read part by part.
+    Paged(Replicas),
+}
+
+/// Which replicas serve each partition of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replicas {
+    /// The nearest one.
+    Nearest,
+    /// As many as the consistency level needs, whose results are compared.
+    Several,
+    /// One replica of a strongly consistent table, after a read barrier in its Raft group.
+    StronglyConsistent,
+}
+
+/// The global index from which a read starts.
+pub struct GlobalIndex<'p> {
+    /// The table of its entries.
+    pub(crate) entries: &'p Arc<Table>,
+    pub(crate) condition: IndexedCondition<'p>,
+}
+
+impl Replicas {
+    /// The replicas that a level needs of a table.
+    #[inline]
+    pub(crate) fn of(table: &Table, level: Consistency) -> Self {
+        if needs_one_replica(level) {
+            Self::Nearest
+        } else if table.is_strongly_consistent {
+            Self::StronglyConsistent
+        } else {
+            Self::Several
+        }
+    }
+
+    /// How the parts of a page are routed.
+    pub(crate) fn scope(self) -> Scope {
+        match self {
+            Self::Nearest => Scope::Nearest,
+            Self::Several | Self::StronglyConsistent => Scope::Several,
+        }
+    }
+}
+
+/// Chooses the path of one page.
+///
+/// # Errors
+/// The table is gone, or it cannot be read at this level.
+#[inline]
+pub(crate) fn plan_read<'p>(
+    planner: Planner<'p>,
+    table: &'p Table,
+    command: &'p ReadCommand,
+    level: Consistency,
+) -> Result<ReadPath<'p>, ReadError> {
+    let state = planner.state;
+    // A table with a route is kept in shards, and its keyspace need not be looked up.
+    let Some(route) = state.route(table.id) else {
+        return plan_system_read(planner, table);
+    };
+    if matches!(level, Consistency::Serial | Consistency::LocalSerial)
+        && needs_paxos(state, table, command)
+    {
+        return Ok(ReadPath::Paxos);
+    }
+    check_level(state, &route, table, level)?;
+    let replicas = Replicas::of(table, level);
+    if planner.uses_fast_paths
+        && let Some([key, others @ ..]) = keys_of_single_rows(command)
+    {
+        let owner = |token| match replicas {
+            // A replica here is the nearest one.
+            Replicas::Nearest => route.read_owner(token),
+            Replicas::Several | Replicas::StronglyConsistent => route.sole_owner(token),
+        };
+        let token = table.token(key);
+        let is_on = |shard, key: &PartitionKey| owner(table.token(key)) == Some(shard);
+        let sole = owner(token).filter(|shard| others.iter().all(|key| is_on(*shard, key)));
+        if let Some(shard) = sole {
+            return Ok(if shard == planner.shard {
+                ReadPath::Inline { shard, token, route }
+            } else {
+                ReadPath::OtherShard { shard, token }
+            });
+        }
+        if others.is_empty() && command.slices_of(key).as_slice().len() == 1 {
+            let is_one_digest = replicas == Replicas::Several
+                && route.owner(token) == Some(planner.shard)
+                && needs_one_digest(state, &route, command, level);
+            return Ok(if is_one_digest {
+                ReadPath::RowAndDigest(token)
+            } else {
+                ReadPath::ShortRow(token, replicas)
+            });
+        }
+    }
+    if command.nearest.is_some() {
+        return Ok(ReadPath::VectorSearch(replicas));
+    }
+    Ok(match plan_global_index(state, table, command) {
+        Some(index) => ReadPath::GlobalIndex(index, replicas),
+        None => ReadPath::Paged(replicas),
+    })
+}
+
+/// The global index of a read; `None` unless it starts from one that is built.
+pub(crate) fn plan_global_index<'p>(
+    state: &'p ShardView,
+    table: &'p Table,
+    command: &'p ReadCommand,
+) -> Option<GlobalIndex<'p>> {
+    if table.views().is_empty() {
+        return None;
+    }
+    let is_usable = |index: &Index| index.table.is_none_or(|id| state.is_view_built(id));
+    let condition = IndexedCondition::of(table, command, is_usable)?;
+    let entries = state.schema.table_by_id(condition.index.table?)?;
+    Some(GlobalIndex { entries, condition })
+}
+
+/// Chooses the path for a table that no shard stores.
+#[inline(never)]
+fn plan_system_read<'p>(planner: Planner<'p>, table: &Table) -> Result<ReadPath<'p>, ReadError> {
+    let state = planner.state;
+    let keyspace = state.schema.keyspace(&table.keyspace);
+    match keyspace.map(|keyspace| keyspace.kind) {
+        None | Some(KeyspaceKind::User) => Err(ReadError::no_table(table)),
+        Some(KeyspaceKind::System) if state.tablets.get(table.id).is_some() => {
+            Err(ReadError::no_table(table))
+        }
+        Some(KeyspaceKind::System | KeyspaceKind::Virtual) => Ok(if table.id == batchlog::TABLE.id() {
+            ReadPath::BatchlogV1
+        } else if (planner.is_virtual)(table.id) {
+            ReadPath::VirtualTable
+        } else {
+            ReadPath::CachedSystemTable
+        }),
+    }
+}
+
+/// Whether a read at a serial level takes Paxos. A scan, a search, and a read of a table without
+/// lightweight transactions are reads of a majority.
+fn needs_paxos(state: &ShardView, table: &Table, command: &ReadCommand) -> bool {
+    matches!(command.partitions, Partitions::Keys(_))
+        && command.nearest.is_none()
+        && table.partitioner == state_row::TABLE.partitioner
+        && !table.is_counter()
+        && !table.is_strongly_consistent
+        && state.feature_enabled(ClusterFeature::LightweightTransactions)
+}
+
+/// Whether the level needs two replicas, and equal digests prove that they agree.
+fn needs_one_digest(
+    state: &ShardView,
+    route: &Route,
+    command: &ReadCommand,
+    level: Consistency,
+) -> bool {
+    let factors = route.factors();
+    let needs_two = level == Consistency::Two
+        || level == Consistency::Quorum && matches!(factors.total, 2 | 3)
+        || level == Consistency::LocalQuorum && matches!(factors.local, 2 | 3);
+    needs_two
+        && command.filter.is_empty()
+        && command.digests_suffice()
+        && verb_supported(state, &verb::DIGEST)
+}
+
+#[inline]
+fn check_level(
+    state: &ShardView,
+    route: &Route,
+    table: &Table,
+    level: Consistency,
+) -> Result<(), ReadError> {
+    if level == Consistency::Any {
+        return Err(ReadError::Rejected(ReadCause::WriteOnlyConsistency(level)));
+    }
+    // Where other nodes have replicas, those that are up are counted for each partition.
+    if needs_one_replica(level) || route.has_remote_replicas() {
+        return Ok(());
+    }
+    check_single_replica(state, table, level).map_err(ReadError::Unavailable)
+}
+
+impl fmt::Display for Replicas {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Nearest => "the nearest replica",
+            Self::Several => "as many replicas as the level needs",
+            Self::StronglyConsistent => "one replica after a Raft read barrier",
+        })
+    }
+}
+
+impl fmt::Display for ReadPath<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CachedSystemTable => f.write_str("a read of a cached system table"),
+            Self::VirtualTable => f.write_str("a read of a virtual table"),
+            Self::BatchlogV1 => f.write_str("a scan of the stored batchlog"),
+            Self::MutationFragments(_) => f.write_str("a read of this node's mutation fragments"),
+            Self::VectorSearch(replicas) => write!(f, "a vector search on {replicas}"),
+            Self::Paxos => f.write_str("a read by Paxos"),
+            Self::Inline { shard, .. } => write!(f, "an inline read on shard {shard}"),
+            Self::OtherShard { shard, .. } => write!(f, "a point read sent to shard {shard}"),
+            Self::RowAndDigest(_) => f.write_str("an inline read with one digest from another replica"),
+            Self::ShortRow(_, replicas) => write!(f, "a read of one row from {replicas}"),
+            Self::GlobalIndex(index, replicas) => {
+                let name = &index.condition.index.name;
+                write!(f, "a read by the global index {name} from {replicas}")
+            }
+            Self::Paged(replicas) => write!(f, "a paged read from {replicas}"),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The encoding of a traced request's calls to replicas: the verb `traced` wraps the request, and
+//! its response brings the replica's steps. A traced request takes the same path as any other.
+
+use std::net::IpAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node_replica::messages::traced::TracedResponse;
+use node_replica::{Step, Trace};
+use node_rpc::{CallError, Peer, SentCall, Verb, body};
+
+/// A call in flight whose steps go to a trace.
+pub(crate) struct TracedCall {
+    trace: Trace,
+    /// The name of the wrapped verb.
+    name: &'static str,
+    node: IpAddr,
+    sent: Duration,
+}
+
+impl TracedCall {
+    /// Records that a request of so many bytes is sent.
+    pub(crate) fn begin(trace: Trace, peer: Peer, verb: &Verb, bytes: usize) -> Self {
+        let (name, node) = (verb.name, peer.address.ip());
+        trace.note(format!("Sending {name} to {node}, {bytes} bytes"));
+        let sent = trace.elapsed();
+        Self { trace, name, node, sent }
+    }
+
+    /// Records the steps of the replica, and returns the response to the wrapped verb.
+    pub(crate) fn finish(self, response: Result<Bytes, CallError>) -> Result<Bytes, CallError> {
+        let Self { trace, name, node, sent } = self;
+        let response = response.inspect_err(|error| {
+            trace.note(format!("No response to {name} from {node}: {error}"))
+        })?;
+        let TracedResponse { response, steps } =
+            body::from_bytes(&response).map_err(|bad| CallError::BadResponse(bad.into()))?;
+        for step in steps {
+            trace.add(Step {
+                at: sent.saturating_add(step.elapsed),
+                ..step
+            });
+        }
+        trace.note(format!("Response to {name} from {node}, {} bytes", response.len()));
+        Ok(response.into())
+    }
+}
+
+/// The response to a request that was sent without waiting, whether it is traced or not.
+pub(crate) struct ReplicaCall {
+    pub(crate) call: SentCall,
+    pub(crate) traced: Option<Box<TracedCall>>,
+}
+
+impl Future for ReplicaCall {
+    type Output = Result<Bytes, CallError>;
+
+    #[inline]
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let response = ready!(Pin::new(&mut self.call).poll(context));
+        Poll::Ready(match self.traced.take() {
+            None => response,
+            Some(traced) => traced.finish(response),
+        })
+    }
+}

@@ -1,0 +1,85 @@
+//! The rows of EXPLAIN that name the path of a request, from the functions that plan it when it runs.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use cql_mutation::{Mutation, PartitionUpdate, Partitions};
+use cql_plan::{ReadBeforeWrite, Writes};
+use node_coordinator::{Coordinator, ShardView, plan_list_write};
+
+use super::bound::Bound;
+use super::read::read_level;
+use super::write_reply::WriteReply;
+
+/// The row for a statement whose markers have no values.
+pub(super) const UNBOUND: &str =
+    "path: depends on the values of the markers, which select the tablets, shards and rows";
+
+/// The paths that a statement would take if this shard ran it now, in their order.
+pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String> {
+    let state = &coordinator.state();
+    match bound {
+        Bound::Read(read) => {
+            let (command, reply) = &**read;
+            let level = read_level(coordinator, state, command, reply.options.level);
+            let table = reply.select.plan.table();
+            vec![line(coordinator.plan_read(state, table, command, level))]
+        }
+        Bound::Write(_, reply, writes) => write_lines(coordinator, state, reply, writes),
+        Bound::Conditional(_, bound, _) => {
+            let token = bound.table.token(&bound.update.key);
+            let path = coordinator.plan_cas(state, &bound.table, token);
+            vec![format!("path: {path}")]
+        }
+        Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
+    }
+}
+
+fn write_lines(
+    coordinator: &Coordinator,
+    state: &ShardView,
+    reply: &WriteReply,
+    writes: &Writes,
+) -> Vec<String> {
+    let (drafts, kind) = (&writes.read_before_writes, reply.write_kind());
+    let plan = |mutations: &[Mutation]| {
+        let level = reply.raised_level(coordinator, state, mutations);
+        line(coordinator.plan_write(state, mutations, level, kind))
+    };
+    let Some(first) = drafts.first() else {
+        return vec![plan(&writes.mutations)];
+    };
+    // Nothing is read here, so the rows cannot disclose what a list holds.
+    let mut mutations = writes.mutations.clone();
+    mutations.extend(drafts.iter().flat_map(empty_mutations));
+    if first.table().is_strongly_consistent {
+        let partitions = BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)));
+        return vec![line(plan_list_write(
+            partitions.len(),
+            reply.options.level,
+            kind,
+        ))];
+    }
+    let reads = BTreeSet::from_iter(drafts.iter().map(|draft| {
+        line(coordinator.plan_read(state, draft.table(), draft.command(), reply.options.level))
+    }));
+    reads.into_iter().chain([plan(&mutations)]).collect()
+}
+
+/// A mutation without rows for each partition that a draft will write.
+fn empty_mutations(draft: &ReadBeforeWrite) -> Vec<Mutation> {
+    let Partitions::Keys(keys) = &draft.command().partitions else {
+        unreachable!("a write reads a range of partitions")
+    };
+    let keys = keys.iter().cloned();
+    keys.map(|key| Mutation::new(draft.table(), key, PartitionUpdate::default()))
+        .collect()
+}
+
+/// EXPLAIN succeeds also if the request would be rejected.
+fn line(path: Result<impl Display, impl Display>) -> String {
+    match path {
+        Ok(path) => format!("path: {path}"),
+        Err(error) => format!("path: none, the request would be rejected: {error}"),
+    }
+}
