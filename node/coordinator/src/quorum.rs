@@ -62,7 +62,7 @@ fn majority(count: u32) -> u32 {
 }
 
 /// A replica with its data center, unless it is excluded: that one gets no request and no hint, but counts towards the factor.
-pub(crate) fn voter((host, node): (HostId, Option<&ClusterNode>)) -> Option<(HostId, &str)> {
+pub(crate) fn voter(host: HostId, node: Option<&ClusterNode>) -> Option<(HostId, &str)> {
     match node {
         Some(node) if node.is_excluded => None,
         node => Some((host, node.map_or("", |node| &node.data_center))),
@@ -196,7 +196,7 @@ impl Quorum {
                 level,
                 replication,
                 local_dc,
-                nodes.filter_map(voter),
+                nodes.filter_map(|(host, node)| voter(host, node)),
             ));
         };
         let nodes = Vec::from_iter(nodes);
@@ -212,7 +212,7 @@ impl Quorum {
             level,
             &replication,
             local_dc,
-            nodes.into_iter().filter_map(voter),
+            nodes.into_iter().filter_map(|(host, node)| voter(host, node)),
         ))
     }
 

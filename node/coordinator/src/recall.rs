@@ -37,7 +37,8 @@ pub struct Recall {
 pub async fn measure_recall(
     coordinator: &Coordinator,
     table: &Arc<Table>,
-    (column, index): (ColumnId, VectorIndex),
+    column: ColumnId,
+    index: VectorIndex,
     samples: u16,
 ) -> Result<Recall, ReadError> {
     let read = async |command| -> Result<ReadResult, ReadError> {

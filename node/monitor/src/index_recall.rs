@@ -65,13 +65,13 @@ async fn measure(
         .keyspace(keyspace)
         .and_then(|keyspace| keyspace.index(name));
     let found =
-        found.and_then(|(table, index)| Some((Arc::clone(table), (index.column, index.vector()?))));
+        found.and_then(|(table, index)| Some((Arc::clone(table), index.column, index.vector()?)));
     drop(state);
-    let Some((table, index)) = found else {
+    let Some((table, column, index)) = found else {
         let why = format!("keyspace `{keyspace}` has no vector index `{name}`");
         return Err(AdminError::Rejected { why });
     };
-    let recall = measure_recall(coordinator, &table, index, *samples).await;
+    let recall = measure_recall(coordinator, &table, column, index, *samples).await;
     let recall = recall.map_err(|error| AdminError::Failed {
         why: error.to_string(),
     })?;

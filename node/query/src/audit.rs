@@ -51,7 +51,7 @@ impl AuditTrail {
         if self.wants(category) {
             // An attempt is of interest wherever it aims.
             let subjects = statement.kind.subjects().into_iter();
-            for (keyspace, table) in subjects.filter(|subject| is_denied || self.covers(*subject)) {
+            for (keyspace, table) in subjects.filter(|(keyspace, table)| is_denied || self.covers(*keyspace, *table)) {
                 let sent = sent.map(described);
                 let text = sent.as_deref().unwrap_or_else(|| statement.redacted());
                 self.record(category, text, level, keyspace, table);
@@ -59,9 +59,9 @@ impl AuditTrail {
         }
     }
 
-    fn covers(&self, subject: (Option<&str>, Option<&str>)) -> bool {
+    fn covers(&self, keyspace: Option<&str>, table: Option<&str>) -> bool {
         let objects = &self.audit.objects;
-        let (Some(keyspace), table) = subject else {
+        let Some(keyspace) = keyspace else {
             return true;
         };
         let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {

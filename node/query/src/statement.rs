@@ -290,12 +290,7 @@ impl Statement {
             (_, Some(write)) => (write.table(), PlanSummary::of_write(write)),
             (_, None) => unreachable!("only reads and writes have a subject"),
         };
-        Description::planned(
-            (&self.text, self.digest),
-            (schema, table),
-            plan,
-            begins_batch,
-        )
+        Description::planned(&self.text, self.digest, schema, table, plan, begins_batch)
     }
 
     /// What a client learns when it prepares the statement.

@@ -22,7 +22,7 @@ mod ticket;
 
 pub use backlog::{BaseWrite, PendingUpdate, ViewBacklog, ViewCounters, ViewMutation, ViewWork};
 pub(crate) use deletion_progress::{DeletionId, DeletionProgress};
-pub(crate) use derived::{AffectedPartition, Derived, affected_partitions};
+pub(crate) use derived::{AffectedPartition, BaseShard, Derivation, Derived, affected_partitions};
 pub(crate) use large_deletion::{deletes_ranges, deletions_within};
 pub use loss::{LossCause, PossibleLoss, PossibleLosses};
 pub(crate) use stored::{Extent, StoredReader};

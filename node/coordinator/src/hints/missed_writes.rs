@@ -38,15 +38,23 @@ impl Missed {
     }
 }
 
+/// Identifies the writes of one shard to one table that a node has missed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct MissedKey {
+    pub(super) shard: i16,
+    pub(super) target: HostId,
+    pub(super) table: TableId,
+}
+
 /// The missed writes of all shards of a node.
 #[derive(Debug, Default)]
-pub struct MissedWrites(Mutex<BTreeMap<(i16, HostId, TableId), Missed>>);
+pub struct MissedWrites(Mutex<BTreeMap<MissedKey, Missed>>);
 
 impl MissedWrites {
     /// Notes a write whose hint lasts until `expires`.
     pub(super) fn note(
         &self,
-        key: (i16, HostId, TableId),
+        key: MissedKey,
         token: Token,
         now: Seconds,
         expires: Seconds,
@@ -67,7 +75,7 @@ impl MissedWrites {
             .0
             .lock()
             .iter_mut()
-            .filter(|(key, _)| (key.0, key.1) == (shard, target))
+            .filter(|(key, _)| (key.shard, key.target) == (shard, target))
         {
             missed.expires = missed.expires.min(now);
         }
@@ -77,13 +85,13 @@ impl MissedWrites {
     pub(super) fn forget_delivered(&self, shard: i16, target: HostId, now: Seconds) {
         self.0
             .lock()
-            .retain(|key, missed| (key.0, key.1) != (shard, target) || missed.expires <= now);
+            .retain(|key, missed| (key.shard, key.target) != (shard, target) || missed.expires <= now);
     }
 
     /// Takes those of which a hint was gone by that second.
     pub fn take_lost(&self, by: Seconds) -> Vec<(TableId, Missed)> {
         let mut all = self.0.lock();
         let lost = all.extract_if(.., |_, missed| missed.expires <= by);
-        lost.map(|((.., table), missed)| (table, missed)).collect()
+        lost.map(|(key, missed)| (key.table, missed)).collect()
     }
 }

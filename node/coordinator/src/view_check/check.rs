@@ -212,7 +212,7 @@ impl ViewCheck {
         };
         let scan = self
             .replicas
-            .scan(table, (range.first, range.last), cursor.resume.clone());
+            .scan(table, range.first, range.last, cursor.resume.clone());
         let Page { rows, next, resume } = scan.await?;
         match range.table {
             CheckedTable::Base => self.take_base_rows(comparer, rows),

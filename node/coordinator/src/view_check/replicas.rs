@@ -59,7 +59,8 @@ impl Replicas {
     pub(super) async fn scan(
         &self,
         table: &Arc<Table>,
-        (from, end): (Token, Token),
+        from: Token,
+        end: Token,
         resume: Option<Box<Position>>,
     ) -> Result<Page, ViewCheckError> {
         let state = self.local.state();

@@ -128,7 +128,7 @@ impl ViewDelivery {
             };
             let writes = groups
                 .iter()
-                .map(|group| self.write_group(&state, group, (fence, deadline), &on_acknowledged));
+                .map(|group| self.write_group(&state, group, fence, deadline, &on_acknowledged));
             let mut errors = join_all(writes).await.into_iter().filter_map(Result::err);
             let Some(error) = errors.next() else {
                 return Ok(());
@@ -169,7 +169,7 @@ impl ViewDelivery {
                 continue;
             };
             let base = pairs_with.filter(|_| terms.version == Some(state.topology.version));
-            let partner = base.and_then(|base| self.partner(state, base, &mutation));
+            let partner = base.and_then(|(base, token)| self.partner(state, base, token, &mutation));
             let bytes = mutation.encoded_len();
             let has_room = |group: &&mut Group| {
                 group.bytes + bytes <= bytes_max
@@ -196,7 +196,8 @@ impl ViewDelivery {
     fn partner(
         &self,
         state: &ShardView,
-        (base, token): (TableId, Token),
+        base: TableId,
+        token: Token,
         update: &Mutation,
     ) -> Option<HostId> {
         let settled_hosts = |route: Rc<Route>, token| {
@@ -236,7 +237,8 @@ impl ViewDelivery {
             mutations,
             ..
         }: &Group,
-        (fence, deadline): (Fence, Deadline),
+        fence: Fence,
+        deadline: Deadline,
         on_acknowledged: &dyn Fn(),
     ) -> Result<(), WriteError> {
         let request = std::cell::OnceCell::new();

@@ -234,11 +234,7 @@ impl<S> Connection<'_, S> {
         if profile.error.is_some() {
             let role = self.session.caller.login().map(|login| &login.role);
             let recorder = &self.service.executor.recorder;
-            recorder.failed(
-                profile,
-                error_message(response),
-                (self.session.client, role),
-            );
+            recorder.failed(profile, error_message(response), self.session.client, role);
         }
     }
 

@@ -39,8 +39,10 @@ pub struct Description {
 impl Description {
     /// Of a read or write.
     pub(crate) fn planned(
-        (text, digest): (&str, u64),
-        (schema, table): (&Schema, &Table),
+        text: &str,
+        digest: u64,
+        schema: &Schema,
+        table: &Table,
         mut plan: PlanSummary,
         begins_batch: bool,
     ) -> Self {

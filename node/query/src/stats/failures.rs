@@ -43,11 +43,13 @@ impl Failures {
     /// Counts an error. Only the first of its statement and kind is described, so that a flood costs little.
     pub(super) fn add(
         &mut self,
-        key: (u64, ErrorClass),
+        statement: u64,
+        error: ErrorClass,
         time: WriteTime,
         first: impl FnOnce() -> Failure,
     ) {
-        *self.counts.entry(key.1).or_default() += 1;
+        let key = (statement, error);
+        *self.counts.entry(error).or_default() += 1;
         if let Some(known) = self.kept.get_mut(&key) {
             (known.count, known.time) = (known.count + 1, time);
             return;

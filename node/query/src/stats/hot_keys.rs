@@ -46,11 +46,23 @@ pub struct KeySample {
     pub requests: u64,
 }
 
+/// One read or write of a partition.
+#[derive(Clone, Copy)]
+struct KeyAccess {
+    token: Token,
+    table: TableId,
+    is_write: bool,
+}
+
 impl KeySample {
     fn add(
         &mut self,
         capacity: usize,
-        (token, table, is_write): (Token, TableId, bool),
+        KeyAccess {
+            token,
+            table,
+            is_write,
+        }: KeyAccess,
         key: &[u8],
         weight: u64,
     ) {
@@ -138,13 +150,23 @@ impl KeySampler {
         token: impl FnOnce() -> Token,
     ) {
         match self.skip.load(Ordering::Relaxed) {
-            0 => self.sample((token(), table, is_write), key.as_bytes()),
+            0 => self.sample(
+                KeyAccess {
+                    token: token(),
+                    table,
+                    is_write,
+                },
+                key.as_bytes(),
+            ),
             skip => self.skip.store(skip - 1, Ordering::Relaxed),
         }
     }
 
     #[cold]
-    fn sample(&self, id @ (_, table, is_write): (Token, TableId, bool), key: &[u8]) {
+    fn sample(&self, id: KeyAccess, key: &[u8]) {
+        let KeyAccess {
+            table, is_write, ..
+        } = id;
         let state = &mut *self.state.lock();
         state.sample.add(CAPACITY, id, key, state.gap);
         state.samples += 1;

@@ -186,7 +186,8 @@ impl Recorder {
         &self,
         profile: &Profile,
         message: &[u8],
-        (client, role): (IpAddr, Option<&Arc<str>>),
+        client: IpAddr,
+        role: Option<&Arc<str>>,
     ) {
         let Some(error) = profile.error else { return };
         let Recorded {
@@ -195,7 +196,7 @@ impl Recorder {
             ..
         } = &mut *self.stats.recorded.lock();
         let time = self.clock.request_time();
-        failures.add((profile.statement, error), time, || {
+        failures.add(profile.statement, error, time, || {
             let statement = statements.get(&profile.statement);
             let statement = statement.map(|known| Arc::clone(&known.stats.description));
             // Nothing is known of a statement that was forgotten while it ran.
@@ -280,7 +281,7 @@ impl Recorder {
                 statement.stats.record(profile, micros, *requests, now);
             }
             if (latency >= threshold || self.has_many_tombstones(profile)) && !profile.is_logged {
-                self.log(recorded, profile, (micros, client), None, None);
+                self.log(recorded, profile, micros, client, None, None);
             }
         }
     }
@@ -307,7 +308,8 @@ impl Recorder {
             self.log(
                 &mut self.stats.recorded.lock(),
                 &profile,
-                (micros, request.client),
+                micros,
+                request.client,
                 id,
                 Some(steps.into()),
             );
@@ -325,7 +327,8 @@ impl Recorder {
         &self,
         recorded: &mut Recorded,
         profile: &Profile,
-        (micros, client): (u64, IpAddr),
+        micros: u64,
+        client: IpAddr,
         trace_id: Option<Uuid>,
         steps: Option<Arc<[Step]>>,
     ) {

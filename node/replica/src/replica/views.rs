@@ -16,8 +16,8 @@ use crate::fencing::Origin;
 use crate::partition_locks::PartitionGuard;
 use crate::view::ShardView;
 use crate::view_updates::{
-    AffectedPartition, Applied, BaseWrite, DeletionId, Derived, Extent, LossCause, PendingUpdate,
-    StoredReader, affected_partitions, deletes_ranges, deletions_within,
+    AffectedPartition, Applied, BaseShard, BaseWrite, DeletionId, Derivation, Derived, Extent,
+    LossCause, PendingUpdate, StoredReader, affected_partitions, deletes_ranges, deletions_within,
 };
 
 /// The rows in a piece of a large deletion, unless their keys are long.
@@ -340,13 +340,14 @@ impl<'r> ViewWriter<'r> {
     ) {
         let replica = self.replica;
         let shard = (!replica.pending_tablets.borrow().any_pending()).then_some(replica.shard);
-        out.add(
-            (state, shard),
-            partition,
-            stored,
-            (replica.clock.expiry_seconds(), self.is_open.is_some()),
-            replica.store.batch_max(),
-        );
+        let derivation = Derivation {
+            state,
+            shard,
+            now: replica.clock.expiry_seconds(),
+            is_streamed: self.is_open.is_some(),
+            frame_max: replica.store.batch_max(),
+        };
+        out.add(derivation, partition, stored);
     }
 
     /// The stored rows of each partition; `None` if the write deletes too many.
@@ -402,7 +403,12 @@ impl<'r> ViewWriter<'r> {
             backlog.counters.refused.add(1);
             return Err(ApplyError::ViewBacklogFull);
         }
-        let shard = (&*state, replica.shard, &*replica.clock, backlog);
+        let shard = BaseShard {
+            state: &state,
+            shard: replica.shard,
+            clock: &replica.clock,
+            backlog,
+        };
         derived.commit(shard, mutations, self.origin, |frame, assigned| {
             replica.append(&state, frame, assigned)
         })

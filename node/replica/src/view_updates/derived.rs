@@ -24,6 +24,28 @@ use crate::view::{Route, ShardView};
 /// About what the rows of a write's pending updates take in a frame beside their mutations.
 const ROWS_BYTES: usize = 256;
 
+/// Where and when view updates are derived.
+#[derive(Clone, Copy)]
+pub(crate) struct Derivation<'s> {
+    pub(crate) state: &'s ShardView,
+    /// This shard, unless tablets are moving to it.
+    pub(crate) shard: Option<ShardId>,
+    pub(crate) now: Seconds,
+    /// Whether the write has come in a stream.
+    pub(crate) is_streamed: bool,
+    /// The most bytes of one commit log frame.
+    pub(crate) frame_max: usize,
+}
+
+/// The shard that logs a base write with its view updates.
+#[derive(Clone, Copy)]
+pub(crate) struct BaseShard<'s> {
+    pub(crate) state: &'s ShardView,
+    pub(crate) shard: ShardId,
+    pub(crate) clock: &'s NodeClock,
+    pub(crate) backlog: &'s Rc<ViewBacklog>,
+}
+
 /// All that a write does to one base partition, if that may change a view.
 pub(crate) struct AffectedPartition<'w> {
     pub(crate) route: Rc<Route>,
@@ -90,14 +112,18 @@ impl Derived {
         }
     }
 
-    /// Adds the updates of one partition. `shard` is this one, unless tablets are on their way to it.
+    /// Adds the updates of one partition.
     pub(crate) fn add(
         &mut self,
-        (state, shard): (&ShardView, Option<ShardId>),
+        Derivation {
+            state,
+            shard,
+            now,
+            is_streamed,
+            frame_max,
+        }: Derivation<'_>,
         AffectedPartition { route, write, .. }: &AffectedPartition<'_>,
         stored: &PartitionUpdate,
-        (now, is_streamed): (Seconds, bool),
-        frame_max: usize,
     ) {
         let budget = Some(self.budget.unwrap_or(ViewBudget::new(frame_max)));
         let mut derived = ViewUpdates {
@@ -200,7 +226,12 @@ impl Derived {
     /// Has `append` log the write and its view updates as one frame, and queues those that are pending.
     pub(crate) fn commit(
         mut self,
-        (state, shard, clock, backlog): (&ShardView, ShardId, &NodeClock, &Rc<ViewBacklog>),
+        BaseShard {
+            state,
+            shard,
+            clock,
+            backlog,
+        }: BaseShard<'_>,
         mut mutations: Vec<Mutation>,
         origin: Origin,
         append: impl FnOnce(Vec<Mutation>, Option<WriteTime>) -> Result<LogPosition, ApplyError>,
