@@ -10,8 +10,8 @@ use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{Deadline, Setting, injected_bug};
 use node_replica::truncation::{check_same_tables, fence_of};
 use node_replica::{
-    Fallback, FencingToken, LocalShards, LogPosition, Operation, RequestContext, ShardView, Update, Updated, WriteCause,
-    WriteError,
+    Fallback, FencingToken, LocalShards, LogPosition, Operation, RequestContext, ShardView, Update,
+    Updated, WriteCause, WriteError,
 };
 use smallvec::SmallVec;
 
@@ -61,12 +61,19 @@ impl CounterCoordinator {
                 Err(mutation) => mutations.push(mutation),
             }
         }
-        self.local.note_fallback(WritePath::Counter, Fallback::UpdateMustWait);
-        Ok(WriteOutcome::Pending(self.write_partitions(state, mutations, options)))
+        self.local
+            .note_fallback(WritePath::Counter, Fallback::UpdateMustWait);
+        Ok(WriteOutcome::Pending(
+            self.write_partitions(state, mutations, options),
+        ))
     }
 
     fn deadline(&self, options: RequestOptions) -> Deadline {
-        Deadline::after(options.timeout.unwrap_or_else(|| self.options.get().counter_timeout))
+        Deadline::after(
+            options
+                .timeout
+                .unwrap_or_else(|| self.options.get().counter_timeout),
+        )
     }
 
     /// Returns one mutation for each partition, unless too few replicas of one are up.
@@ -79,7 +86,8 @@ impl CounterCoordinator {
         let mutations = by_partition(mutations);
         for mutation in &mutations {
             if state.has_remote_replicas(mutation.table) {
-                self.writer.check_available(state, &quorum(state, mutation, level)?)?;
+                self.writer
+                    .check_available(state, &quorum(state, mutation, level)?)?;
             } else {
                 let table = state.schema.table_by_id(mutation.table);
                 let table = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
@@ -131,7 +139,10 @@ impl CounterCoordinator {
                     &update,
                     totals,
                     level,
-                    Leader { host: state.local.host_id, position },
+                    Leader {
+                        host: state.local.host_id,
+                        position,
+                    },
                     deadline(),
                 )? {
                     Some(pending) => WriteOutcome::Pending(pending),
@@ -149,7 +160,9 @@ impl CounterCoordinator {
         planned: WriteTime,
         context: RequestContext,
     ) -> Result<(), WriteError> {
-        let RequestContext { level, deadline, .. } = context;
+        let RequestContext {
+            level, deadline, ..
+        } = context;
         loop {
             let state = self.local.state();
             check_same_tables(&state, std::slice::from_ref(&mutation), planned)?;
@@ -179,7 +192,10 @@ impl CounterCoordinator {
                         call.update(),
                         totals,
                         level,
-                        Leader { host: leader, position: LogPosition::NONE },
+                        Leader {
+                            host: leader,
+                            position: LogPosition::NONE,
+                        },
                         deadline,
                     );
                     return match replicating.map_err(WriteError::into_partial)? {

@@ -212,7 +212,9 @@ impl Quorum {
             level,
             &replication,
             local_dc,
-            nodes.into_iter().filter_map(|(host, node)| voter(host, node)),
+            nodes
+                .into_iter()
+                .filter_map(|(host, node)| voter(host, node)),
         ))
     }
 

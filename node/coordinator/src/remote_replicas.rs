@@ -21,12 +21,10 @@ use node_replica::messages::update;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
-    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext, ShardView, Trace,
-    Update, Updated, WriteCause, WriteError,
+    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext, ShardView,
+    Trace, Update, Updated, WriteCause, WriteError,
 };
-use node_rpc::{
-    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, verb,
-};
+use node_rpc::{CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, verb};
 
 use crate::counters::CoordinatorCounters;
 use crate::traced_call::{ReplicaCall, TracedCall};
@@ -92,7 +90,9 @@ impl RemoteReplicas {
             verb.name
         );
         let peer = peer(state, host);
-        let trace = self.trace(state).filter(|_| verb.number != verb::AWAIT_SCHEMA.number);
+        let trace = self
+            .trace(state)
+            .filter(|_| verb.number != verb::AWAIT_SCHEMA.number);
         async move {
             let peer = peer.ok_or(CallError::NotSent(SendError::UnknownAddress))?;
             match trace {
@@ -114,7 +114,11 @@ impl RemoteReplicas {
     ) -> Result<Bytes, CallError> {
         let call = TracedCall::begin(trace, peer, verb, request.len());
         let request = traced::encode(verb, request);
-        call.finish(self.peers.call(peer, &verb::TRACED, &request, deadline).await)
+        call.finish(
+            self.peers
+                .call(peer, &verb::TRACED, &request, deadline)
+                .await,
+        )
     }
 
     /// The trace of the current request, if it has one and other nodes can add to it.
@@ -140,10 +144,14 @@ impl RemoteReplicas {
         };
         let request = request.as_bytes();
         let Some(trace) = self.trace(state) else {
-            return self.peers.try_send(peer, &verb::WRITE, request, timeout, callback, tag);
+            return self
+                .peers
+                .try_send(peer, &verb::WRITE, request, timeout, callback, tag);
         };
         let wrapped = traced::encode(&verb::WRITE, request);
-        let is_sent = self.peers.try_send(peer, &verb::TRACED, &wrapped, timeout, callback, tag);
+        let is_sent = self
+            .peers
+            .try_send(peer, &verb::TRACED, &wrapped, timeout, callback, tag);
         if is_sent {
             let call = TracedCall::begin(trace, peer, &verb::WRITE, request.len());
             self.traced_writes.borrow_mut().insert((tag, host), call);
@@ -225,7 +233,10 @@ impl RemoteReplicas {
         context: RequestContext,
     ) -> Result<ReadResult, ReadError> {
         if host == self.local.state().local.host_id {
-            return self.local.read_local(table, command, mode, context.deadline).await;
+            return self
+                .local
+                .read_local(table, command, mode, context.deadline)
+                .await;
         }
         let decode = |content: &Bytes| Ok(ReadResult::decode_response(content, command)?);
         self.call_read(host, &verb::READ, command, context, decode)
@@ -255,11 +266,15 @@ impl RemoteReplicas {
     ) -> Option<ReplicaCall> {
         let (peer, request) = (peer(state, host)?, encode_read(state, command, version));
         let Some(trace) = self.trace(state) else {
-            let call = self.peers.try_call(peer, &verb::DIGEST, &request, timeout)?;
+            let call = self
+                .peers
+                .try_call(peer, &verb::DIGEST, &request, timeout)?;
             return Some(ReplicaCall { call, traced: None });
         };
         let wrapped = traced::encode(&verb::DIGEST, &request);
-        let call = self.peers.try_call(peer, &verb::TRACED, &wrapped, timeout)?;
+        let call = self
+            .peers
+            .try_call(peer, &verb::TRACED, &wrapped, timeout)?;
         let traced = TracedCall::begin(trace, peer, &verb::DIGEST, request.len());
         Some(ReplicaCall {
             call,
@@ -292,14 +307,8 @@ impl RemoteReplicas {
                 .await;
         }
         let decode = |content: &Bytes| Ok(ReplicaRows::decode(content, command, table)?);
-        self.call_read(
-            host,
-            &verb::MUTATION_READ,
-            command,
-            context,
-            decode,
-        )
-        .await
+        self.call_read(host, &verb::MUTATION_READ, command, context, decode)
+            .await
     }
 
     async fn call_read<T>(

@@ -86,7 +86,9 @@ impl<'s> Levels<'s> {
             replication_in_change(self.replication, change.floor(), data_centers)
         });
         let replication = changing.as_ref().unwrap_or(self.replication);
-        let serving = nodes.filter(|(host, _)| serves(*host)).filter_map(|(host, node)| voter(host, node));
+        let serving = nodes
+            .filter(|(host, _)| serves(*host))
+            .filter_map(|(host, node)| voter(host, node));
         let serving: SmallVec<[_; 9]> = serving.collect();
         let fails = |level, data_center: &str| {
             !Quorum::new(level, replication, data_center, serving.iter().copied()).is_reachable()

@@ -135,9 +135,7 @@ impl StrongWriter {
         match <[StrongWrite; 1]>::try_from(writes) {
             Ok([one]) => self.submit(one, context).await.map(drop),
             Err(several) => {
-                let writes = several
-                    .into_iter()
-                    .map(|write| self.submit(write, context));
+                let writes = several.into_iter().map(|write| self.submit(write, context));
                 Box::pin(write_each(writes)).await
             }
         }

@@ -26,12 +26,22 @@ impl TracedCall {
         let (name, node) = (verb.name, peer.address.ip());
         trace.note(format!("Sending {name} to {node}, {bytes} bytes"));
         let sent = trace.elapsed();
-        Self { trace, name, node, sent }
+        Self {
+            trace,
+            name,
+            node,
+            sent,
+        }
     }
 
     /// Records the steps of the replica, and returns the response to the wrapped verb.
     pub(crate) fn finish(self, response: Result<Bytes, CallError>) -> Result<Bytes, CallError> {
-        let Self { trace, name, node, sent } = self;
+        let Self {
+            trace,
+            name,
+            node,
+            sent,
+        } = self;
         let response = response.inspect_err(|error| {
             trace.note(format!("No response to {name} from {node}: {error}"))
         })?;
@@ -43,7 +53,10 @@ impl TracedCall {
                 ..step
             });
         }
-        trace.note(format!("Response to {name} from {node}, {} bytes", response.len()));
+        trace.note(format!(
+            "Response to {name} from {node}, {} bytes",
+            response.len()
+        ));
         Ok(response.into())
     }
 }

@@ -51,7 +51,9 @@ impl AuditTrail {
         if self.wants(category) {
             // An attempt is of interest wherever it aims.
             let subjects = statement.kind.subjects().into_iter();
-            for (keyspace, table) in subjects.filter(|(keyspace, table)| is_denied || self.covers(*keyspace, *table)) {
+            for (keyspace, table) in
+                subjects.filter(|(keyspace, table)| is_denied || self.covers(*keyspace, *table))
+            {
                 let sent = sent.map(described);
                 let text = sent.as_deref().unwrap_or_else(|| statement.redacted());
                 self.record(category, text, level, keyspace, table);

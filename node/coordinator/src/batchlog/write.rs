@@ -7,7 +7,8 @@ use node_env::{Deadline, injected_bug};
 use node_replica::batchlog_entry::{self, LATE, VERSION, VERSION_1};
 use node_replica::truncation::{check_same_tables, request_truncation, tables_of};
 use node_replica::{
-    ApplyError, LogError, Origin, RequestContext, ShardView, Unavailable, WriteBatch, WriteCause, WriteError,
+    ApplyError, LogError, Origin, RequestContext, ShardView, Unavailable, WriteBatch, WriteCause,
+    WriteError,
 };
 use node_strong::{ENTRY_BYTES_MAX, Operation};
 use system_tables::Timestamp;
@@ -28,7 +29,9 @@ impl BatchlogManager {
         assigned: Option<WriteTime>,
         context: RequestContext,
     ) -> Result<(), WriteError> {
-        let RequestContext { level, deadline, .. } = context;
+        let RequestContext {
+            level, deadline, ..
+        } = context;
         // Its clustering key tells it from the entries of earlier runs. Its cells have steady time, or their tombstones might stay for days.
         let (order, at) = (self.clock.write_time(), self.clock.newest_time());
         let (key, row) = self.new_entry(&mutations, order);
@@ -57,9 +60,7 @@ impl BatchlogManager {
                     drop(state);
                     writing.await
                 };
-                return self
-                    .write_replicated(key, row, context, apply)
-                    .await;
+                return self.write_replicated(key, row, context, apply).await;
             }
         };
         // No tablet gets a second set of replicas meanwhile.
@@ -164,9 +165,7 @@ impl BatchlogManager {
         {
             return Err(WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max)));
         }
-        let times = self
-            .strong_times(state, &mutations, context)
-            .await?;
+        let times = self.strong_times(state, &mutations, context).await?;
         for (mutation, time) in mutations.iter_mut().zip(&times) {
             let table = state
                 .schema
@@ -204,15 +203,11 @@ impl BatchlogManager {
         if !state.feature_enabled(ClusterFeature::TabletLogTimes)
             || injected_bug!(state.local.bugs, BatchTimeOutsideTabletLog)
         {
-            let last = strong
-                .last_write_time(state, mutations, context)
-                .await?;
+            let last = strong.last_write_time(state, mutations, context).await?;
             let time = WriteTime(last.max(self.clock.newest_time()).0.saturating_add(1));
             return Ok(vec![time; mutations.len()]);
         }
-        let times = strong
-            .reserve_times(state, mutations, context)
-            .await?;
+        let times = strong.reserve_times(state, mutations, context).await?;
         let time_of = |one: &Mutation| match times.get(&(one.table, one.token)) {
             Some(time) => *time,
             None => unreachable!("no Raft log covers the write to {:?}", one.token),

@@ -51,14 +51,18 @@ impl Coordinator {
                 if let Some(outcome) = paxos.update_inline(state, &partition, &update)? {
                     return Ok(outcome);
                 }
-                self.local.note_fallback(CasPath::OnlyReplica, Fallback::UpdateMustWait);
+                self.local
+                    .note_fallback(CasPath::OnlyReplica, Fallback::UpdateMustWait);
                 paxos.update_on_only_replica(partition, update, options, deadline())
             }
-            CasPath::OnlyReplica => paxos.update_on_only_replica(partition, update, options, deadline()),
+            CasPath::OnlyReplica => {
+                paxos.update_on_only_replica(partition, update, options, deadline())
+            }
             CasPath::Paxos => paxos.update(partition, update, options, deadline()),
             CasPath::Raft => {
                 let context = RequestContext::new(state, options.serial, deadline());
-                let write = StrongWrite::conditional(state, partition.table, partition.token, update);
+                let write =
+                    StrongWrite::conditional(state, partition.table, partition.token, update);
                 let writer = Rc::clone(&self.strong);
                 Box::pin(async move {
                     let result = writer.update(write, context).await;

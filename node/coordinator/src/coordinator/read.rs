@@ -70,7 +70,13 @@ impl Coordinator {
         command: &ReadCommand,
         options: RequestOptions,
     ) -> Result<ReadOutcome, ReadError> {
-        self.execute_read(state, ReadPath::MutationFragments(base), table, command, options)
+        self.execute_read(
+            state,
+            ReadPath::MutationFragments(base),
+            table,
+            command,
+            options,
+        )
     }
 
     /// As [`Coordinator::read`], but always on a general path, and with all errors in the future.
@@ -85,8 +91,14 @@ impl Coordinator {
         options: RequestOptions,
     ) -> PendingRead {
         self.local.tracer().note_table(table.id);
-        let path = plan_read(self.planner(&state).general(), &table, &command, options.level);
-        let outcome = path.and_then(|path| self.execute_read(&state, path, &table, &command, options));
+        let path = plan_read(
+            self.planner(&state).general(),
+            &table,
+            &command,
+            options.level,
+        );
+        let outcome =
+            path.and_then(|path| self.execute_read(&state, path, &table, &command, options));
         match outcome {
             Ok(ReadOutcome::Pending(page)) => page,
             Ok(ReadOutcome::Local(result, position)) => {
@@ -179,10 +191,19 @@ impl Coordinator {
             let deadline = Deadline::after(reader.page_timeout(command, options));
             RequestContext::new(state, options.level, deadline)
         };
-        let paged = |source, replicas| self.read_paged(state, table, command, source, replicas, options);
+        let paged =
+            |source, replicas| self.read_paged(state, table, command, source, replicas, options);
         let page: PendingRead = match path {
-            ReadPath::Inline { shard, token, route } => {
-                match self.local.replica().read_inline(state, &route, table, command, token) {
+            ReadPath::Inline {
+                shard,
+                token,
+                route,
+            } => {
+                match self
+                    .local
+                    .replica()
+                    .read_inline(state, &route, table, command, token)
+                {
                     Ok(found) => {
                         self.local.tracer().note_read(shard, &found.result);
                         check_tombstones(&found.result.stats, &command.page)?;
@@ -208,9 +229,10 @@ impl Coordinator {
                 reader.read_short_row(token, replicas, table, command, context())
             }
             ReadPath::Paged(replicas) => paged(RowSource::Partitions, replicas),
-            ReadPath::GlobalIndex(index, replicas) => {
-                paged(RowSource::GlobalIndex(IndexLookup::new(table, &index)), replicas)
-            }
+            ReadPath::GlobalIndex(index, replicas) => paged(
+                RowSource::GlobalIndex(IndexLookup::new(table, &index)),
+                replicas,
+            ),
             ReadPath::VectorSearch(replicas) => paged(RowSource::VectorSearch, replicas),
             ReadPath::Paxos => self.read_serial(table, command, options),
             ReadPath::CachedSystemTable => {
@@ -218,7 +240,8 @@ impl Coordinator {
                 return Ok(ReadOutcome::Local(result, LogPosition::NONE));
             }
             ReadPath::VirtualTable => {
-                self.system.read_virtual(Arc::clone(table), command.clone(), options)
+                self.system
+                    .read_virtual(Arc::clone(table), command.clone(), options)
             }
             ReadPath::BatchlogV1 => self.read_batchlog_v1(command, options),
             ReadPath::MutationFragments(base) => Box::pin(fragments::read(
@@ -248,11 +271,17 @@ impl Coordinator {
             moves: state.tablets.moves(),
         };
         let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
-        match self.local.shard_client().send(shard, request, context.deadline) {
+        match self
+            .local
+            .shard_client()
+            .send(shard, request, context.deadline)
+        {
             Ok(request_id) => ReadOutcome::OtherShard(request_id),
             Err(_) => {
                 let (table, command) = (Arc::clone(table), command.clone());
-                let page = self.reader.fall_back(table, command, context, Fallback::QueueFull);
+                let page = self
+                    .reader
+                    .fall_back(table, command, context, Fallback::QueueFull);
                 ReadOutcome::Pending(page)
             }
         }
@@ -288,7 +317,8 @@ impl Coordinator {
         let Partitions::Keys(keys) = &command.partitions else {
             unreachable!("a scan was planned as a read by Paxos")
         };
-        self.paxos.read(Arc::clone(table), keys.clone(), command.clone(), options)
+        self.paxos
+            .read(Arc::clone(table), keys.clone(), command.clone(), options)
     }
 
     #[cold]

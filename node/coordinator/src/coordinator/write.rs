@@ -168,20 +168,30 @@ impl Coordinator {
                 let origin = Origin::planned(Some(self.clock.newest_time()), state.time());
                 return match self.local.replica().try_apply(mutations, origin)? {
                     ApplyOutcome::Applied(position) => Ok(WriteOutcome::Local(position)),
-                    ApplyOutcome::Declined(back, why) => self.fall_back(leave_inline_path(back), why),
+                    ApplyOutcome::Declined(back, why) => {
+                        self.fall_back(leave_inline_path(back), why)
+                    }
                 };
             }
-            WritePath::OtherShard(shard) => return self.send_write(shard, leave_inline_path(mutations)),
+            WritePath::OtherShard(shard) => {
+                return self.send_write(shard, leave_inline_path(mutations));
+            }
             WritePath::OneShard(shard) => self.write_on_shard(shard, leave_inline_path(mutations)),
             WritePath::LocalShards => {
-                let targets = WriteTargets::Shards(group_by_shard(state, mutations)?, options.level);
+                let targets =
+                    WriteTargets::Shards(group_by_shard(state, mutations)?, options.level);
                 let assigned = Some(self.clock.newest_time());
-                self.writer.write(state, targets, assigned, context().deadline)
+                self.writer
+                    .write(state, targets, assigned, context().deadline)
             }
             WritePath::Replicated => {
-                let groups = self.writer.group_by_replicas(state, mutations, options.level)?;
-                let (targets, assigned) = (WriteTargets::Nodes(groups), Some(self.clock.newest_time()));
-                self.writer.write(state, targets, assigned, context().deadline)
+                let groups = self
+                    .writer
+                    .group_by_replicas(state, mutations, options.level)?;
+                let (targets, assigned) =
+                    (WriteTargets::Nodes(groups), Some(self.clock.newest_time()));
+                self.writer
+                    .write(state, targets, assigned, context().deadline)
             }
             WritePath::Batchlog => self.write_logged(leave_inline_path(mutations)),
             WritePath::StronglyConsistent => {
@@ -193,7 +203,9 @@ impl Coordinator {
                 Box::pin(async move { batchlog.write_strong(&state, mutations, context).await })
             }
             WritePath::InlineCounter(_) => {
-                return self.counter_coordinator.write_inline(state, mutations, options);
+                return self
+                    .counter_coordinator
+                    .write_inline(state, mutations, options);
             }
             WritePath::Counter => self.counter_coordinator.write(state, mutations, options)?,
             WritePath::SystemTable => match self.virtual_tables.write_stored(&mutations) {
@@ -212,17 +224,40 @@ impl Coordinator {
     /// Plans a write of which nothing was applied again, in the newest state and on a general path.
     #[cold]
     #[inline(never)]
-    fn fall_back(self: &Rc<Self>, write: ClientWrite, why: Fallback) -> Result<WriteOutcome, WriteError> {
-        let ClientWrite { mutations, kind, context, planned } = write;
+    fn fall_back(
+        self: &Rc<Self>,
+        write: ClientWrite,
+        why: Fallback,
+    ) -> Result<WriteOutcome, WriteError> {
+        let ClientWrite {
+            mutations,
+            kind,
+            context,
+            planned,
+        } = write;
         let state = self.local.state();
         check_same_tables(&state, &mutations, planned)?;
-        let path = plan_write(self.planner(&state).general(), &mutations, context.level, kind)?;
+        let path = plan_write(
+            self.planner(&state).general(),
+            &mutations,
+            context.level,
+            kind,
+        )?;
         self.local.note_fallback(path, why);
-        self.execute_write(&state, path, mutations, context.level.into(), kind, Some(&context))
+        self.execute_write(
+            &state,
+            path,
+            mutations,
+            context.level.into(),
+            kind,
+            Some(&context),
+        )
     }
 
     fn write_context(&self, state: &ShardView, options: RequestOptions) -> RequestContext {
-        let timeout = options.timeout.unwrap_or_else(|| self.options.get().write_timeout);
+        let timeout = options
+            .timeout
+            .unwrap_or_else(|| self.options.get().write_timeout);
         RequestContext::new(state, options.level, Deadline::after(timeout))
     }
 
@@ -231,13 +266,21 @@ impl Coordinator {
     }
 
     #[inline(never)]
-    fn send_write(self: &Rc<Self>, shard: ShardId, write: ClientWrite) -> Result<WriteOutcome, WriteError> {
+    fn send_write(
+        self: &Rc<Self>,
+        shard: ShardId,
+        write: ClientWrite,
+    ) -> Result<WriteOutcome, WriteError> {
         let origin = self.origin(&write);
         let request = Write {
             mutations: write.mutations,
             origin,
         };
-        match self.local.shard_client().send_write(shard, request, write.context.deadline) {
+        match self
+            .local
+            .shard_client()
+            .send_write(shard, request, write.context.deadline)
+        {
             Ok(request_id) => Ok(WriteOutcome::OtherShard(request_id)),
             Err(Write { mutations, .. }) => {
                 self.fall_back(ClientWrite { mutations, ..write }, Fallback::QueueFull)
@@ -248,14 +291,26 @@ impl Coordinator {
     #[inline(never)]
     fn write_on_shard(self: &Rc<Self>, shard: ShardId, write: ClientWrite) -> PendingWrite {
         let (coordinator, origin) = (Rc::clone(self), self.origin(&write));
-        let ClientWrite { mutations, kind, context, planned } = write;
+        let ClientWrite {
+            mutations,
+            kind,
+            context,
+            planned,
+        } = write;
         Box::pin(async move {
-            let writing = coordinator.local.write_shard(shard, mutations, origin, context.deadline);
+            let writing = coordinator
+                .local
+                .write_shard(shard, mutations, origin, context.deadline);
             let mutations = writing.await?;
             if mutations.is_empty() {
                 return Ok(());
             }
-            let moved = ClientWrite { mutations, kind, context, planned };
+            let moved = ClientWrite {
+                mutations,
+                kind,
+                context,
+                planned,
+            };
             match coordinator.fall_back(moved, Fallback::TabletMoved)? {
                 WriteOutcome::Pending(writing) => writing.await,
                 WriteOutcome::Local(_) | WriteOutcome::OtherShard(_) => {
@@ -269,9 +324,16 @@ impl Coordinator {
     fn write_logged(&self, write: ClientWrite) -> PendingWrite {
         let (batchlog, assigned) = (Rc::clone(&self.batchlog), Some(self.clock.newest_time()));
         Box::pin(async move {
-            let ClientWrite { mutations, context, planned, .. } = write;
+            let ClientWrite {
+                mutations,
+                context,
+                planned,
+                ..
+            } = write;
             check_same_tables(&batchlog.local.state(), &mutations, planned)?;
-            batchlog.local.note(|| "Writing the batchlog entry".to_owned());
+            batchlog
+                .local
+                .note(|| "Writing the batchlog entry".to_owned());
             batchlog.write(mutations, assigned, context).await
         })
     }
@@ -293,7 +355,12 @@ impl Coordinator {
             let table = state.schema.table_by_id(update.read.table);
             let table = table.ok_or_else(|| WriteError::no_table(update.read.table))?;
             let (table, token) = (Arc::clone(table), table.token(&update.key));
-            writes.push(StrongWrite::conditional(state, table, token, Arc::new(update)));
+            writes.push(StrongWrite::conditional(
+                state,
+                table,
+                token,
+                Arc::new(update),
+            ));
         }
         let writer = Rc::clone(&self.strong);
         Ok(Box::pin(async move { writer.write(writes, context).await }))
@@ -306,7 +373,9 @@ impl Coordinator {
         let Some(path) = path else { return };
         self.local.note_path(path);
         let destination = match path {
-            WritePath::Inline(shard) | WritePath::OtherShard(shard) | WritePath::OneShard(shard) => {
+            WritePath::Inline(shard)
+            | WritePath::OtherShard(shard)
+            | WritePath::OneShard(shard) => {
                 format!("shard {shard}")
             }
             WritePath::LocalShards | WritePath::Replicated | WritePath::Batchlog => {
@@ -322,6 +391,7 @@ impl Coordinator {
         };
         let bytes: usize = mutations.iter().map(Mutation::encoded_len).sum();
         let count = mutations.len();
-        self.local.note(|| format!("Writing {count} mutations of {bytes} bytes to {destination}"));
+        self.local
+            .note(|| format!("Writing {count} mutations of {bytes} bytes to {destination}"));
     }
 }

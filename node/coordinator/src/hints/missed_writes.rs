@@ -52,13 +52,7 @@ pub struct MissedWrites(Mutex<BTreeMap<MissedKey, Missed>>);
 
 impl MissedWrites {
     /// Notes a write whose hint lasts until `expires`.
-    pub(super) fn note(
-        &self,
-        key: MissedKey,
-        token: Token,
-        now: Seconds,
-        expires: Seconds,
-    ) {
+    pub(super) fn note(&self, key: MissedKey, token: Token, now: Seconds, expires: Seconds) {
         let mut all = self.0.lock();
         let missed = all.entry(key).or_insert(Missed {
             last: now,
@@ -83,9 +77,9 @@ impl MissedWrites {
 
     /// A queue is empty, so the hints that have not expired were delivered.
     pub(super) fn forget_delivered(&self, shard: i16, target: HostId, now: Seconds) {
-        self.0
-            .lock()
-            .retain(|key, missed| (key.shard, key.target) != (shard, target) || missed.expires <= now);
+        self.0.lock().retain(|key, missed| {
+            (key.shard, key.target) != (shard, target) || missed.expires <= now
+        });
     }
 
     /// Takes those of which a hint was gone by that second.

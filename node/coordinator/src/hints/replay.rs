@@ -263,7 +263,13 @@ impl HintManager {
         for (host, hints) in down {
             for hint in hints {
                 if hint.truncation >= state.last_truncation([hint.mutation.table]) {
-                    let receipt = self.submit(&state, host, vec![hint.mutation], hint.began, hint.retention);
+                    let receipt = self.submit(
+                        &state,
+                        host,
+                        vec![hint.mutation],
+                        hint.began,
+                        hint.retention,
+                    );
                     receipts.push((host, hint.retention, receipt));
                 }
             }

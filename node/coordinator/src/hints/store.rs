@@ -15,8 +15,8 @@ use system_tables::system::messina_hints;
 use tokio::sync::oneshot;
 
 use super::backlog::{Queue, poll_until};
-use super::missed_writes::MissedKey;
 use super::manager::{HintManager, HintReceipt, Retention, UnstoredHint, lifetime_s};
+use super::missed_writes::MissedKey;
 use crate::injection_points::STORE_HINTS;
 use crate::remote_replicas::verb_supported;
 
@@ -91,7 +91,11 @@ impl HintManager {
         );
         let note = |mutation: &Mutation, expires| {
             missed.note(
-                MissedKey { shard, target, table: mutation.table },
+                MissedKey {
+                    shard,
+                    target,
+                    table: mutation.table,
+                },
                 mutation.token,
                 now,
                 expires,

@@ -11,7 +11,7 @@ use cql_types::{Consistency, HostId};
 use node_env::injected_bug;
 use node_paxos::{Ballot, Next, Proposal, Proposer, Summary, Value, state_row};
 use node_replica::{
-RequestContext,    LogPosition, Operation, ReadCause, ReadError, ReadPage, WriteCause, WriteError,
+    LogPosition, Operation, ReadCause, ReadError, ReadPage, RequestContext, WriteCause, WriteError,
 };
 use smallvec::SmallVec;
 

@@ -9,7 +9,8 @@ use cql_types::Consistency;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{
-    Fallback, FencingToken, LogPosition, Operation, ShardView, Update, Updated, WriteCause, WriteError,
+    Fallback, FencingToken, LogPosition, Operation, ShardView, Update, Updated, WriteCause,
+    WriteError,
 };
 
 use super::attempt::{Decided, Goal};
@@ -72,13 +73,18 @@ impl Paxos {
             // The tablet may have got a second replica since the update was planned.
             let route = paxos.local.state().route(partition.table.id);
             if route.is_some_and(|route| route.replica_sets(partition.token).is_single) {
-                let sending = paxos.update_only_replica(&partition, &conditional, &options, deadline);
+                let sending =
+                    paxos.update_only_replica(&partition, &conditional, &options, deadline);
                 if let Some(result) = sending.await? {
                     return Ok(result);
                 }
             }
-            paxos.local.note_fallback(CasPath::Paxos, Fallback::NeedsPaxos);
-            paxos.update(partition, conditional, options, deadline).await
+            paxos
+                .local
+                .note_fallback(CasPath::Paxos, Fallback::NeedsPaxos);
+            paxos
+                .update(partition, conditional, options, deadline)
+                .await
         })
     }
 

@@ -133,7 +133,11 @@ pub(crate) fn plan_read<'p>(
         let sole = owner(token).filter(|shard| others.iter().all(|key| is_on(*shard, key)));
         if let Some(shard) = sole {
             return Ok(if shard == planner.shard {
-                ReadPath::Inline { shard, token, route }
+                ReadPath::Inline {
+                    shard,
+                    token,
+                    route,
+                }
             } else {
                 ReadPath::OtherShard { shard, token }
             });
@@ -183,13 +187,15 @@ fn plan_system_read<'p>(planner: Planner<'p>, table: &Table) -> Result<ReadPath<
         Some(KeyspaceKind::System) if state.tablets.get(table.id).is_some() => {
             Err(ReadError::no_table(table))
         }
-        Some(KeyspaceKind::System | KeyspaceKind::Virtual) => Ok(if table.id == batchlog::TABLE.id() {
-            ReadPath::BatchlogV1
-        } else if (planner.is_virtual)(table.id) {
-            ReadPath::VirtualTable
-        } else {
-            ReadPath::CachedSystemTable
-        }),
+        Some(KeyspaceKind::System | KeyspaceKind::Virtual) => {
+            Ok(if table.id == batchlog::TABLE.id() {
+                ReadPath::BatchlogV1
+            } else if (planner.is_virtual)(table.id) {
+                ReadPath::VirtualTable
+            } else {
+                ReadPath::CachedSystemTable
+            })
+        }
     }
 }
 
@@ -259,7 +265,9 @@ impl fmt::Display for ReadPath<'_> {
             Self::Paxos => f.write_str("a read by Paxos"),
             Self::Inline { shard, .. } => write!(f, "an inline read on shard {shard}"),
             Self::OtherShard { shard, .. } => write!(f, "a point read sent to shard {shard}"),
-            Self::RowAndDigest(_) => f.write_str("an inline read with one digest from another replica"),
+            Self::RowAndDigest(_) => {
+                f.write_str("an inline read with one digest from another replica")
+            }
             Self::ShortRow(_, replicas) => write!(f, "a read of one row from {replicas}"),
             Self::GlobalIndex(index, replicas) => {
                 let name = &index.condition.index.name;

@@ -108,7 +108,9 @@ pub(crate) fn plan_write(
         if !route.views().is_empty() {
             check_view_keys(route, mutation)?;
         }
-        owner = route.sole_owner(mutation.token).filter(|shard| index == 0 || owner == Some(*shard));
+        owner = route
+            .sole_owner(mutation.token)
+            .filter(|shard| index == 0 || owner == Some(*shard));
     }
     if let Some(table) = unrouted {
         return plan_system_write(planner, mutations, table);
@@ -148,7 +150,9 @@ pub(crate) fn plan_cas(planner: Planner<'_>, table: &Table, token: Token) -> Cas
         return CasPath::Raft;
     }
     match planner.state.route(table.id) {
-        Some(route) if planner.uses_fast_paths && route.sole_owner(token) == Some(planner.shard) => {
+        Some(route)
+            if planner.uses_fast_paths && route.sole_owner(token) == Some(planner.shard) =>
+        {
             CasPath::Inline(planner.shard)
         }
         Some(route) if route.replica_sets(token).is_single => CasPath::OnlyReplica,
@@ -164,11 +168,13 @@ fn plan_strong_write(
     kind: WriteKind,
 ) -> Result<WritePath, WriteError> {
     reject_serial(level)?;
-    Ok(if kind == WriteKind::Logged && !is_one_partition(mutations) {
-        WritePath::StronglyConsistentBatchlog
-    } else {
-        WritePath::StronglyConsistent
-    })
+    Ok(
+        if kind == WriteKind::Logged && !is_one_partition(mutations) {
+            WritePath::StronglyConsistentBatchlog
+        } else {
+            WritePath::StronglyConsistent
+        },
+    )
 }
 
 #[inline(never)]
@@ -182,12 +188,17 @@ fn plan_counter_write(
     };
     let route = planner.state.route(first.table);
     // The Raft leader of a strongly consistent table adds to its counters.
-    if route.as_ref().is_some_and(|route| route.is_strongly_consistent()) {
+    if route
+        .as_ref()
+        .is_some_and(|route| route.is_strongly_consistent())
+    {
         return plan_strong_write(mutations, level, WriteKind::Counter);
     }
     let reject = |message| Err(WriteError::Rejected(WriteCause::Consistency(message)));
     if level == Consistency::Any {
-        return reject("Consistency level ANY is not supported for counter tables; use ONE or higher");
+        return reject(
+            "Consistency level ANY is not supported for counter tables; use ONE or higher",
+        );
     }
     if matches!(level, Consistency::Serial | Consistency::LocalSerial) {
         return reject("Counter operations are inherently non-serializable");
@@ -227,7 +238,9 @@ fn plan_system_write(
 
 fn is_one_partition(mutations: &[Mutation]) -> bool {
     mutations.split_first().is_none_or(|(first, others)| {
-        others.iter().all(|one| one.table == first.table && one.key == first.key)
+        others
+            .iter()
+            .all(|one| one.table == first.table && one.key == first.key)
     })
 }
 

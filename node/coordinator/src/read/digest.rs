@@ -45,7 +45,8 @@ impl ReplicatedReader {
         self.count_general_read(table.id);
         let hold = self.local.replica().hold_version();
         let (version, deadline) = (hold.version(), context.deadline);
-        let mut read = self.choose_replicas(hosts, table, command, mode, context.at_version(version))?;
+        let mut read =
+            self.choose_replicas(hosts, table, command, mode, context.at_version(version))?;
         // In another topology, its replica may no longer be one.
         let sent = sent.filter(|sent| sent.version == version);
         if let Some(sent) = &sent {

@@ -211,7 +211,8 @@ impl ReplicatedReader {
                 }
                 // Waiting for the others would only hold up the barrier that has fenced it.
                 Err(error)
-                    if error.is_stale() && self.local.state().topology.version > read.context.version =>
+                    if error.is_stale()
+                        && self.local.state().topology.version > read.context.version =>
                 {
                     return Err(error);
                 }

@@ -43,8 +43,7 @@ impl ReplicatedReader {
             (keys.filter, keys.columns) = (command.filter.clone(), command.columns.clone());
         }
         let answers = self.query_replicas(&read, |host, _| {
-            self.remote
-                .read_rows(host, table, &keys, mode, context)
+            self.remote.read_rows(host, table, &keys, mode, context)
         });
         for (_, answer) in answers.await? {
             candidates.add_replica(&answer);

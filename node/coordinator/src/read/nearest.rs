@@ -14,8 +14,8 @@ use cql_types::{HostId, length_usize};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_env::injected_bug;
 use node_replica::{
-    PART_BYTES_MAX, ReadCause, ReadError, ReadHosts, ReadMode, ReadPage, ReadPermit,
-    SearchPart, route_search,
+    PART_BYTES_MAX, ReadCause, ReadError, ReadHosts, ReadMode, ReadPage, ReadPermit, SearchPart,
+    route_search,
 };
 
 use super::executor::ReplicatedRead;
@@ -195,12 +195,7 @@ async fn rankings_now(
         let reads = parts.iter().map(async |(_, part)| {
             replicated
                 .strong
-                .read(
-                    table,
-                    &part.command(search),
-                    ReadMode::Paged,
-                    context,
-                )
+                .read(table, &part.command(search), ReadMode::Paged, context)
                 .await
         });
         return stream::iter(reads)
@@ -212,7 +207,8 @@ async fn rankings_now(
     let context = context.at_version(hold.version());
     let mut reads: Vec<(ReplicatedRead<'_>, &SearchPart)> = Vec::new();
     for ((hosts, _), part) in &parts {
-        let mut read = replicated.choose_replicas(hosts, table, search, ReadMode::Paged, context)?;
+        let mut read =
+            replicated.choose_replicas(hosts, table, search, ReadMode::Paged, context)?;
         read.may_speculate = false;
         reads.push((read, part));
     }

@@ -58,7 +58,9 @@ impl PageReader<'_> {
                 if self.replicas == Replicas::StronglyConsistent {
                     Box::pin(replicated.strong.read(table, part, mode, self.context)).await
                 } else {
-                    replicated.read(None, hosts, table, part, mode, self.context).await
+                    replicated
+                        .read(None, hosts, table, part, mode, self.context)
+                        .await
                 }
             },
             memory: self.memory,

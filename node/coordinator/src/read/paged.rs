@@ -76,7 +76,11 @@ impl PagedReader {
     }
 
     /// Reads a page for a request that has begun earlier.
-    pub(crate) fn read_within(self: &Rc<Self>, read: PagedRead, context: RequestContext) -> PendingRead {
+    pub(crate) fn read_within(
+        self: &Rc<Self>,
+        read: PagedRead,
+        context: RequestContext,
+    ) -> PendingRead {
         self.begin(read, context.level.into(), Some(context.deadline))
     }
 
@@ -90,12 +94,17 @@ impl PagedReader {
         why: Fallback,
     ) -> PendingRead {
         let read = PagedRead::of_partitions(self.local.state(), table, command, context.level);
-        self.local.note_fallback(ReadPath::Paged(read.replicas), why);
+        self.local
+            .note_fallback(ReadPath::Paged(read.replicas), why);
         self.read_within(read, context)
     }
 
     /// Reads a page of a system table that the shards of this node store.
-    pub(crate) fn read_stored(self: &Rc<Self>, table: &Arc<Table>, command: ReadCommand) -> PendingRead {
+    pub(crate) fn read_stored(
+        self: &Rc<Self>,
+        table: &Arc<Table>,
+        command: ReadCommand,
+    ) -> PendingRead {
         let (state, level) = (self.local.state(), Consistency::One);
         let read = PagedRead::of_partitions(state, Arc::clone(table), command, level);
         self.read(read, level.into())
@@ -115,13 +124,28 @@ impl PagedReader {
         first_deadline: Option<Deadline>,
     ) -> PendingRead {
         let (reader, level) = (Rc::clone(self), options.level);
-        let PagedRead { mut state, table, command, mut source, replicas } = read;
+        let PagedRead {
+            mut state,
+            table,
+            command,
+            mut source,
+            replicas,
+        } = read;
         #[cfg(feature = "simulation")]
         self.replicated.count_general_read(table.id);
         Box::pin(async move {
-            let Self { local, replicated, dropped_index, memory, .. } = &*reader;
+            let Self {
+                local,
+                replicated,
+                dropped_index,
+                memory,
+                ..
+            } = &*reader;
             let deadline = match first_deadline {
-                Some(at) => ReadDeadline { at, timeout: at.remaining() },
+                Some(at) => ReadDeadline {
+                    at,
+                    timeout: at.remaining(),
+                },
                 None => ReadDeadline::after(reader.page_timeout(&command, options)),
             };
             let is_by_index = |source: &RowSource| matches!(source, RowSource::GlobalIndex(_));
@@ -131,11 +155,16 @@ impl PagedReader {
                     Box::pin(dropped_index.await_schema(level, deadline.at.remaining())).await;
                 state = local.state();
                 source = match plan_global_index(&state, &table, &command) {
-                    Some(index) if is_current => RowSource::GlobalIndex(IndexLookup::new(&table, &index)),
+                    Some(index) if is_current => {
+                        RowSource::GlobalIndex(IndexLookup::new(&table, &index))
+                    }
                     Some(_) | None => RowSource::Partitions,
                 };
             }
-            if state.route(table.id).is_some_and(|route| route.has_replaced(&table)) {
+            if state
+                .route(table.id)
+                .is_some_and(|route| route.has_replaced(&table))
+            {
                 return Err(ReadError::no_table(&table));
             }
             let parts = route_read(&state, &table, &command, replicas.scope())?;
@@ -153,11 +182,16 @@ impl PagedReader {
             // A read may take long, and the state is large.
             drop(state);
             let scheduler = &local.shard_client().scheduler;
-            let _admitted = memory.admit(scheduler, command.page.bytes, deadline.at).await?;
+            let _admitted = memory
+                .admit(scheduler, command.page.bytes, deadline.at)
+                .await?;
             let permit = memory.acquire(command.page.bytes, deadline.at).await?;
             let page = match source {
                 RowSource::Partitions => {
-                    deadline.at.run(pages.read_parts(&table, command, parts, permit)).await
+                    deadline
+                        .at
+                        .run(pages.read_parts(&table, command, parts, permit))
+                        .await
                 }
                 RowSource::GlobalIndex(lookup) => {
                     let reading = Box::pin(lookup.read_page(&pages, &table, command, permit));

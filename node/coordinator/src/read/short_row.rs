@@ -19,7 +19,10 @@ use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::messages::read::decode_digest;
 use node_replica::messages::response::decode_read;
-use node_replica::{Fallback, LogPosition, PointError, ReadError, ReadHosts, ReadMode, ReadPage, RequestContext, check_tombstones};
+use node_replica::{
+    Fallback, LogPosition, PointError, ReadError, ReadHosts, ReadMode, ReadPage, RequestContext,
+    check_tombstones,
+};
 use node_rpc::CallError;
 
 use super::executor::ReplicatedReader;
@@ -144,7 +147,13 @@ impl ReplicatedReader {
         let hosts = ReadHosts::new(route.replica_sets(read.token), true);
         let hold = self.local.replica().hold_version();
         let version = hold.version();
-        let chosen = self.choose_replicas(&hosts, table, command, mode, read.context.at_version(version));
+        let chosen = self.choose_replicas(
+            &hosts,
+            table,
+            command,
+            mode,
+            read.context.at_version(version),
+        );
         let chosen = chosen.as_ref().map_err(|_| Fallback::OtherReplicas)?;
         let [nearest, host] = *chosen.hosts.first_chunk().ok_or(Fallback::OtherReplicas)?;
         let delay = self.speculation_delay(chosen);
@@ -154,7 +163,10 @@ impl ReplicatedReader {
         {
             return Err(Fallback::OtherReplicas);
         }
-        let found = self.local.replica().read_inline(&state, &route, table, command, read.token);
+        let found = self
+            .local
+            .replica()
+            .read_inline(&state, &route, table, command, read.token);
         let found = found.map_err(|error| match error {
             PointError::Declined(why) => why,
             PointError::Failed(_) => Fallback::ReadFailed,
@@ -166,7 +178,9 @@ impl ReplicatedReader {
         self.local.tracer().note_read(shard, &rows);
         let timeout = read.context.deadline.remaining();
         let wait = delay.unwrap_or(WAIT_MAX).min(WAIT_MAX).min(timeout / 2);
-        let call = self.remote.try_send_digest_read(&state, host, command, version, timeout);
+        let call = self
+            .remote
+            .try_send_digest_read(&state, host, command, version, timeout);
         let call = call.ok_or(Fallback::ConnectionNotReady)?;
         Ok(LocalRow {
             rows,
@@ -226,7 +240,9 @@ impl ShortRowRead {
             let needs_several = self.replicas == Replicas::Several;
             let hosts = ReadHosts::new(route.replica_sets(self.token), needs_several);
             drop(route);
-            replicated.read(sent, &hosts, &table, &self.command, mode, context).await
+            replicated
+                .read(sent, &hosts, &table, &self.command, mode, context)
+                .await
         };
         let why = match row {
             Ok(row) if row.more.is_none() => {

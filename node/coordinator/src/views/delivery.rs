@@ -169,7 +169,8 @@ impl ViewDelivery {
                 continue;
             };
             let base = pairs_with.filter(|_| terms.version == Some(state.topology.version));
-            let partner = base.and_then(|(base, token)| self.partner(state, base, token, &mutation));
+            let partner =
+                base.and_then(|(base, token)| self.partner(state, base, token, &mutation));
             let bytes = mutation.encoded_len();
             let has_room = |group: &&mut Group| {
                 group.bytes + bytes <= bytes_max

@@ -22,8 +22,8 @@ use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::{fence_of, tables_of};
 use node_replica::{
-    ApplyError, ApplyOutcome, Fallback, FencingToken, LocalShards, LogPosition, Mailbox, Origin, ResponseCounts,
-    ShardResponse, ShardView, Write, WriteCause, WriteError, local_owner,
+    ApplyError, ApplyOutcome, Fallback, FencingToken, LocalShards, LogPosition, Mailbox, Origin,
+    ResponseCounts, ShardResponse, ShardView, Write, WriteCause, WriteError, local_owner,
 };
 use node_rpc::{CallError, Peer, ResponseCallback};
 use tokio::sync::{Notify, oneshot};
@@ -208,7 +208,8 @@ impl InFlightWrites {
         deadline: Deadline,
         why: Fallback,
     ) {
-        self.local.note_fallback("a write that waits for its connection", why);
+        self.local
+            .note_fallback("a write that waits for its connection", why);
         let (writes, request) = (Rc::clone(self), request.clone());
         self.tasks.spawn("wait for a connection", async move {
             let written = writes.remote.write_remote(host, &request, deadline).await;
@@ -243,12 +244,17 @@ impl InFlightWrites {
                         );
                     }
                     Err(back) => {
-                        self.local.note_fallback(WritePath::OneShard(other), Fallback::QueueFull);
+                        self.local
+                            .note_fallback(WritePath::OneShard(other), Fallback::QueueFull);
                         write = back;
                     }
                 }
             }
-            Some(shard) => match self.local.replica().try_apply(write.mutations, write.origin) {
+            Some(shard) => match self
+                .local
+                .replica()
+                .try_apply(write.mutations, write.origin)
+            {
                 Ok(ApplyOutcome::Applied(position)) => {
                     handlers.unsynced.borrow_mut().push_back((position, id));
                     return handlers.has_unsynced.notify_one();

@@ -146,7 +146,8 @@ impl ReplicatedWriter {
                 state,
                 group,
                 assigned,
-                hint_policy, Derived::default(),
+                hint_policy,
+                Derived::default(),
                 deadline,
             )
         };
@@ -173,13 +174,9 @@ impl ReplicatedWriter {
                         .into_iter()
                         .flat_map(|(request, _)| request.mutations())
                         .collect();
-                    Box::pin(writer.retry_stale(
-                        fence, planned,
-                        mutations,
-                        level,
-                        assigned,
-                        deadline,
-                    ))
+                    Box::pin(
+                        writer.retry_stale(fence, planned, mutations, level, assigned, deadline),
+                    )
                     .await
                     .map_err(WriteError::into_partial)
                 }
