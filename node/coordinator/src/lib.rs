@@ -3,7 +3,7 @@
 //! ```text
 //! query ─► plan ─► Coordinator ─ owned by this shard ──► Replica ─► a commit log position, inline
 //!                              ├ owned by one other shard ─► ShardClient ─► a request id
-//!                              └ several shards or nodes ─► a future with a RequestContext
+//!                              └ several shards or nodes ─► a completion or a future, with a RequestContext
 //! ```
 //!
 //! `plan` chooses the path of each request, and [`Coordinator`] executes it. It serves the first two
@@ -74,7 +74,7 @@ pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;
 pub use plan::{CasPath, GlobalIndex, ReadPath, Replicas, WriteKind, WritePath, plan_list_write};
-pub use read::{PendingRead, ReadOutcome};
+pub use read::{PendingRead, ReadCompletion, ReadOutcome};
 pub use read_barrier::ReadBarrier;
 pub use recall::{Recall, measure_recall};
 pub use schema_agreement::SchemaAgreement;
@@ -86,4 +86,4 @@ pub use view_check::{
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{SystemWrite, VirtualRead, VirtualReadPermit, VirtualTables};
-pub use write::{PendingWrite, WriteOutcome};
+pub use write::{PendingWrite, WriteCompletion, WriteOutcome};

@@ -31,7 +31,7 @@ mod speculation;
 pub(crate) use dropped_index::DroppedIndexGuard;
 pub(crate) use executor::ReplicatedReader;
 pub(crate) use global_index::IndexLookup;
-pub use outcome::{PendingRead, ReadOutcome};
+pub use outcome::{PendingRead, ReadCompletion, ReadOutcome};
 pub(crate) use paged::{PagedRead, PagedReader, RowSource};
 pub(crate) use read_repair::REPAIR_BYTES;
 pub(crate) use speculation::Speculation;

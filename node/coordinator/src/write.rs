@@ -15,7 +15,7 @@ mod replicated;
 mod response_handler;
 
 pub(crate) use in_flight::InFlightWrites;
-pub use outcome::WriteOutcome;
+pub use outcome::{WriteCompletion, WriteOutcome};
 pub(crate) use partitions::{CONCURRENCY, write_each};
 pub use replicated::PendingWrite;
 pub(crate) use replicated::{ReplicatedWriter, WriteTargets};

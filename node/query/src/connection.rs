@@ -4,6 +4,7 @@
 //!  read ─► inbound ─► every whole frame ─► execute ─► outbound ─────────► one write
 //!                                             ├─► unsynced responses ───┘
 //!                                             ├─► sent to a shard ──────┤
+//!                                             ├─► sent to other nodes ──┤
 //!                                             └─► pending futures ──────┘
 //! ```
 //!
@@ -47,7 +48,7 @@ use crate::service::Service;
 use crate::session::{Session, Stage};
 use crate::time_slice::TimeSlice;
 use crate::unsynced::UnsyncedResponses;
-use state::{Connection, ShardRequest};
+use state::{Connection, ReplicatedRequest, ShardRequest};
 
 pub use state::CloseReason;
 
@@ -85,6 +86,7 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         outbound: Outbound::new(),
         unsynced: UnsyncedResponses::default(),
         sent: Slab::new(),
+        replicated: Slab::new(),
         mailbox: Rc::default(),
         shard_responses: VecDeque::new(),
         pending: FuturesUnordered::new(),
@@ -122,6 +124,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn run(&mut self, stop: &CancellationToken) -> CloseReason {
         loop {
             self.collect_shard_responses();
+            self.collect_completions();
             self.poll_pending().await;
             let leaves_frames = self.execute_frames();
             if self.login.is_some()
@@ -149,6 +152,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 return reason;
             }
             let has_more = !self.shard_responses.is_empty()
+                || (self.mailbox.has_completed() && !self.is_output_full())
                 || (leaves_frames && (!self.is_full() || self.is_shedding()));
             let result = if has_more || self.slice.is_over() {
                 yield_now().await;
@@ -200,7 +204,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Answers what other shards have done, as much as the time slice takes.
     fn collect_shard_responses(&mut self) {
         self.mailbox.drain_into(&mut self.shard_responses);
-        while !self.slice.is_over()
+        while !self.shard_responses.is_empty()
+            && !self.slice.is_over()
             && let Some(ShardResponse { tag, response }) = self.shard_responses.pop_front()
         {
             let ShardRequest {
@@ -217,6 +222,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 .executor
                 .completer
                 .on_shard_response(reply, response, out);
+            self.handle_outcome(request.at, responder, start, outcome, permit);
+        }
+    }
+
+    /// Responds to the requests that the coordinator has completed, as far as the time slice and the
+    /// output allow.
+    fn collect_completions(&mut self) {
+        let mut count = 0;
+        while self.mailbox.has_completed()
+            && !self.is_output_full()
+            && self.slice.accepts_completion(count)
+            && let Some(tag) = self.mailbox.pop_completed()
+        {
+            count += 1;
+            let ReplicatedRequest {
+                request,
+                in_flight,
+                permit,
+            } = self.replicated.remove(tag);
+            let responder = in_flight.responder();
+            let executor = &self.service.executor;
+            executor.recorder.current.set(request.profile);
+            let out = &mut self.outbound.bytes;
+            let start = out.len();
+            let outcome = executor.completer.on_completion(in_flight, out);
             self.handle_outcome(request.at, responder, start, outcome, permit);
         }
     }
@@ -351,7 +381,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
             },
             () = sleep_until(wake_at), if wake_at.is_some() => {}
-            () = self.mailbox.ready(), if !self.sent.is_empty() => {}
+            () = self.mailbox.ready_for(!is_output_full), if !self.sent.is_empty() || !self.replicated.is_empty() => {}
             // Last: they have their part of every time slice.
             Some((request, response)) = self.pending.next(), if !self.pending.is_empty() && !is_output_full => {
                 self.push_response(request, response);

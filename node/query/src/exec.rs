@@ -42,5 +42,5 @@ mod write_reply;
 pub use executor::Executor;
 
 pub(crate) use large_request::needs_offload;
-pub(crate) use outcome::{Outcome, Reply};
+pub(crate) use outcome::{InFlight, Outcome, Reply};
 pub(crate) use trace::TracedExecution;

@@ -90,6 +90,12 @@ impl TimeSlice {
         frames < FRAMES_MAX && !(checks_clock && self.is_out_of_time())
     }
 
+    /// Whether another response may be written after so many; some may in every time slice.
+    pub(crate) fn accepts_completion(&self, written: usize) -> bool {
+        let checks_clock = written > 0 && written.is_multiple_of(FRAMES_PER_CLOCK_CHECK);
+        !(checks_clock && self.is_out_of_time())
+    }
+
     /// A frame was executed.
     pub(crate) fn count_frame(&self) {
         self.frames.set(self.frames.get() + 1);

@@ -20,6 +20,7 @@
 
 mod ballot_floors;
 pub mod batchlog_entry;
+mod completion;
 mod counters;
 mod error;
 mod fallback;
@@ -28,6 +29,7 @@ mod full_disk;
 mod handlers;
 mod known_columns;
 mod local_shards;
+mod mailbox;
 pub mod messages;
 mod orphans;
 mod paging;
@@ -50,6 +52,7 @@ mod view;
 mod view_updates;
 mod write_routing;
 
+pub use completion::{Completion, Completions, Promise};
 pub use counters::ReplicaCounters;
 pub use error::{
     ApplyError, FetchError, MessageError, NoResponse, ReadCause, ReadError, ReplicaBehind,
@@ -61,6 +64,7 @@ pub use full_disk::adds_data;
 pub use handlers::ReplicaService;
 pub use known_columns::SCHEMA_TIMEOUT;
 pub use local_shards::LocalShards;
+pub use mailbox::{Mailbox, ShardResponse, ShardResult};
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
 pub use node_storage::{
     DiskState, LogError, LogPosition, UnflushedRows, WriteBatch, keys_of_single_rows,
@@ -73,7 +77,7 @@ pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_sha
 pub use request::{PointRead, Read, ReplicaRequest, ReplicaResponse, Write};
 pub use request_context::RequestContext;
 pub use search_routing::{SearchPart, route_search};
-pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
+pub use shard_client::{RequestId, ShardClient};
 pub use shard_handle::{
     ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,
 };

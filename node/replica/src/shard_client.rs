@@ -8,7 +8,6 @@
 //! * Every slot is told something by its deadline, or a little later.
 
 use std::cell::{Cell, RefCell};
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,7 +19,8 @@ use slab::Slab;
 use tokio::sync::{Notify, oneshot};
 
 use crate::error::NoResponse;
-use crate::request::{ReplicaRequest, ReplicaResponse, Write};
+use crate::mailbox::{Mailbox, ShardResponse, ShardResult};
+use crate::request::{ReplicaRequest, Write};
 use crate::shard_handle::{
     Incoming, RequestEnvelope, ResponseEnvelope, ResponseQueue, ShardHandle, SlotNumber,
 };
@@ -30,9 +30,6 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Responses that are handed out in one poll.
 const RESPONSES_PER_POLL: usize = 256;
-
-/// The outcome of a request to another shard.
-pub type ShardResult = Result<ReplicaResponse, NoResponse>;
 
 /// The other shards of the node, as one of them sees them.
 pub struct ShardClient {
@@ -81,43 +78,6 @@ impl RequestId {
     #[must_use]
     pub const fn deadline(&self) -> Deadline {
         self.2
-    }
-}
-
-/// Where the responses for one connection arrive.
-#[derive(Default)]
-pub struct Mailbox {
-    responses: RefCell<VecDeque<ShardResponse>>,
-    arrived: Notify,
-}
-
-/// A response in a mailbox.
-pub struct ShardResponse {
-    /// The number under which the owner of the mailbox knows the request.
-    pub tag: usize,
-    /// The outcome of the request.
-    pub response: ShardResult,
-}
-
-impl Mailbox {
-    fn push(&self, response: ShardResponse) {
-        self.responses.borrow_mut().push_back(response);
-        self.arrived.notify_one();
-    }
-
-    /// Moves all responses into `into`.
-    pub fn drain_into(&self, into: &mut VecDeque<ShardResponse>) {
-        into.append(&mut self.responses.borrow_mut());
-    }
-
-    /// Waits until there is a response.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub async fn ready(&self) {
-        while self.responses.borrow().is_empty() {
-            self.arrived.notified().await;
-        }
     }
 }
 
@@ -300,12 +260,15 @@ impl ShardClient {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
     use cql_types::{TableId, Uuid};
     use node_env::TaskGroup;
     use node_env::simulation::run;
 
     use super::*;
     use crate::error::ApplyError;
+    use crate::request::ReplicaResponse;
     use crate::shard_handle::{RequestQueue, ShardInbox};
 
     /// Shard 0 and its way to shard 1, whose requests the test serves, while the task runs.

@@ -156,7 +156,9 @@ impl Run {
             Ok(outcome) => {
                 let place = match outcome {
                     WriteOutcome::OtherShard(_) => "there",
-                    WriteOutcome::Local(_) | WriteOutcome::Pending(_) => "elsewhere",
+                    WriteOutcome::Local(_)
+                    | WriteOutcome::InFlight(_)
+                    | WriteOutcome::Pending(_) => "elsewhere",
                 };
                 let written = self
                     .runtime
@@ -202,7 +204,9 @@ impl Run {
                     Ok(outcome) => {
                         let place = match outcome {
                             ReadOutcome::OtherShard(_) => "there",
-                            ReadOutcome::Local(..) | ReadOutcome::Pending(_) => "later",
+                            ReadOutcome::Local(..)
+                            | ReadOutcome::InFlight(_)
+                            | ReadOutcome::Pending(_) => "later",
                         };
                         let level = level_of(level);
                         match self

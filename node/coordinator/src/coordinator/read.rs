@@ -4,13 +4,13 @@ use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{PageLimit, Partitions, ReadCommand};
+use cql_mutation::{Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId, Token};
 use node_env::Deadline;
 use node_replica::{
-    Fallback, FetchError, LogPosition, PointError, PointRead, Read, ReadDeadline, ReadError,
-    ReadPage, ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones,
+    Fallback, LogPosition, PointError, PointRead, Read, ReadDeadline, ReadError, ReadPage,
+    ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones,
 };
 use system_tables::system::batchlog_v2;
 
@@ -104,7 +104,9 @@ impl Coordinator {
             Ok(ReadOutcome::Local(result, position)) => {
                 Box::pin(ready(Ok(ReadPage::of(result, position))))
             }
-            Ok(ReadOutcome::OtherShard(_)) => unreachable!("a general read has taken a fast path"),
+            Ok(ReadOutcome::OtherShard(_) | ReadOutcome::InFlight(_)) => {
+                unreachable!("a general read has taken a fast path")
+            }
             Err(error) => Box::pin(ready(Err(error))),
         }
     }
@@ -120,10 +122,7 @@ impl Coordinator {
         level: Consistency,
         deadline: Deadline,
     ) -> Result<ReadOutcome, ReadError> {
-        let response = response.map_err(|error| {
-            ReadError::from_fetch(FetchError::NoResponse(error), &PageLimit::NONE)
-        })?;
-        let (point, found) = response.read_now();
+        let (point, found) = response?.read_now();
         match found {
             Ok(result) => {
                 self.local.tracer().note_read(point.shard, &result);
@@ -163,6 +162,7 @@ impl Coordinator {
                     let response = self.shard_response(request_id).await;
                     self.on_shard_read(response, options.level, deadline)?
                 }
+                ReadOutcome::InFlight(completion) => completion.await??,
                 ReadOutcome::Pending(page) => return page.await,
             }
         }

@@ -134,6 +134,7 @@ impl Coordinator {
                     let response = self.shard_response(request_id).await;
                     self.on_shard_write(response, options.level, deadline)?
                 }
+                WriteOutcome::InFlight(completion) => completion.await??,
                 WriteOutcome::Pending(pending) => {
                     pending.await?;
                     return Ok(LogPosition::NONE);
@@ -311,12 +312,11 @@ impl Coordinator {
                 context,
                 planned,
             };
-            match coordinator.fall_back(moved, Fallback::TabletMoved)? {
-                WriteOutcome::Pending(writing) => writing.await,
-                WriteOutcome::Local(_) | WriteOutcome::OtherShard(_) => {
-                    unreachable!("a general write has taken a fast path")
-                }
-            }
+            let outcome = coordinator.fall_back(moved, Fallback::TabletMoved)?;
+            let writing = coordinator.await_write(outcome, context.level.into());
+            let position = writing.await?;
+            let durable = coordinator.durable_at(position).await;
+            durable.map_err(|error| WriteError::from(ApplyError::Log(error)))
         })
     }
 

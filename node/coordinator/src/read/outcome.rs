@@ -3,10 +3,13 @@
 use std::pin::Pin;
 
 use cql_mutation::ReadResult;
-use node_replica::{LogPosition, ReadError, ReadPage, RequestId};
+use node_replica::{Completion, LogPosition, ReadError, ReadPage, RequestId};
 
 /// A read in flight.
 pub type PendingRead = Pin<Box<dyn Future<Output = Result<ReadPage, ReadError>>>>;
+
+/// Receives the next outcome of a read that waits for other nodes.
+pub type ReadCompletion = Completion<Result<ReadOutcome, ReadError>>;
 
 /// The outcome of a read.
 pub enum ReadOutcome {
@@ -14,6 +17,8 @@ pub enum ReadOutcome {
     Local(ReadResult, LogPosition),
     /// Sent to the one shard that owns everything; its response is for `Coordinator::on_shard_read`.
     OtherShard(RequestId),
+    /// Sent to other nodes; the coordinator posts the next outcome by the deadline of the read.
+    InFlight(ReadCompletion),
     /// In flight.
     Pending(PendingRead),
 }

@@ -1,8 +1,11 @@
 //! What became of a write in the poll that began it.
 
-use node_replica::{LogPosition, RequestId};
+use node_replica::{Completion, LogPosition, RequestId, WriteError};
 
 use super::replicated::PendingWrite;
+
+/// Receives the next outcome of a write that waits for other nodes.
+pub type WriteCompletion = Completion<Result<WriteOutcome, WriteError>>;
 
 /// The outcome of a write.
 pub enum WriteOutcome {
@@ -10,6 +13,8 @@ pub enum WriteOutcome {
     Local(LogPosition),
     /// Sent to the one shard that owns everything; its response is for [`Coordinator::on_shard_write`](crate::Coordinator::on_shard_write).
     OtherShard(RequestId),
+    /// Sent to other nodes; the coordinator posts the next outcome by the deadline of the write.
+    InFlight(WriteCompletion),
     /// In flight; durable when the future ends.
     Pending(PendingWrite),
 }

@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use crate::client_memory::ClientReservation;
 use crate::client_registry::ClientRegistration;
 use crate::events::Events;
-use crate::exec::{Outcome, Reply, needs_offload};
+use crate::exec::{InFlight, Outcome, Reply, needs_offload};
 use crate::inbound::{Inbound, MemoryPermit};
 use crate::login::Credentials;
 use crate::outbound::{Outbound, RequestMeta};
@@ -66,6 +66,13 @@ pub(super) struct ShardRequest {
     pub(super) _permit: Option<MemoryPermit>,
 }
 
+/// A request that waits for other nodes.
+pub(super) struct ReplicatedRequest {
+    pub(super) request: RequestMeta,
+    pub(super) in_flight: InFlight,
+    pub(super) permit: Option<MemoryPermit>,
+}
+
 pub(super) struct Connection<'s, S> {
     pub(super) service: &'s Service,
     pub(super) socket: S,
@@ -75,6 +82,8 @@ pub(super) struct Connection<'s, S> {
     pub(super) unsynced: UnsyncedResponses,
     /// Requests that another shard has, by the number on its response.
     pub(super) sent: Slab<ShardRequest>,
+    /// Requests that wait for other nodes, by the tag of their completion.
+    pub(super) replicated: Slab<ReplicatedRequest>,
     pub(super) mailbox: Rc<Mailbox>,
     pub(super) shard_responses: VecDeque<ShardResponse>,
     pub(super) pending: FuturesUnordered<Pending>,
@@ -98,7 +107,7 @@ pub(super) struct Connection<'s, S> {
 impl<S> Connection<'_, S> {
     /// How many requests are in flight.
     pub(super) fn requests(&self) -> usize {
-        self.sent.len() + self.pending.len()
+        self.sent.len() + self.replicated.len() + self.pending.len()
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -215,6 +224,15 @@ impl<S> Connection<'_, S> {
                 });
                 let coordinator = self.service.executor.coordinator();
                 coordinator.deliver(ticket, Rc::clone(&self.mailbox), tag);
+            }
+            Outcome::InFlight(in_flight) => {
+                let entry = self.replicated.vacant_entry();
+                in_flight.deliver(&self.mailbox, entry.key());
+                entry.insert(ReplicatedRequest {
+                    request: meta,
+                    in_flight,
+                    permit,
+                });
             }
             Outcome::Later(mut request) => {
                 let slice = Rc::clone(&self.slice);

@@ -284,7 +284,7 @@ impl BatchBinder {
             return match self.run_conditional(*binder, &shared, &mut bytes)? {
                 Outcome::Ready(sync) => Ok(Response::new(bytes, sync)),
                 Outcome::Later(response) => Ok(response.await),
-                Outcome::Sent(..) => {
+                Outcome::Sent(..) | Outcome::InFlight(_) => {
                     unreachable!("a conditional batch waits for other shards itself")
                 }
             };

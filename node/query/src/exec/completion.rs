@@ -7,7 +7,7 @@ use cql_protocol::ErrorBody;
 use node_coordinator::{Coordinator, ShardResult};
 
 use super::offload::OffloadQueue;
-use super::outcome::{Outcome, Reply};
+use super::outcome::{InFlight, Outcome, Reply};
 use super::read;
 use crate::responder::Responder;
 use crate::response::{Response, SyncWait, is_error};
@@ -45,6 +45,25 @@ impl Completer {
         }
     }
 
+    /// Responds to a request whose tag has come to the mailbox.
+    #[inline]
+    pub(crate) fn on_completion(
+        &self,
+        request: InFlight,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        match request {
+            InFlight::Rows(reply, completion) => {
+                let read = completion.take().unwrap_or_else(|lost| Err(lost.into()));
+                read::reply_with(read, reply, &self.offload, &self.recorder, out)
+            }
+            InFlight::Write(reply, completion) => {
+                let written = completion.take().unwrap_or_else(|lost| Err(lost.into()));
+                reply.reply_with(written, out)
+            }
+        }
+    }
+
     /// An outcome that may be looked at in a later time slice, which `Outcome::Sent` may not.
     pub(crate) fn detach(&self, outcome: Outcome) -> Outcome {
         let Outcome::Sent(ticket, reply) = outcome else {
@@ -70,6 +89,14 @@ impl Completer {
                 Outcome::Sent(ticket, reply) => {
                     let response = self.coordinator.shard_response(ticket).await;
                     self.on_shard_response(reply, response, &mut bytes)?
+                }
+                Outcome::InFlight(InFlight::Rows(reply, completion)) => {
+                    let read = completion.await.unwrap_or_else(|lost| Err(lost.into()));
+                    read::reply_with(read, reply, &self.offload, &self.recorder, &mut bytes)?
+                }
+                Outcome::InFlight(InFlight::Write(reply, completion)) => {
+                    let written = completion.await.unwrap_or_else(|lost| Err(lost.into()));
+                    reply.reply_with(written, &mut bytes)?
                 }
                 Outcome::Later(response) => return Ok(response.await),
             }

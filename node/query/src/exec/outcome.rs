@@ -2,10 +2,11 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::rc::Rc;
 
 use cql_protocol::ErrorBody;
 use futures_util::FutureExt as _;
-use node_coordinator::RequestId;
+use node_coordinator::{Mailbox, ReadCompletion, RequestId, WriteCompletion};
 use node_env::Deadline;
 
 use crate::exec::read_reply::RowsReply;
@@ -14,15 +15,13 @@ use crate::responder::Responder;
 use crate::response::{Response, SyncWait};
 
 /// The outcome of a request in the time slice in which it was decoded.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a box would be an allocation for each request to another shard"
-)]
 pub(crate) enum Outcome {
     /// The response is in the output buffer.
     Ready(SyncWait),
     /// Another shard was asked; what it says is for `Completer::on_shard_response`.
     Sent(RequestId, Reply),
+    /// The coordinator waits for other nodes; what it posts is for `Completer::on_completion`.
+    InFlight(InFlight),
     /// The response comes later.
     Later(Pin<Box<dyn Future<Output = Response>>>),
 }
@@ -38,6 +37,29 @@ impl Reply {
         match self {
             Self::Rows(reply, _) => reply.responder,
             Self::Write(reply, _) => reply.responder,
+        }
+    }
+}
+
+/// A request that waits for other nodes, and all that it takes to respond to it.
+pub(crate) enum InFlight {
+    Rows(RowsReply, ReadCompletion),
+    Write(WriteReply, WriteCompletion),
+}
+
+impl InFlight {
+    pub(crate) fn responder(&self) -> Responder {
+        match self {
+            Self::Rows(reply, _) => reply.responder,
+            Self::Write(reply, _) => reply.responder,
+        }
+    }
+
+    /// Has `tag` posted to a mailbox when the coordinator has completed the request.
+    pub(crate) fn deliver(&self, mailbox: &Rc<Mailbox>, tag: usize) {
+        match self {
+            Self::Rows(_, completion) => completion.deliver(mailbox, tag),
+            Self::Write(_, completion) => completion.deliver(mailbox, tag),
         }
     }
 }

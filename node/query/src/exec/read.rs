@@ -14,7 +14,7 @@ use crate::exec::aggregate::Aggregation;
 use crate::exec::execution::Execution;
 use crate::exec::full_page::FullPage;
 use crate::exec::offload::OffloadQueue;
-use crate::exec::outcome::{Outcome, Reply};
+use crate::exec::outcome::{InFlight, Outcome, Reply};
 use crate::exec::read_reply::RowsReply;
 use crate::failure;
 use crate::limits::QueryLimits;
@@ -166,6 +166,9 @@ pub(super) fn reply_with(
         Ok(ReadOutcome::OtherShard(ticket)) => {
             let reply = Reply::Rows(reply, ticket.deadline());
             Ok(Outcome::Sent(ticket, reply))
+        }
+        Ok(ReadOutcome::InFlight(completion)) => {
+            Ok(Outcome::InFlight(InFlight::Rows(reply, completion)))
         }
         Ok(ReadOutcome::Pending(page)) => {
             let (offload, recorder) = (offload(), Rc::clone(recorder));

@@ -10,7 +10,7 @@ use node_coordinator::{
 };
 
 use crate::counters::RequestCounters;
-use crate::exec::outcome::{Outcome, Reply};
+use crate::exec::outcome::{InFlight, Outcome, Reply};
 use crate::failure;
 use crate::responder::Responder;
 use crate::response::{RequestKind, Response, SyncWait};
@@ -133,6 +133,9 @@ impl WriteReply {
             Ok(WriteOutcome::OtherShard(ticket)) => {
                 let reply = Reply::Write(self, ticket.deadline());
                 Ok(Outcome::Sent(ticket, reply))
+            }
+            Ok(WriteOutcome::InFlight(completion)) => {
+                Ok(Outcome::InFlight(InFlight::Write(self, completion)))
             }
             Ok(WriteOutcome::Pending(pending)) => {
                 Ok(Outcome::later(self.responder, async move {

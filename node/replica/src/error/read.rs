@@ -171,6 +171,12 @@ impl From<FetchError> for ReadCause {
     }
 }
 
+impl From<NoResponse> for ReadError {
+    fn from(error: NoResponse) -> Self {
+        Self::from_fetch(FetchError::NoResponse(error), &PageLimit::NONE)
+    }
+}
+
 impl ReadError {
     /// The read must be routed again, by a newer topology.
     #[must_use]

@@ -16,8 +16,9 @@ use tokio::task::yield_now;
 use super::Replica;
 use crate::error::{ApplyError, FetchError, NoResponse};
 use crate::fallback::{ApplyOutcome, Fallback, PointError};
+use crate::mailbox::ShardResult;
 use crate::request::{ReplicaRequest, ReplicaResponse, Write};
-use crate::shard_client::{ShardClient, ShardResult};
+use crate::shard_client::ShardClient;
 use crate::shard_handle::{Control, Incoming, RequestEnvelope, RequestQueue, SlotNumber};
 use crate::update::Update;
 
