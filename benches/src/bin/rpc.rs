@@ -1,6 +1,7 @@
 //! CPU cost of an RPC, both ends together: two endpoints on one thread, over loopback TCP.
 //!
-//! Echoes with 64 in flight, without and with TLS. Goals: 1.2 µs and 1.3 µs.
+//! Echoes without and with TLS. With 64 in flight they share messages, and the goals are 1.2 µs and
+//! 1.3 µs. With 2 in flight they have little to share.
 
 use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,7 +15,7 @@ use messina_benches::BenchResult;
 use messina_benches::arguments::{Arguments, option};
 use messina_benches::process::Usage;
 use messina_benches::rows::micros_per_op;
-use messina_benches::stats::Table;
+use messina_benches::stats::{Table, per_op};
 use node_env::{Deadline, Env, Published, TaskGroup};
 use node_rpc::verb::SHARD_ECHO;
 use node_rpc::{
@@ -24,7 +25,7 @@ use node_rpc::{
 use node_tls::{Credentials, NodeTls};
 use tokio::sync::{Notify, mpsc};
 
-const IN_FLIGHT: u32 = 64;
+const IN_FLIGHT: [u32; 2] = [64, 2];
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -73,11 +74,13 @@ fn endpoint(
     )
 }
 
+/// Returns the CPU time of the calls, and the number of messages that carried their requests.
 async fn measure(
     tls: Option<Published<NodeTls>>,
+    in_flight_max: u32,
     calls: u64,
     body: &[u8],
-) -> BenchResult<Duration> {
+) -> BenchResult<(Duration, u64)> {
     let (env, tasks) = (Env::real(Default::default())?, TaskGroup::new("peer"));
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let peer = Peer {
@@ -105,7 +108,7 @@ async fn measure(
     })?;
 
     let (peers, window, wait) = (
-        Peers::new(client, ShardId(0)),
+        Peers::new(client.clone(), ShardId(0)),
         Rc::new(Window::default()),
         Duration::from_secs(2),
     );
@@ -115,7 +118,7 @@ async fn measure(
     let usage = Usage::of(std::process::id());
     let began = usage.cpu_time()?;
     for _ in 0..calls {
-        while window.in_flight.get() == IN_FLIGHT {
+        while window.in_flight.get() == in_flight_max {
             window.has_capacity.notified().await;
         }
         window.in_flight.update(|in_flight| in_flight + 1);
@@ -123,12 +126,13 @@ async fn measure(
             peer,
             &SHARD_ECHO,
             body,
-            wait,
+            Deadline::after(wait),
             Rc::<Window>::downgrade(&window),
             0
         ));
     }
-    Ok(usage.cpu_time()? - began)
+    let cpu_time = usage.cpu_time()? - began;
+    Ok((cpu_time, client.counters().call_messages.get()))
 }
 
 fn main() -> BenchResult {
@@ -153,12 +157,18 @@ fn main() -> BenchResult {
     )
     .map_err(|error| error.to_string())?;
     let runtime = tokio::runtime::LocalRuntime::new()?;
-    let mut table = Table::new(&["link", "µs CPU/call"]);
+    let mut table = Table::new(&["link", "in flight", "µs CPU/call", "calls/message"]);
     for (name, tls) in [("TCP", None), ("TLS", Some(Published::new(tls)))] {
-        table.row([
-            name.to_owned(),
-            micros_per_op(runtime.block_on(measure(tls, calls, &body))?, calls),
-        ]);
+        for in_flight in IN_FLIGHT {
+            let (cpu_time, messages) =
+                runtime.block_on(measure(tls.clone(), in_flight, calls, &body))?;
+            table.row([
+                name.to_owned(),
+                in_flight.to_string(),
+                micros_per_op(cpu_time, calls),
+                format!("{:.1}", per_op(calls as f64, messages)),
+            ]);
+        }
     }
     table.print();
     Ok(())

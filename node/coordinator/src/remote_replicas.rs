@@ -135,7 +135,7 @@ impl RemoteReplicas {
         state: &ClusterState,
         host: HostId,
         request: &WriteRequest,
-        timeout: Duration,
+        deadline: Deadline,
         callback: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
@@ -146,12 +146,12 @@ impl RemoteReplicas {
         let Some(trace) = self.trace(state) else {
             return self
                 .peers
-                .try_send(peer, &verb::WRITE, request, timeout, callback, tag);
+                .try_send(peer, &verb::WRITE, request, deadline, callback, tag);
         };
         let wrapped = traced::encode(&verb::WRITE, request);
         let is_sent = self
             .peers
-            .try_send(peer, &verb::TRACED, &wrapped, timeout, callback, tag);
+            .try_send(peer, &verb::TRACED, &wrapped, deadline, callback, tag);
         if is_sent {
             let call = TracedCall::begin(trace, peer, &verb::WRITE, request.len());
             self.traced_writes.borrow_mut().insert((tag, host), call);

@@ -1,18 +1,23 @@
 //! The client side of a connection, without I/O: encodes requests, matches responses, sends keepalives.
 //!
 //! # Invariants
-//! * A call is answered once: by the peer, by its deadline, or by the end of the connection.
-//! * Its number is free again when the peer has answered, not when nobody waits any more: no response reaches another call.
+//! * A call is one message, with one request or several. Each request is answered once: by the peer, by its deadline, or by the
+//!   end of the connection.
+//! * The number of a call is free again when the peer has answered all of it, not when nobody waits any more: no response reaches another call.
 //! * What the peer has not answered yet takes no more of its memory than it has offered.
 
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use slab::Slab;
+use smallvec::{SmallVec, smallvec};
+use tokio::time::Instant;
 
 use crate::connection_error::ConnectionError;
 use crate::error::{CallError, RemoteError, RequestTooLarge, SendError};
 use crate::frame::{self, FrameKind, Header};
+use crate::message;
+use crate::open_messages::{Envelope, OpenMessages};
 use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
 use crate::verb::{Class, Verb};
@@ -35,6 +40,9 @@ const PING_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A peer answers every call by its deadline. One that is so late does not work, though it responds to pings.
 const OVERDUE_MAX: Duration = Duration::from_secs(30);
 
+/// A message that gets a second request makes room for so many more at once.
+const FIRST_GROWTH: usize = 15;
+
 /// Calls on one connection. `W` is the waiter for a response.
 pub(crate) struct ClientState<W> {
     calls: Slab<Call<W>>,
@@ -47,6 +55,13 @@ pub(crate) struct ClientState<W> {
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
     pub(crate) packer: Packer,
+    /// Whether the peer reads messages with several requests.
+    pub(crate) shares_messages: bool,
+    open: OpenMessages,
+    /// The calls that were begun since the counter was last updated.
+    pub(crate) unreported_calls: u64,
+    /// The rest of the shared message whose responses are being taken.
+    responses: Bytes,
     /// When something last came, or began to be awaited.
     quiet_since: Duration,
     /// When the unanswered ping was sent.
@@ -62,12 +77,19 @@ pub(crate) struct ClientState<W> {
 }
 
 struct Call<W> {
-    /// `None` once told.
-    waiter: Option<W>,
-    cost: usize,
+    requests: SmallVec<[SentRequest<W>; 1]>,
+    /// The number of requests to which the peer has not responded.
+    unanswered: usize,
     due: Tick,
     /// Its deadline has passed; `due` is when the peer is given up.
     is_overdue: bool,
+}
+
+struct SentRequest<W> {
+    /// `None` once told.
+    waiter: Option<W>,
+    /// Its share of the window, which is 0 once the peer has responded.
+    cost: usize,
 }
 
 /// The outcome of a call.
@@ -84,6 +106,10 @@ impl<W> ClientState<W> {
             response_max,
             out: BytesMut::new(),
             packer: Packer::default(),
+            shares_messages: false,
+            open: OpenMessages::default(),
+            unreported_calls: 0,
+            responses: Bytes::new(),
             quiet_since: now,
             ping_sent_at: None,
             is_watched: false,
@@ -105,6 +131,78 @@ impl<W> ClientState<W> {
         timeout: Duration,
         waiter: W,
     ) -> Result<u32, CallError> {
+        let request = self.reserve(body, waiter)?;
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let call = self.begin_call(verb, request, now, Tick::after(now + timeout));
+        let header = Header {
+            kind: FrameKind::Request,
+            detail: verb.number,
+            call,
+            timeout: frame::millis(timeout),
+        };
+        // A Paxos round must not overtake the commit of the round before it.
+        self.close_messages();
+        self.packer.pack(&mut self.out, header, body);
+        Ok(call)
+    }
+
+    /// Sends a request that cannot be cancelled. It shares a message with those of its verb whose
+    /// deadlines fall into the same tick, so it expires when it would alone.
+    ///
+    /// `clock` returns the present time and the time left until `deadline`. Only the first request
+    /// of a message calls it.
+    ///
+    /// # Errors
+    /// Nothing is sent, and the reason why.
+    #[inline]
+    pub(crate) fn send_shared(
+        &mut self,
+        verb: &Verb,
+        body: &[u8],
+        deadline: Instant,
+        clock: impl FnOnce() -> (Duration, Duration),
+        waiter: W,
+    ) -> Result<(), CallError> {
+        if !self.shares_messages || body.len() > message::BODY_MAX {
+            let (now, timeout) = clock();
+            return self
+                .send_request(verb, body, now, timeout, waiter)
+                .map(drop);
+        }
+        let request = self.reserve(body, waiter)?;
+        if let Some(call) = self.open.try_append(verb.number, deadline, body) {
+            let Some(call) = self.calls.get_mut(call as usize) else {
+                unreachable!("a call has ended while its message was open")
+            };
+            if call.requests.len() == 1 {
+                call.requests.reserve_exact(FIRST_GROWTH);
+            }
+            call.requests.push(request);
+            call.unanswered += 1;
+            return Ok(());
+        }
+        let (now, timeout) = clock();
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let due = Tick::after(now + timeout);
+        let envelope = Envelope {
+            verb: verb.number,
+            call: self.begin_call(verb, request, now, due),
+            deadlines: deadline..deadline + due.time().saturating_sub(now + timeout),
+            timeout,
+        };
+        self.open
+            .open_message(envelope, body, &mut self.packer, &mut self.out);
+        Ok(())
+    }
+
+    /// Writes the open messages to the output buffer.
+    pub(crate) fn close_messages(&mut self) {
+        self.open.write_messages(&mut self.packer, &mut self.out);
+    }
+
+    /// Takes a request's share of the window.
+    #[inline]
+    fn reserve(&mut self, body: &[u8], waiter: W) -> Result<SentRequest<W>, CallError> {
         let cost = body.len() + CALL_OVERHEAD;
         if cost > self.window {
             return Err(CallError::TooLarge(RequestTooLarge {
@@ -115,28 +213,27 @@ impl<W> ClientState<W> {
         if self.in_flight_bytes + cost > self.window {
             return Err(CallError::NotSent(SendError::Backpressure));
         }
+        self.in_flight_bytes += cost;
+        Ok(SentRequest {
+            waiter: Some(waiter),
+            cost,
+        })
+    }
+
+    fn begin_call(&mut self, verb: &Verb, first: SentRequest<W>, now: Duration, due: Tick) -> u32 {
         if self.calls.is_empty() {
             self.quiet_since = now;
         }
         self.pings_left = unused_pings_max(verb.class);
-        let timeout = timeout.min(TIMEOUT_MAX);
-        let due = Tick::after(now + timeout);
+        self.unreported_calls += 1;
         let call = call_id(self.calls.insert(Call {
-            waiter: Some(waiter),
-            cost,
+            requests: smallvec![first],
+            unanswered: 1,
             due,
             is_overdue: false,
         }));
-        self.in_flight_bytes += cost;
         self.due.add(due, call);
-        let header = Header {
-            kind: FrameKind::Request,
-            detail: verb.number,
-            call,
-            timeout: millis(timeout),
-        };
-        self.packer.pack(&mut self.out, header, body);
-        Ok(call)
+        call
     }
 
     /// Sends a one-way message; returns whether it fit into the window.
@@ -150,6 +247,7 @@ impl<W> ClientState<W> {
             detail: verb.number,
             ..Header::bare(FrameKind::OneWay)
         };
+        self.close_messages();
         self.packer.pack(&mut self.out, header, body);
         true
     }
@@ -157,6 +255,7 @@ impl<W> ClientState<W> {
     /// Nobody waits for the response any more.
     pub(crate) fn cancel(&mut self, call: u32) {
         let cancelled = self.calls.get_mut(call as usize);
+        let cancelled = cancelled.and_then(|cancelled| cancelled.requests.first_mut());
         if cancelled.is_some_and(|cancelled| cancelled.waiter.take().is_some()) {
             let header = Header {
                 call,
@@ -178,25 +277,53 @@ impl<W> ClientState<W> {
         self.quiet_since = now;
         self.ping_sent_at = None;
         (self.is_silence_reported, self.has_unconfirmed) = (false, false);
-        while let Some(frame) = frame::take(input, self.response_max)? {
-            let response = match frame.header.kind {
-                FrameKind::Response => Ok(frame.body),
-                FrameKind::Error => Err(CallError::Remote(RemoteError::from_parts(
-                    frame.header.detail,
-                    &frame.body,
-                ))),
-                FrameKind::Ping => continue,
-                other => return Err(ConnectionError::Unexpected(other)),
+        // A peer could otherwise end a call whose message still takes requests.
+        self.close_messages();
+        loop {
+            let (call, index, response) = if self.responses.is_empty() {
+                let Some(frame) = frame::take(input, self.response_max)? else {
+                    return Ok(None);
+                };
+                let response = match frame.header.kind {
+                    FrameKind::Response => Ok(frame.body),
+                    FrameKind::Error => Err(CallError::Remote(RemoteError::from_parts(
+                        frame.header.detail,
+                        &frame.body,
+                    ))),
+                    FrameKind::Responses => {
+                        self.responses = frame.body;
+                        continue;
+                    }
+                    FrameKind::Ping => continue,
+                    other => return Err(ConnectionError::Unexpected(other)),
+                };
+                (frame.header.call, frame.header.timeout, response)
+            } else {
+                let response = message::take_response(&mut self.responses)?;
+                (response.call, response.index.into(), Ok(response.body))
             };
-            let call = frame.header.call;
-            let finished = self.calls.try_remove(call as usize);
-            let finished = finished.ok_or(ConnectionError::BadCallId(call))?;
-            self.in_flight_bytes -= finished.cost;
-            if let Some(waiter) = finished.waiter {
+            if let Some(waiter) = self.finish_request(call, index)? {
                 return Ok(Some((waiter, response)));
             }
         }
-        Ok(None)
+    }
+
+    /// Releases a request to which the peer has responded, and returns its waiter if it has one.
+    fn finish_request(&mut self, call_id: u32, index: u32) -> Result<Option<W>, ConnectionError> {
+        let Some(call) = self.calls.get_mut(call_id as usize) else {
+            return Err(ConnectionError::BadCallId(call_id));
+        };
+        let request = call.requests.get_mut(index as usize);
+        let Some(request) = request.filter(|request| request.cost > 0) else {
+            return Err(ConnectionError::BadCallId(call_id));
+        };
+        self.in_flight_bytes -= std::mem::take(&mut request.cost);
+        let waiter = request.waiter.take();
+        call.unanswered -= 1;
+        if call.unanswered == 0 {
+            self.calls.remove(call_id as usize);
+        }
+        Ok(waiter)
     }
 
     /// Returns the waiters whose deadline has passed, and pings a silent peer.
@@ -234,8 +361,14 @@ impl<W> ClientState<W> {
             Some(_) | None => {}
         }
         // Taken last: after an error they must be among those that `end` gives.
-        let take = |call_id: u32| self.calls.get_mut(call_id as usize)?.waiter.take();
-        Ok(expired.into_iter().filter_map(take).collect())
+        let mut waiters = Vec::new();
+        for call_id in expired {
+            if let Some(call) = self.calls.get_mut(call_id as usize) {
+                let requests = call.requests.iter_mut();
+                waiters.extend(requests.filter_map(|request| request.waiter.take()));
+            }
+        }
+        Ok(waiters)
     }
 
     /// Returns `true` once for each ping of a watched connection whose response is late.
@@ -281,7 +414,8 @@ impl<W> ClientState<W> {
 
     /// Ends the connection; gives those who still wait.
     pub(crate) fn end(self) -> impl Iterator<Item = W> {
-        self.calls.into_iter().filter_map(|(_, call)| call.waiter)
+        let requests = self.calls.into_iter().flat_map(|(_, call)| call.requests);
+        requests.filter_map(|request| request.waiter)
     }
 }
 
@@ -303,10 +437,6 @@ fn call_id(key: usize) -> u32 {
     }
 }
 
-fn millis(timeout: Duration) -> u32 {
-    u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -322,6 +452,30 @@ mod tests {
         assert!(client.expire(PING_INTERVAL).unwrap().is_empty());
         client.expire(PING_INTERVAL + PING_TIMEOUT).unwrap_err();
         assert!(client.end().eq(["waiter"]));
+    }
+
+    #[test]
+    fn only_a_peer_with_the_feature_gets_a_shared_message() {
+        use FrameKind::{Request, Requests};
+        for (shares_messages, count, expected) in [
+            (false, 2, &[Request, Request][..]),
+            (true, 1, &[Request][..]),
+            (true, 2, &[Requests][..]),
+        ] {
+            let mut client = ClientState::new(1 << 20, 1 << 20, Duration::ZERO);
+            client.shares_messages = shares_messages;
+            let deadline = node_env::Deadline::never().instant();
+            for _ in 0..count {
+                let clock = || (Duration::ZERO, PING_INTERVAL);
+                client
+                    .send_shared(&verb::WRITE, b"x", deadline, clock, ())
+                    .unwrap();
+            }
+            client.close_messages();
+            let frames = std::iter::from_fn(|| frame::take(&mut client.out, 100).unwrap());
+            let kinds: Vec<_> = frames.map(|frame| frame.header.kind).collect();
+            assert_eq!(kinds, expected);
+        }
     }
 
     fn client_after(verb: &Verb, is_watched: bool) -> ClientState<()> {

@@ -5,6 +5,8 @@ node_env::counters! {
     pub struct RpcCounters {
         /// RPC requests sent to other nodes.
         calls: node_env::Counter = "messina_rpc_calls_total",
+        /// Messages that carried the RPC requests to other nodes; requests that are sent together share one.
+        call_messages: node_env::Counter = "messina_rpc_call_messages_total",
         /// RPC requests to other nodes that failed or timed out.
         calls_failed: node_env::Counter = "messina_rpc_calls_failed_total",
         /// One-way messages dropped because no connection was available.

@@ -28,6 +28,9 @@ const DISCONNECT_BACKLOG: usize = 16;
 /// The feature of nodes that read compressed frames.
 const LZ4: &str = "lz4";
 
+/// The feature of nodes that read messages with several requests.
+pub(crate) const SHARED_MESSAGES: &str = "shared_messages";
+
 /// A node that was heard so recently still runs.
 const ALIVE_WINDOW: Duration = Duration::from_millis(1_500);
 
@@ -86,6 +89,7 @@ impl Endpoint {
         env: &Env,
     ) -> Self {
         hello.features.insert(LZ4.to_owned());
+        hello.features.insert(SHARED_MESSAGES.to_owned());
         env.injections.register(&verb::points());
         let (disconnects, _) = broadcast::channel(DISCONNECT_BACKLOG);
         let inner = EndpointInner {

@@ -6,11 +6,13 @@
 //!  5  flags    u8    1: the body is its length, u32, and a block of LZ4; any other means something that this version does not know
 //!  6  detail   u16   the verb of a request or one-way message, or an error code
 //!  8  call     u32   which call; its response has the same number
-//! 12  timeout  u32   the caller's timeout in milliseconds
+//! 12  timeout  u32   the caller's timeout in milliseconds; in a response or error, the index of the request in its message
 //! 16  body
 //! ```
 //!
 //! Numbers are little-endian. The time to wait is relative, so clocks need not agree.
+
+use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -42,10 +44,14 @@ pub enum FrameKind {
     Cancel,
     /// A keepalive. The peer sends the same frame back.
     Ping,
+    /// Several requests with one verb, call ID and timeout.
+    Requests,
+    /// Responses to such requests.
+    Responses,
 }
 
 impl FrameKind {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 10] = [
         Self::Hello,
         Self::Reject,
         Self::Request,
@@ -54,6 +60,8 @@ impl FrameKind {
         Self::OneWay,
         Self::Cancel,
         Self::Ping,
+        Self::Requests,
+        Self::Responses,
     ];
 
     const fn number(self) -> u8 {
@@ -66,6 +74,8 @@ impl FrameKind {
             Self::OneWay => 5,
             Self::Cancel => 6,
             Self::Ping => 7,
+            Self::Requests => 8,
+            Self::Responses => 9,
         }
     }
 }
@@ -118,6 +128,14 @@ pub enum BadFrame {
     /// A compressed body that is not what it says.
     #[error("a frame that cannot be decompressed")]
     Compression,
+    /// A shared message that is empty or truncated, or has too many requests.
+    #[error("a malformed message of several requests or responses")]
+    Message,
+}
+
+/// A timeout as a header holds it.
+pub(crate) fn millis(timeout: Duration) -> u32 {
+    u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
 }
 
 /// Writes a frame.

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use bytes::BytesMut;
+use node_env::Deadline;
 
 use crate::client::ClientState;
 use crate::connection_error::ConnectionError;
 use crate::frame::{self, FrameKind, Header, LZ4};
 use crate::handshake::{Hello, Preamble};
+use crate::message::REQUEST_PREFIX;
 use crate::server::{ServerEvent, ServerState};
-use crate::verb::ECHO;
+use crate::verb::{ECHO, SHARD_ECHO};
 
 const WINDOW: usize = 4 << 10;
 
@@ -37,6 +39,7 @@ fn requests(bytes: &[u8]) -> Result<(), ConnectionError> {
             }
         }
         server.expire(now)?;
+        server.close_responses();
     }
     Ok(())
 }
@@ -53,6 +56,47 @@ fn responses(bytes: &[u8]) -> Result<(), ConnectionError> {
         client.expire(now)?;
     }
     Ok(())
+}
+
+/// Reads any bytes as a message of requests, and as one of responses to two messages of three.
+///
+/// # Panics
+/// A request is taken from a malformed message, or gets two responses.
+pub fn messages(bytes: &[u8]) {
+    let now = Duration::ZERO;
+    let wire = |kind| {
+        let (mut wire, mut header) = (BytesMut::new(), Header::bare(kind));
+        header.detail = ECHO.number;
+        frame::write(&mut wire, header, bytes);
+        wire
+    };
+    let mut server = ServerState::new(16 * WINDOW, WINDOW, now);
+    let (mut input, mut taken) = (wire(FrameKind::Requests), 0);
+    while let Ok(Some(ServerEvent::Request {
+        body,
+        request_id: Some(request_id),
+        ..
+    })) = server.take_request(&mut input, now)
+    {
+        taken += REQUEST_PREFIX + body.len();
+        server.respond(request_id, Ok(&body));
+    }
+    assert!(taken == 0 || taken == bytes.len());
+
+    let mut client = ClientState::new(WINDOW, WINDOW, now);
+    client.shares_messages = true;
+    let deadline = Deadline::never().instant();
+    for (waiter, verb) in [&ECHO, &SHARD_ECHO].repeat(3).into_iter().enumerate() {
+        let sent = client.send_shared(verb, &[], deadline, || (now, now), waiter);
+        assert!(sent.is_ok());
+    }
+    let (mut input, mut waiters) = (wire(FrameKind::Responses), Vec::new());
+    while let Ok(Some((waiter, _))) = client.take_response(&mut input, now) {
+        waiters.push(waiter);
+    }
+    waiters.extend(client.end());
+    waiters.sort_unstable();
+    assert_eq!(waiters, [0, 1, 2, 3, 4, 5]);
 }
 
 /// Reads any bytes as the body of a compressed frame, and compresses a body that repeats them.
@@ -104,6 +148,17 @@ mod tests {
             packed[at] ^= 1 << rng.below(8);
             packed.truncate(packed.len() - rng.index(2) * rng.index(packed.len()));
             lz4(&packed);
+        }
+    }
+
+    #[test]
+    fn a_damaged_message_is_rejected_or_completes_each_request_once() {
+        let mut rng = SeededRng::new(1);
+        for _ in 0..5_000 {
+            // Small numbers make lengths, call IDs and indexes that are often valid.
+            let byte = |rng: &mut SeededRng| [0, 0, 0, 0, 0, 0, 1, 2][rng.index(8)];
+            let bytes: Vec<u8> = (0..rng.index(60)).map(|_| byte(&mut rng)).collect();
+            messages(&bytes);
         }
     }
 }

@@ -71,6 +71,7 @@ impl Endpoint {
             running: FuturesUnordered::new(),
             cancellable: BTreeMap::new(),
             awaiting_sync: VecDeque::new(),
+            deadline: Deadline::never(),
             class,
             has_input: true,
         };
@@ -163,6 +164,8 @@ struct InboundConnection<'e> {
     cancellable: BTreeMap<RequestId, AbortHandle>,
     /// Responses, each behind the position of the log that it waits for.
     awaiting_sync: VecDeque<(u64, RequestId, Bytes)>,
+    /// The deadline of the last message, which all its requests have.
+    deadline: Deadline,
     class: Class,
     /// Whether requests may wait, in the buffer or in the socket.
     has_input: bool,
@@ -205,6 +208,7 @@ impl InboundConnection<'_> {
                 self.cancel(expired);
             }
         }
+        self.server.close_responses();
         self.server.packer.report(self.endpoint.counters());
         self.framed.write_some(&mut self.server.out, context)?;
         // With a full output buffer, the socket wakes the task when the peer has read.
@@ -252,10 +256,13 @@ impl InboundConnection<'_> {
                 request_id,
             } => {
                 self.endpoint.counters().requests.add(1);
+                if request_id.is_none_or(RequestId::is_first_of_message) {
+                    self.deadline = Deadline::after(timeout);
+                }
                 let request = Request {
                     from: Rc::clone(&self.peer),
                     body,
-                    deadline: Deadline::after(timeout),
+                    deadline: self.deadline,
                 };
                 match self.reply(verb, request) {
                     Some(Reply::Now(response)) => self.complete(request_id, Some(response)),

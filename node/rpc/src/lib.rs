@@ -17,6 +17,10 @@
 //! A call takes a slot, a copy of its body into the buffer of the connection, and an allocation for the waiter. All calls of
 //! one poll share one write, and their responses one read. Deadlines need no timers of their own.
 //!
+//! The requests of [`Peers::try_send`] take no allocation, and share a message with those of the
+//! same verb and a close deadline that are sent before the connection's task next runs. A message
+//! has one header, slot and timer entry. Each of its requests gets its response when it finishes.
+//!
 //! # Failures
 //! * A failed call says whether it may have been executed ([`CallError::may_have_executed`]).
 //! * A dead, partitioned or stuck peer is detected within two seconds while a call to it is in flight.
@@ -43,7 +47,9 @@ mod lineage;
 mod link_watch;
 mod listener;
 mod membership;
+mod message;
 mod network;
+mod open_messages;
 mod outbound;
 mod packer;
 mod peers;

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::client::{CallResult, ClientState};
 use crate::connection_error::ConnectionError;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, SHARED_MESSAGES};
 use crate::error::{CallError, ConnectError, SendError};
 use crate::frame::FrameKind;
 use crate::framed_socket::{FramedSocket, Timer};
@@ -177,22 +177,23 @@ impl OutboundConnection {
         &self,
         verb: &Verb,
         body: &[u8],
-        timeout: Duration,
+        deadline: Deadline,
         to: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
         let State::Open(client) = &mut *self.state.borrow_mut() else {
             return false;
         };
-        self.waker.wake();
+        // Only the first request of a message gets here, and the others need no wake-up either.
+        let clock = || {
+            self.waker.wake();
+            // In this order a pause between the two readings cannot make the call expire early.
+            let timeout = deadline.remaining();
+            (self.endpoint.now(), timeout)
+        };
+        let waiter = Waiter::ResponseCallback(to, tag);
         client
-            .send_request(
-                verb,
-                body,
-                self.endpoint.now(),
-                timeout,
-                Waiter::ResponseCallback(to, tag),
-            )
+            .send_shared(verb, body, deadline.instant(), clock, waiter)
             .is_ok()
     }
 
@@ -257,6 +258,7 @@ impl OutboundConnection {
         let mut client =
             ClientState::new(peer.max_in_flight_bytes, response_max, self.endpoint.now());
         client.packer = self.endpoint.packer(peer);
+        client.shares_messages = peer.features.contains(SHARED_MESSAGES);
         for (verb, body) in self.queued.take() {
             client.notify(verb, &body);
         }
@@ -408,6 +410,11 @@ impl OutboundConnection {
         let State::Open(client) = &mut *state else {
             unreachable!("only an open connection is polled")
         };
+        client.close_messages();
+        if client.unreported_calls > 0 {
+            let calls = std::mem::take(&mut client.unreported_calls);
+            self.endpoint.counters().call_messages.add(calls);
+        }
         let now = self.endpoint.now();
         // What has come counts before time does: after a pause of this process, all of it may seem late.
         let has_read = match framed.poll_read(context) {

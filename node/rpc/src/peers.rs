@@ -93,6 +93,11 @@ impl Peers {
 
     /// Asks a peer for something without an allocation; the response goes to the callback, with the tag.
     ///
+    /// The request shares a message with those of its verb that are sent before the connection's
+    /// task next runs and whose deadlines are within the same 10 ms. Each gets its own response, as
+    /// soon as the peer has it. It may overtake an earlier `try_send` of another verb or deadline,
+    /// and cannot be cancelled.
+    ///
     /// Gives `false` if it cannot go immediately. Then nothing is sent, and [`Peers::call`] waits or says why.
     #[must_use]
     pub fn try_send(
@@ -100,14 +105,14 @@ impl Peers {
         peer: Peer,
         verb: &Verb,
         body: &[u8],
-        timeout: Duration,
+        deadline: Deadline,
         to: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
         let is_sent = !self.endpoint.inner.injections.is_enabled(verb.send_point)
             && self
                 .connection(peer, verb.class)
-                .try_send(verb, body, timeout, to, tag);
+                .try_send(verb, body, deadline, to, tag);
         self.endpoint.counters().calls.add(is_sent.into());
         is_sent
     }

@@ -2,17 +2,20 @@
 //!
 //! # Invariants
 //! * Every request is answered once, and by its deadline: if not with what it asked for, then with the reason.
+//! * The requests of a message have one deadline, and otherwise nothing to do with each other.
 //! * A peer that exceeds its flow control window is disconnected.
 
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use hashbrown::HashMap;
+use smallvec::{SmallVec, smallvec};
 
 use crate::client::{CALL_OVERHEAD, TIMEOUT_MAX};
 use crate::connection_error::ConnectionError;
 use crate::error::RemoteError;
 use crate::frame::{self, FrameKind, Header};
+use crate::message::{self, RESPONSE_PREFIX};
 use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
 use crate::verb::{self, Verb};
@@ -23,9 +26,13 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Requests of one peer on one connection.
 pub(crate) struct ServerState {
     /// By the numbers of the peer.
-    in_flight: HashMap<u32, InFlightRequest>,
-    /// How many requests there were.
-    requests: u64,
+    in_flight: HashMap<u32, InFlightCall>,
+    /// How many calls there were.
+    calls: u64,
+    /// The requests of the last message that have not been taken yet.
+    waiting: Option<WaitingRequests>,
+    /// Responses to requests of shared messages, which will share one in turn.
+    responses: Vec<u8>,
     due: TimerQueue,
     /// Bytes that the requests without a response take, and how many they may.
     in_flight_bytes: usize,
@@ -39,20 +46,40 @@ pub(crate) struct ServerState {
     last_received: Duration,
 }
 
-struct InFlightRequest {
-    request_id: RequestId,
-    cost: usize,
+/// Each request's share of the window, which is 0 once it has its response.
+type Costs = SmallVec<[usize; 1]>;
+
+struct InFlightCall {
+    sequence: u64,
+    costs: Costs,
+    unanswered: usize,
     due: Tick,
+}
+
+struct WaitingRequests {
+    verb: &'static Verb,
+    timeout: Duration,
+    next: RequestId,
+    message: Bytes,
 }
 
 /// A request that wants a response.
 ///
 /// The peer uses the number of a call again once it is answered, be it by its deadline. Work that goes on after that must not
-/// answer the next call, so each request has a number of this side, too.
+/// answer the next call, so each call has a number of this side, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestId {
-    request: u64,
+    sequence: u64,
+    /// Its position in its message.
+    index: u16,
     call: u32,
+}
+
+impl RequestId {
+    /// Whether it is the first request of its message. The others follow it without a gap.
+    pub(crate) fn is_first_of_message(self) -> bool {
+        self.index == 0
+    }
 }
 
 /// Something that has come from a peer.
@@ -74,7 +101,9 @@ impl ServerState {
     pub(crate) fn new(window: usize, response_max: usize, now: Duration) -> Self {
         Self {
             in_flight: HashMap::new(),
-            requests: 0,
+            calls: 0,
+            waiting: None,
+            responses: Vec::new(),
             due: TimerQueue::default(),
             in_flight_bytes: 0,
             window,
@@ -95,17 +124,20 @@ impl ServerState {
         now: Duration,
     ) -> Result<Option<ServerEvent>, ConnectionError> {
         self.last_received = now;
-        while let Some(frame) = frame::take(input, self.window)? {
+        while self.waiting.is_none()
+            && let Some(frame) = frame::take(input, self.window)?
+        {
             let Header {
                 kind,
                 detail,
                 call,
                 timeout,
             } = frame.header;
+            let timeout = Duration::from_millis(timeout.into()).min(TIMEOUT_MAX);
             match kind {
                 FrameKind::Request => {
-                    let timeout = Duration::from_millis(timeout.into()).min(TIMEOUT_MAX);
-                    let request_id = self.admit(call, frame.body.len(), now + timeout)?;
+                    let costs = smallvec![frame.body.len() + CALL_OVERHEAD];
+                    let request_id = self.admit(call, costs, now + timeout)?;
                     let Some(verb) = verb::by_number(detail) else {
                         // A newer peer; it goes on with what both know.
                         self.respond(request_id, Err(&RemoteError::UnknownVerb));
@@ -117,6 +149,23 @@ impl ServerState {
                         timeout,
                         request_id: Some(request_id),
                     }));
+                }
+                FrameKind::Requests => {
+                    let mut costs = Costs::with_capacity(message::REQUESTS_MAX);
+                    message::check_requests(&frame.body, |bytes| {
+                        costs.push(bytes + CALL_OVERHEAD)
+                    })?;
+                    let next = self.admit(call, costs, now + timeout)?;
+                    let Some(verb) = verb::by_number(detail) else {
+                        self.fail_call(call, &RemoteError::UnknownVerb);
+                        continue;
+                    };
+                    self.waiting = Some(WaitingRequests {
+                        verb,
+                        timeout,
+                        next,
+                        message: frame.body,
+                    });
                 }
                 FrameKind::OneWay => {
                     if let Some(verb) = verb::by_number(detail) {
@@ -131,16 +180,42 @@ impl ServerState {
                 FrameKind::Cancel => {
                     // The response may have crossed it on the way.
                     if let Some(in_flight) = self.in_flight.get(&call) {
-                        return Ok(Some(ServerEvent::Cancelled(in_flight.request_id)));
+                        return Ok(Some(ServerEvent::Cancelled(RequestId {
+                            sequence: in_flight.sequence,
+                            index: 0,
+                            call,
+                        })));
                     }
                 }
                 FrameKind::Ping => frame::write(&mut self.out, Header::bare(FrameKind::Ping), &[]),
-                FrameKind::Hello | FrameKind::Reject | FrameKind::Response | FrameKind::Error => {
+                FrameKind::Hello
+                | FrameKind::Reject
+                | FrameKind::Response
+                | FrameKind::Responses
+                | FrameKind::Error => {
                     return Err(ConnectionError::Unexpected(kind));
                 }
             }
         }
-        Ok(None)
+        self.take_waiting()
+    }
+
+    /// Takes the next request of the last message, if it has one left.
+    fn take_waiting(&mut self) -> Result<Option<ServerEvent>, ConnectionError> {
+        let Some(waiting) = &mut self.waiting else {
+            return Ok(None);
+        };
+        let request = ServerEvent::Request {
+            verb: waiting.verb,
+            body: message::take_request(&mut waiting.message)?,
+            timeout: waiting.timeout,
+            request_id: Some(waiting.next),
+        };
+        waiting.next.index += 1;
+        if waiting.message.is_empty() {
+            self.waiting = None;
+        }
+        Ok(Some(request))
     }
 
     /// Whether the peer takes its responses; they would pile up otherwise.
@@ -148,52 +223,69 @@ impl ServerState {
         self.out.len() < self.window
     }
 
+    /// Admits the requests of a message, and returns the ID of the first.
     fn admit(
         &mut self,
         call: u32,
-        bytes: usize,
+        costs: Costs,
         until: Duration,
     ) -> Result<RequestId, ConnectionError> {
-        let cost = bytes + CALL_OVERHEAD;
+        let cost: usize = costs.iter().sum();
         if self.in_flight_bytes + cost > self.window {
             return Err(ConnectionError::WindowExceeded);
         }
-        self.requests += 1;
-        let (request_id, due) = (
-            RequestId {
-                request: self.requests,
-                call,
-            },
-            Tick::after(until),
-        );
-        let previous = self.in_flight.insert(
-            call,
-            InFlightRequest {
-                request_id,
-                cost,
-                due,
-            },
-        );
-        if previous.is_some() {
+        self.calls += 1;
+        let (sequence, due) = (self.calls, Tick::after(until));
+        let in_flight = InFlightCall {
+            sequence,
+            unanswered: costs.len(),
+            costs,
+            due,
+        };
+        if self.in_flight.insert(call, in_flight).is_some() {
             return Err(ConnectionError::BadCallId(call));
         }
         self.in_flight_bytes += cost;
         self.due.add(due, call);
-        Ok(request_id)
+        Ok(RequestId {
+            sequence,
+            index: 0,
+            call,
+        })
     }
 
     /// Answers a request, if it has no response yet.
     pub(crate) fn respond(&mut self, request_id: RequestId, response: Result<&[u8], &RemoteError>) {
-        let call = request_id.call;
-        let in_flight = self.in_flight.get(&call);
-        let Some(cost) = in_flight
-            .filter(|in_flight| in_flight.request_id == request_id)
-            .map(|in_flight| in_flight.cost)
-        else {
+        let RequestId {
+            sequence,
+            index,
+            call,
+        } = request_id;
+        let in_flight = self.in_flight.get_mut(&call);
+        let Some(in_flight) = in_flight.filter(|in_flight| in_flight.sequence == sequence) else {
             return;
         };
-        self.in_flight.remove(&call);
+        let cost = in_flight.costs.get_mut(usize::from(index));
+        let Some(cost) = cost.map(std::mem::take).filter(|cost| *cost > 0) else {
+            return;
+        };
+        // A peer that has sent a shared message reads one.
+        let is_shared = in_flight.costs.len() > 1;
+        in_flight.unanswered -= 1;
+        if in_flight.unanswered == 0 {
+            self.in_flight.remove(&call);
+        }
         self.in_flight_bytes -= cost;
+        if is_shared
+            && let Ok(body) = response
+            && RESPONSE_PREFIX + body.len() <= message::BODY_MAX.min(self.response_max)
+        {
+            let bytes = self.responses.len() + RESPONSE_PREFIX + body.len();
+            if bytes > message::BYTES_MAX.min(self.response_max) {
+                self.close_responses();
+            }
+            return message::put_response(&mut self.responses, call, index, body);
+        }
         let too_long;
         let response = match response {
             Ok(body) if body.len() > self.response_max => {
@@ -212,11 +304,43 @@ impl ServerState {
             }
         };
         let header = Header {
+            kind,
             detail,
             call,
-            ..Header::bare(kind)
+            timeout: index.into(),
         };
         self.packer.pack(&mut self.out, header, body);
+    }
+
+    /// Writes the responses that share a message to the output buffer.
+    pub(crate) fn close_responses(&mut self) {
+        if !self.responses.is_empty() {
+            let header = Header::bare(FrameKind::Responses);
+            self.packer.pack(&mut self.out, header, &self.responses);
+            self.responses.clear();
+        }
+    }
+
+    /// Fails the requests of a call that have no response yet, and returns them.
+    fn fail_call(&mut self, call: u32, error: &RemoteError) -> Vec<RequestId> {
+        // Those that have not been taken are never executed.
+        self.waiting.take_if(|waiting| waiting.next.call == call);
+        let Some(in_flight) = self.in_flight.get(&call) else {
+            return Vec::new();
+        };
+        let failed: Vec<_> = (0..)
+            .zip(&in_flight.costs)
+            .filter(|(_, cost)| **cost > 0)
+            .map(|(index, _)| RequestId {
+                sequence: in_flight.sequence,
+                index,
+                call,
+            })
+            .collect();
+        for request_id in &failed {
+            self.respond(*request_id, Err(error));
+        }
+        failed
     }
 
     /// Fails the requests whose deadline has passed, and returns them for cancellation.
@@ -231,13 +355,9 @@ impl ServerState {
         while let Some((tick, calls)) = self.due.next_due(now) {
             for call in calls {
                 // Another request can have the number by now.
-                let in_flight = self
-                    .in_flight
-                    .get(&call)
-                    .filter(|in_flight| in_flight.due == tick);
-                if let Some(request_id) = in_flight.map(|in_flight| in_flight.request_id) {
-                    self.respond(request_id, Err(&RemoteError::Timeout));
-                    expired.push(request_id);
+                let in_flight = self.in_flight.get(&call);
+                if in_flight.is_some_and(|in_flight| in_flight.due == tick) {
+                    expired.extend(self.fail_call(call, &RemoteError::Timeout));
                 }
             }
         }

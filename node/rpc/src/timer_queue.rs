@@ -17,7 +17,7 @@ impl Tick {
         Self(millis / TICK_MILLIS + 1)
     }
 
-    fn time(self) -> Duration {
+    pub(crate) fn time(self) -> Duration {
         Duration::from_millis(self.0.saturating_mul(TICK_MILLIS))
     }
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 pub fn feed(target: &str, bytes: &[u8]) {
     match target {
         "frames" => node_rpc::fuzz::frames(bytes),
+        "messages" => node_rpc::fuzz::messages(bytes),
         "lz4" => node_rpc::fuzz::lz4(bytes),
         "hello" => node_rpc::fuzz::hello(bytes),
         "bodies" => {
@@ -58,6 +59,7 @@ mod tests {
     fn the_corpus_does_no_harm() {
         for target in [
             "frames",
+            "messages",
             "lz4",
             "hello",
             "bodies",

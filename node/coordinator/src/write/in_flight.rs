@@ -156,13 +156,12 @@ impl InFlightWrites {
         {
             self.count_response(id, host, Ok(()));
         }
-        let timeout = deadline.remaining();
         let try_send = |host| {
             self.remote.try_send_write(
                 state,
                 host,
                 &request,
-                timeout,
+                deadline,
                 Rc::<Self>::downgrade(self),
                 id,
             )

@@ -1,5 +1,6 @@
 //! Nodes that talk over the simulated network, and over TCP.
 
+use std::cell::RefCell;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -10,11 +11,12 @@ use cql_types::ShardId;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Deadline, Env, Rng as _, SeededRng, SimMachine, TaskGroup};
+use node_env::{Deadline, Env, Rng as _, SeededRng, SimMachine, Stopwatch, TaskGroup};
 use node_tls::{Credentials, NodeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
+use crate::client::CallResult;
 use crate::error::{CallError, RemoteError};
 use crate::frame::{FrameKind, Header};
 use crate::handlers::{Handlers, Reply, echo};
@@ -22,8 +24,10 @@ use crate::handshake::Hello;
 use crate::handshake::tests::hello;
 use crate::network::{Listener, Network};
 use crate::simulation::{SimLink, SimNetwork};
-use crate::verb::{ECHO, SHARD_ECHO};
-use crate::{ConnectionOptions, Endpoint, Peer, Peers, ServerThreads, TcpNetwork};
+use crate::verb::{DIGEST, ECHO, SHARD_ECHO, Verb};
+use crate::{
+    ConnectionOptions, Endpoint, Peer, Peers, ResponseCallback, ServerThreads, TcpNetwork,
+};
 
 /// A node that answers echoes: immediately on its control thread, later on its only shard.
 struct Node {
@@ -153,6 +157,116 @@ fn an_answer_that_takes_too_long_is_late_and_the_next_is_not() {
             .call(other.peer(), &SHARD_ECHO, &[20], soon())
             .await;
         assert_eq!(response.unwrap(), &[20][..]);
+    });
+}
+
+/// Collects each response with its tag and the time that it took.
+struct Responses {
+    since: Stopwatch,
+    received: RefCell<Vec<(usize, Duration, CallResult)>>,
+}
+
+impl ResponseCallback for Responses {
+    fn on_response(&self, tag: usize, _: Peer, response: Result<Bytes, CallError>) {
+        let response = (tag, self.since.elapsed(), response);
+        self.received.borrow_mut().push(response);
+    }
+}
+
+/// Sends requests in one poll, each with its timeout in milliseconds. Returns the number of
+/// messages, and the time and response of each request.
+async fn send_together(
+    from: &Node,
+    to: &Node,
+    requests: &[(&Verb, &[u8], u64)],
+) -> (u64, Vec<(Duration, CallResult)>) {
+    let connected = from
+        .peers
+        .call(to.peer(), &SHARD_ECHO, &[], Deadline::never());
+    connected.await.unwrap();
+    let messages = || from.endpoint.counters().call_messages.get();
+    let before = messages();
+    let responses = Rc::new(Responses {
+        since: Stopwatch::start(),
+        received: RefCell::default(),
+    });
+    for (tag, (verb, body, timeout)) in requests.iter().enumerate() {
+        let deadline = Deadline::after(Duration::from_millis(*timeout));
+        let callback = Rc::<Responses>::downgrade(&responses);
+        assert!(
+            from.peers
+                .try_send(to.peer(), verb, body, deadline, callback, tag)
+        );
+    }
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let mut received = responses.received.take();
+    received.sort_by_key(|(tag, ..)| *tag);
+    assert!(received.iter().map(|(tag, ..)| *tag).eq(0..requests.len()));
+    let received = received.into_iter().map(|(_, at, response)| (at, response));
+    (messages() - before, received.collect())
+}
+
+#[test]
+fn requests_share_a_message_and_a_slow_one_delays_no_other() {
+    run(async {
+        let (_, one, other) = two();
+        let requests: [(&Verb, &[u8], u64); 6] = [
+            (&SHARD_ECHO, &[250], 150),
+            (&DIGEST, &[], 150),
+            (&SHARD_ECHO, &[80], 150),
+            (&DIGEST, &[], 150),
+            (&SHARD_ECHO, &[0, 1], 150),
+            (&SHARD_ECHO, &[250], 1_000),
+        ];
+        let (messages, responses) = send_together(&one, &other, &requests).await;
+        assert_eq!(messages, 3);
+        assert_eq!(other.endpoint.counters().requests.get(), 1 + 6);
+        assert_eq!(one.endpoint.counters().calls.get(), 1 + 6);
+        assert_eq!(one.endpoint.counters().calls_failed.get(), 3);
+        let millis = |index: usize| responses[index].0.as_millis();
+        assert!((150..170).contains(&millis(0)), "{responses:?}");
+        assert!(responses[0].1.as_ref().unwrap_err().may_have_executed());
+        for index in [1, 3] {
+            let error = responses[index].1.as_ref().unwrap_err();
+            assert!(matches!(error, CallError::Remote(RemoteError::UnknownVerb)));
+        }
+        assert!(millis(4) < 80 && millis(2) < 150, "{responses:?}");
+        for index in [2, 4, 5] {
+            assert_eq!(responses[index].1.as_ref().unwrap()[..], *requests[index].1);
+        }
+    });
+}
+
+#[test]
+fn a_message_is_bounded_in_requests_and_in_bytes() {
+    run(async {
+        let (_, one, other) = two();
+        for (count, bytes, expected) in [(130, 1, 3), (9, 4_000, 3), (2, 5_000, 2)] {
+            let body = vec![0; bytes];
+            let requests = vec![(&SHARD_ECHO, &body[..], 1_000); count];
+            let (messages, responses) = send_together(&one, &other, &requests).await;
+            assert_eq!(messages, expected);
+            for (_, response) in responses {
+                assert_eq!(response.unwrap(), body);
+            }
+        }
+    });
+}
+
+#[test]
+fn an_injection_point_fails_one_request_of_a_message() {
+    run(async {
+        let (_, one, other) = two();
+        // The first request opens the connection.
+        let (point, third) = (SHARD_ECHO.receive_point.name, Times::Once { skip: 2 });
+        let injections = &other.env.injections;
+        injections
+            .enable(point, Action::Fail, third, Parameters::new())
+            .unwrap();
+        let requests = [(&SHARD_ECHO, &[0_u8][..], 1_000); 3];
+        let (messages, responses) = send_together(&one, &other, &requests).await;
+        let failed = responses.iter().filter(|(_, response)| response.is_err());
+        assert_eq!((messages, failed.count()), (1, 1));
     });
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use node_env::{Rng as _, SeededRng};
+use node_env::{Deadline, Rng as _, SeededRng};
+use tokio::time::Instant;
 
 use crate::client::ClientState;
 use crate::error::{CallError, RemoteError};
@@ -17,6 +18,9 @@ const SCHEDULES: u64 = 2_000;
 /// A window for a few calls, so that it is often full.
 const WINDOW: usize = 4_000;
 
+/// The number of a request that cannot be cancelled.
+const NO_CALL: u32 = u32::MAX;
+
 /// What happened to a call that was sent.
 #[derive(Debug, PartialEq)]
 enum Completion {
@@ -28,6 +32,8 @@ enum Completion {
 struct Schedule {
     rng: SeededRng,
     now: Duration,
+    /// The instant at which `now` was zero.
+    origin: Instant,
     client: ClientState<u64>,
     server: ServerState,
     /// On the way to the other end; some of it at a time.
@@ -48,10 +54,13 @@ fn travel(rng: &mut SeededRng, from: &mut BytesMut, to: &mut BytesMut) {
 impl Schedule {
     fn new(seed: u64) -> Self {
         let start = Duration::from_secs(5);
+        let mut client = ClientState::new(WINDOW, WINDOW, start);
+        client.shares_messages = !seed.is_multiple_of(4);
         Self {
             rng: SeededRng::new(seed),
             now: start,
-            client: ClientState::new(WINDOW, WINDOW, start),
+            origin: Deadline::after(Duration::ZERO).instant(),
+            client,
             server: ServerState::new(WINDOW, WINDOW, start),
             to_server: BytesMut::new(),
             to_client: BytesMut::new(),
@@ -62,11 +71,13 @@ impl Schedule {
 
     fn step(&mut self) {
         match self.rng.below(10) {
-            0..=2 => self.send(),
+            0 | 1 => self.send(),
+            2 => self.send_shared(),
             3 => self.cancel(),
             4 => self.now += Duration::from_millis(self.rng.below(40)),
             5 => self.work(),
             6 => {
+                self.client.close_messages();
                 let mut out = self.client.out.split();
                 travel(&mut self.rng, &mut out, &mut self.to_server);
                 out.unsplit(self.client.out.split());
@@ -74,6 +85,7 @@ impl Schedule {
                 self.deliver_to_server();
             }
             7 | 8 => {
+                self.server.close_responses();
                 let mut out = self.server.out.split();
                 travel(&mut self.rng, &mut out, &mut self.to_client);
                 out.unsplit(self.server.out.split());
@@ -102,14 +114,33 @@ impl Schedule {
                 .insert(waiter, (Completion::Nothing, self.now + timeout, call));
         } else {
             self.calls
-                .insert(waiter, (Completion::Once, self.now, u32::MAX));
+                .insert(waiter, (Completion::Once, self.now, NO_CALL));
+        }
+    }
+
+    /// Sends a few requests whose deadlines are often, but not always, in one tick.
+    fn send_shared(&mut self) {
+        let shortest = self.rng.below(300);
+        for _ in 0..=self.rng.index(5) {
+            let waiter = self.calls.len() as u64;
+            let timeout = Duration::from_millis(shortest + self.rng.below(8));
+            let mut body = waiter.to_le_bytes().to_vec();
+            body.resize(8 + self.rng.index(100), 7);
+            let verb = [&ECHO, &ECHO, &SHARD_ECHO][self.rng.index(3)];
+            let (now, due) = (self.now, self.now + timeout);
+            let clock = || (now, timeout);
+            let sent = self
+                .client
+                .send_shared(verb, &body, self.origin + due, clock, waiter);
+            let completion = sent.map_or(Completion::Once, |()| Completion::Nothing);
+            self.calls.insert(waiter, (completion, due, NO_CALL));
         }
     }
 
     fn cancel(&mut self) {
         let open = self.calls.values_mut();
         let open: Vec<_> = open
-            .filter(|(completion, ..)| *completion == Completion::Nothing)
+            .filter(|(completion, _, call)| *completion == Completion::Nothing && *call != NO_CALL)
             .collect();
         let chosen = self.rng.index(open.len());
         if let Some((completion, _, call)) = open.into_iter().nth(chosen) {
@@ -202,6 +233,7 @@ fn each_call_is_answered_once_and_in_time() {
         }
         // Everything arrives in the end: no call stays in flight.
         for _ in 0..40 {
+            schedule.client.close_messages();
             schedule
                 .to_server
                 .extend_from_slice(&schedule.client.out.split());
@@ -209,6 +241,7 @@ fn each_call_is_answered_once_and_in_time() {
             while !schedule.working.is_empty() {
                 schedule.work();
             }
+            schedule.server.close_responses();
             schedule
                 .to_client
                 .extend_from_slice(&schedule.server.out.split());
