@@ -15,7 +15,7 @@ mod write;
 
 pub(crate) use planner::Planner;
 pub use read::{GlobalIndex, ReadPath, Replicas};
-pub(crate) use read::{plan_global_index, plan_read};
+pub(crate) use read::{may_have_paxos_state, plan_global_index, plan_read};
 pub(crate) use view_keys::{SHORT_WRITE_BYTES, check_view_keys};
 pub use write::{CasPath, WriteKind, WritePath, plan_list_write};
 pub(crate) use write::{plan_cas, plan_write};

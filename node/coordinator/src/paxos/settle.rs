@@ -16,6 +16,7 @@ use super::error::CasError;
 use super::service::{CasOptions, Partition, Paxos};
 use super::transaction::Transaction;
 use crate::clock_check::await_checked_clock;
+use crate::plan::may_have_paxos_state;
 
 impl Paxos {
     /// Prunes committed values, and settles those that stay undecided for two timeouts; never ends.
@@ -134,7 +135,7 @@ impl Paxos {
         let may_have_state = state
             .schema
             .table_by_id(table)
-            .is_some_and(|table| Self::applies_to(&state, table));
+            .is_some_and(|table| may_have_paxos_state(&state, table));
         let (Some(map), Some(route)) = (
             state.tablets.get(table),
             state.route(table).filter(|_| may_have_state),

@@ -204,7 +204,12 @@ fn plan_system_read<'p>(planner: Planner<'p>, table: &Table) -> Result<ReadPath<
 fn needs_paxos(state: &ShardView, table: &Table, command: &ReadCommand) -> bool {
     matches!(command.partitions, Partitions::Keys(_))
         && command.nearest.is_none()
-        && table.partitioner == state_row::TABLE.partitioner
+        && may_have_paxos_state(state, table)
+}
+
+/// Whether conditional updates of a table that is stored in shards use Paxos.
+pub(crate) fn may_have_paxos_state(state: &ShardView, table: &Table) -> bool {
+    table.partitioner == state_row::TABLE.partitioner
         && !table.is_counter()
         && !table.is_strongly_consistent
         && state.feature_enabled(ClusterFeature::LightweightTransactions)

@@ -17,11 +17,11 @@ use cql_mutation::{
     ColumnSet, Mutation, Narrowing, PageLimit, PartitionUpdate, Partitions, Position, ReadCommand,
     ReplicaRows, Statics, ViewUpdater, ViewUpdates,
 };
-use cql_types::{HostId, TableId, Token, WriteTime};
+use cql_types::{Consistency, HostId, TableId, Token, WriteTime};
 use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use node_env::{Deadline, Injected, Injections, Throttle, injected_bug};
-use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
+use node_replica::{LossCause, ReadError, ReadMode, RequestContext, Route, ShardView, WriteError};
 use smallvec::SmallVec;
 
 use super::base_repair::repair_base;
@@ -362,7 +362,11 @@ impl ViewBuilder {
                 updater.base(),
                 command,
                 ReadMode::Paged,
-                (version, deadline),
+                RequestContext {
+                    level: Consistency::One,
+                    deadline,
+                    version,
+                },
             )
         };
         let pages = peers.iter().zip(join_all(peers.iter().map(read)).await);
