@@ -94,8 +94,8 @@ pub use read::{
     Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead, PartitionRows,
     Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult, ReadStats,
     Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, RowCopies,
-    RowName, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd, Statics,
-    is_prefix_pattern, reconcile, reconcile_narrowed,
+    RowName, RowRead, RowResult, RowSelection, RowSource, RowVersions, Scorer, ShortRead,
+    SortedRows, SourceEnd, Statics, is_prefix_pattern, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,

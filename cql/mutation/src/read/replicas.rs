@@ -147,11 +147,18 @@ impl ReadResult {
     /// # Errors
     /// As [`ReadResult::decode`], and if it has a partition or ends in one that was not asked for.
     pub fn decode_response(bytes: &Bytes, command: &ReadCommand) -> Result<Self, DecodeError> {
-        let result = Self::decode(bytes)?;
-        let is_asked = |token: Token, key: &[u8]| match &command.partitions {
+        Self::decode_requested(bytes, |token, key| match &command.partitions {
             Partitions::Keys(keys) => keys.iter().any(|remaining| remaining.as_bytes() == key),
             Partitions::Range { start, end } => (*start, *end).contains(&token),
-        };
+        })
+    }
+
+    /// As [`ReadResult::decode_response`]; `is_asked` knows the partitions of the request.
+    pub(super) fn decode_requested(
+        bytes: &Bytes,
+        is_asked: impl Fn(Token, &[u8]) -> bool,
+    ) -> Result<Self, DecodeError> {
+        let result = Self::decode(bytes)?;
         let mut last = None;
         let mut partitions = result
             .iter()

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_mutation::{
     DecodeError, Mutation, Narrowing, PartitionHeader, Partitions, Position, RangeTombstones,
-    ReadCommand, ReadResult, ReplicaRows, Row, RowRef, reconcile_narrowed,
+    ReadCommand, ReadResult, ReplicaRows, Row, RowRead, RowRef, reconcile_narrowed,
 };
 use cql_types::Seconds;
 use proptest::prelude::*;
@@ -34,6 +34,7 @@ fn decode_everything(bytes: &[u8]) {
     let _ = RangeTombstones::new().add_chunk(bytes);
     let _ = Position::decode(bytes);
     let _ = ReadCommand::decode(bytes);
+    let _ = RowRead::decode(bytes);
     let table = table();
     let keys = Partitions::Keys((0..4).map(partition).collect());
     let mut command = ReadCommand::all_of(&table, keys, Seconds(0));
