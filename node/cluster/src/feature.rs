@@ -98,6 +98,8 @@ cluster_features! {
     Roles = "roles",
     /// Group 0 has the version 1 tables of roles.
     RolesVersion1 = "roles_version_1",
+    /// Replicas respond to the verb `row_digest`.
+    RowDigests = "row_digests",
     /// The replicas of a node that stays down are rebuilt without it, and it may return.
     SelfHealing = "self_healing",
     /// The source of a stream leaves out the rows whose hashes the receiver names, and a follower of

@@ -45,7 +45,7 @@ pub enum Fallback {
     /// Replicas are down, moving or avoided, or the table always speculates.
     #[error("other replicas must be read")]
     OtherReplicas,
-    /// The digest or the local commit log sync has not come in time.
+    /// The row, the digest or the local commit log sync has not come in time.
     #[error("a replica is slow")]
     SlowReplica,
     /// The digest differs, or an error has come in its place.

@@ -44,6 +44,7 @@ impl ReplicaService {
             .with(&verb::HINTS, self.async_handler(hints::serve))
             .with(&verb::READ, self.handler(read::serve_rows))
             .with(&verb::DIGEST, self.handler(read::serve_digest))
+            .with(&verb::ROW_DIGEST, self.handler(read::serve_row_digest))
             .with(
                 &verb::MUTATION_READ,
                 self.async_handler(read::serve_mutations),

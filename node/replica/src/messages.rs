@@ -8,6 +8,7 @@ pub mod hints;
 pub(crate) mod mutations;
 pub mod read;
 pub mod response;
+pub mod row_digest;
 pub mod traced;
 pub mod update;
 pub mod write;

@@ -143,6 +143,13 @@ impl Route {
         }
     }
 
+    /// The number of the tablet that has a token.
+    #[must_use]
+    #[inline]
+    pub fn tablet_index(&self, token: Token) -> usize {
+        self.tablets.index(token)
+    }
+
     /// What derives the updates of its materialized views and global indexes.
     #[must_use]
     #[inline]

@@ -68,13 +68,24 @@ pub struct Verb {
     pub receive_point: InjectionPoint,
 }
 
+impl Verb {
+    /// A verb that takes over some requests of an older one keeps its injection points.
+    const fn with_points_of(self, other: &Self) -> Self {
+        Self {
+            send_point: other.send_point,
+            receive_point: other.receive_point,
+            ..self
+        }
+    }
+}
+
 /// Declares verbs, their injection points, and [`VERBS`].
 macro_rules! verbs {
     ($(
         #[doc = $doc:literal]
         $verb:ident = $number:literal $name:literal {
             class: $class:ident, mutates: $mutates:literal, fencing: $fencing:ident, idempotent: $idempotent:literal,
-            feature: $feature:expr
+            feature: $feature:expr $(, points_of: $other:ident)?
         }
     )+) => {
         $(
@@ -96,7 +107,7 @@ macro_rules! verbs {
                     concat!("rpc_receive_", $name),
                     concat!("before this node handles `", $name, "` from a peer"),
                 ),
-            };
+            }$(.with_points_of(&$other))?;
         )+
 
         /// All verbs, by number.
@@ -165,6 +176,8 @@ verbs! {
     GROUP0_RECOVERY = 31 "group0_recovery" { class: Control, mutates: true, fencing: None, idempotent: false, feature: None }
     /// Has a node run a round of a view check. Its repairs are fenced writes of their own, so it may be cancelled.
     VIEW_CHECK = 35 "view_check" { class: Background, mutates: false, fencing: None, idempotent: true, feature: Some("view_check_rounds") }
+    /// As `digest`, for one row and without a read command.
+    ROW_DIGEST = 37 "row_digest" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("row_digests"), points_of: DIGEST }
 }
 
 /// The verb with that number.

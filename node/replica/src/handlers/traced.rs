@@ -25,6 +25,7 @@ pub(super) async fn serve(service: Rc<ReplicaService>, mut request: Request) -> 
         _ if number == verb::WRITE.number => write::serve(&service, request),
         _ if number == verb::READ.number => read::serve_rows(&service, request),
         _ if number == verb::DIGEST.number => read::serve_digest(&service, request),
+        _ if number == verb::ROW_DIGEST.number => read::serve_row_digest(&service, request),
         _ if number == verb::MUTATION_READ.number => {
             Reply::later(read::serve_mutations(Rc::clone(&service), request))
         }

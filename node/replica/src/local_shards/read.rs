@@ -2,20 +2,22 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{Ranking, ReadCommand, ReadResult};
+use cql_mutation::{Ranking, ReadCommand, ReadResult, RowRead, RowResult};
 use cql_schema::Table;
-use cql_types::{ShardId, length_usize};
+use cql_types::{ShardId, Token, length_usize};
 use futures_util::future::try_join_all;
 use node_env::Deadline;
-use node_storage::LogPosition;
+use node_storage::{LogPosition, keys_of_single_rows};
 
 use super::LocalShards;
 use crate::error::{FetchError, ReadError};
-use crate::paging::{Pager, ReadDeadline};
+use crate::fallback::{Fallback, PointError};
+use crate::paging::{Pager, ReadDeadline, check_tombstones};
 use crate::read_memory::ReadMode;
 use crate::read_routing::{ReadHosts, Scope, not_routed, read_owner, route_read};
-use crate::request::{Read, ReplicaRequest};
+use crate::request::{PointRead, Read, ReplicaRequest};
 use crate::search_routing::route_search;
+use crate::view::Route;
 
 impl LocalShards {
     /// Reads a part of a page, and waits until it is durable. It may end anywhere.
@@ -71,6 +73,86 @@ impl LocalShards {
         self.tracer.note_read(self.shard(), &found.result);
         mode.check_size(|| found.result.byte_count() as u64)?;
         Ok(Some((found.result, found.depends_on)))
+    }
+
+    /// Reads a short row that this shard owns in the newest state, whose `route` this is. Returns
+    /// what `take` makes of it, which may be told when the position is durable.
+    ///
+    /// # Errors
+    /// [`PointError`] says whether the general read can serve it.
+    #[inline]
+    pub fn read_row<T>(
+        &self,
+        route: &Route,
+        table: &Table,
+        read: &RowRead,
+        token: Token,
+        take: impl FnOnce(&RowResult) -> T,
+    ) -> Result<(T, LogPosition), PointError> {
+        let row = &mut *self.row.borrow_mut();
+        let depends_on = self.replica.read_row(route, table, read, token, row)?;
+        let size = ReadMode::ShortRow.check_size(|| row.byte_count() as u64);
+        if size.is_err() {
+            return Err(PointError::Declined(Fallback::LongRow));
+        }
+        if self.tracer.current().is_some() {
+            self.tracer.note_read(self.shard(), &row.to_result());
+        }
+        Ok((take(row), depends_on))
+    }
+
+    /// As [`LocalShards::read_local`], for a request of another node. A short row of another shard
+    /// is read there as a point read, which takes no memory permit and no task.
+    pub(crate) async fn read_for_peer(
+        &self,
+        table: &Arc<Table>,
+        mut command: ReadCommand,
+        mode: ReadMode,
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        if let Some((shard, token, moves)) = self.other_owner(table, &command, mode) {
+            let read = Read {
+                table: Arc::clone(table),
+                command,
+                moves,
+            };
+            let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
+            let response = self.shard_client.call(shard, request, deadline).await?;
+            let (point, found) = response.read_now();
+            match found {
+                // The other shard responds when what it read is durable there.
+                Ok(rows) => {
+                    self.tracer.note_read(shard, &rows);
+                    check_tombstones(&rows.stats, &point.read.command.page)?;
+                    mode.check_size(|| rows.byte_count() as u64)?;
+                    return Ok(rows);
+                }
+                Err(PointError::Declined(_)) => command = point.read.command,
+                Err(PointError::Failed(error)) => {
+                    return Err(ReadError::from_fetch(error, &point.read.command.page));
+                }
+            }
+        }
+        self.read_local(table, &command, mode, deadline).await
+    }
+
+    /// The other shard that owns the short row of a command, with the token and the moves of
+    /// tablets by which it was found.
+    fn other_owner(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        mode: ReadMode,
+    ) -> Option<(ShardId, Token, u64)> {
+        if mode != ReadMode::ShortRow || !self.replica.fast_paths().is_enabled() {
+            return None;
+        }
+        let [key] = keys_of_single_rows(command)? else {
+            return None;
+        };
+        let (state, token) = (self.state(), table.token(key));
+        let shard = state.owner(table.id, token)?;
+        (shard != self.shard()).then(|| (shard, token, state.tablets.moves()))
     }
 
     /// Reads once from a shard of this node, which was found by the tablets after so many moves.

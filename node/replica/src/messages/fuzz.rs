@@ -4,12 +4,13 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{
-    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, reconcile_narrowed,
+    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, RowRead,
+    reconcile_narrowed,
 };
 use cql_types::Seconds;
 use system_tables::system::messina_hints::TABLE;
 
-use super::{hints, read, response, write};
+use super::{hints, read, response, row_digest, write};
 use crate::known_columns;
 
 pub use super::fuzz_updates::updates;
@@ -36,6 +37,13 @@ pub fn bodies(bytes: &Bytes) {
     if let Ok((.., mutations)) = write::decode(bytes) {
         let columns = known_columns::example(1);
         let _are_known = mutations.iter().all(|one| columns.cover(&one.update));
+    }
+    if let Ok(request) = row_digest::decode(bytes) {
+        let read = request.read;
+        assert_eq!(RowRead::of(&read.to_command()).as_ref(), Some(&read));
+        let mut again = Vec::new();
+        read.encode(&mut again);
+        assert_eq!(RowRead::decode(&again), Ok(read));
     }
     if let Ok(content) = response::decode_read(bytes) {
         let command = ReadCommand {

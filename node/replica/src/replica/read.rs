@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
+use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult};
 use cql_schema::Table;
 use cql_types::Token;
-use node_storage::{LiveRows, ReadOutput, SpaceRange, WithTombstones};
+use node_storage::{LiveRows, LogPosition, ReadOutput, SpaceRange, StorageError, WithTombstones};
 
 use super::Replica;
 use crate::error::FetchError;
@@ -87,16 +87,44 @@ impl Replica {
         command: &ReadCommand,
         token: Token,
     ) -> Result<ReadOutput, PointError> {
+        self.read_if_served(route, table, || {
+            self.store
+                .try_read_now(table, command, Some(token), route.ranges())
+        })
+    }
+
+    /// Reads one row into `out`, and returns the position of the log that it depends on. `route` is
+    /// of the newest state, and leads to this shard.
+    #[inline]
+    pub(crate) fn read_row(
+        &self,
+        route: &Route,
+        table: &Table,
+        read: &RowRead,
+        token: Token,
+        out: &mut RowResult,
+    ) -> Result<LogPosition, PointError> {
+        self.read_if_served(route, table, || {
+            self.store
+                .try_read_row(table, read, token, route.ranges(), out)
+        })
+    }
+
+    /// Runs a point read of storage, unless a tablet has yet to arrive or the table was replaced.
+    #[inline]
+    fn read_if_served<T>(
+        &self,
+        route: &Route,
+        table: &Table,
+        read: impl FnOnce() -> Result<Option<T>, StorageError>,
+    ) -> Result<T, PointError> {
         if self.pending_tablets.borrow().any_pending() {
             return Err(PointError::Declined(Fallback::TabletMoved));
         }
         if route.has_replaced(table) {
             return Err(PointError::Failed(FetchError::NoTable(table.id)));
         }
-        match self
-            .store
-            .try_read_now(table, command, Some(token), route.ranges())
-        {
+        match read() {
             Ok(Some(output)) => Ok(output),
             Ok(None) => Err(PointError::Declined(Fallback::LongRow)),
             Err(error) if error.is_would_block() => Err(PointError::Declined(Fallback::NeedsDisk)),

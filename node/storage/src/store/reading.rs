@@ -108,19 +108,31 @@ impl Shard {
         keys: read::SingleKeys<'_>,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
+        self.with_row_cache(table, command.bypass_cache, |memtables, reader, cache| {
+            read::read_single_rows(table, command, keys, owned_ranges, memtables, reader, cache)
+        })
+    }
+
+    /// Runs a point read of a table, with the row cache if it may use that.
+    #[inline]
+    pub(super) fn with_row_cache<T>(
+        &self,
+        table: &Table,
+        bypass_cache: bool,
+        read: impl FnOnce(&[&Memtable], Reader, Option<CacheAccess<'_>>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         let access = CacheAccess {
             cache: &self.node.row_cache,
             epoch: self.node.row_cache.epoch(),
             sampler: &self.cache_sampler,
             counters: &self.counters,
         };
-        let bypass_cache = command.bypass_cache
+        let bypasses_blocks = bypass_cache
             || self.cache_sampler.bypasses_block_cache(table) && !self.node.spaces.has_had_losses();
-        self.with_memtables(bypass_cache, |memtables, reader| {
+        self.with_memtables(bypasses_blocks, |memtables, reader| {
             // Only the snapshot knows which rows a damaged block has made incomplete.
-            let uses_cache = !command.bypass_cache && !self.node.spaces.has_had_losses();
-            let cache = uses_cache.then_some(access);
-            read::read_single_rows(table, command, keys, owned_ranges, memtables, reader, cache)
+            let uses_cache = !bypass_cache && !self.node.spaces.has_had_losses();
+            read(memtables, reader, uses_cache.then_some(access))
         })
     }
 
