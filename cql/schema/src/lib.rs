@@ -67,8 +67,8 @@ pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
 pub use names::is_superuser_writable;
 pub use options::{
-    MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, TombstoneGc,
-    TombstoneGcMode, speculation_delay,
+    MAX_TTL_SECONDS, OptionMap, RateLimit, SpeculativeRetry, TableOptions, TabletOptions,
+    TombstoneGc, TombstoneGcMode,
 };
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};

@@ -20,7 +20,7 @@ pub use cql_spec::options::MAX_TTL_SECONDS;
 pub use map::OptionMap;
 pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
-pub use speculative::speculation_delay;
+pub use speculative::SpeculativeRetry;
 pub use tablets::TabletOptions;
 pub use tombstone_gc::{TombstoneGc, TombstoneGcMode};
 pub(crate) use with::AlteredOptions;

@@ -39,7 +39,7 @@ use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
 use crate::plan::Planner;
 use crate::raised_level::QuorumKeyspaces;
-use crate::read::{DroppedIndexGuard, PagedReader, ReplicatedReader};
+use crate::read::{DroppedIndexGuard, InFlightReads, PagedReader, ReplicatedReader};
 use crate::read_barrier::ReadBarrier;
 use crate::remote_replicas::RemoteReplicas;
 use crate::schema_agreement::SchemaAgreement;
@@ -115,6 +115,7 @@ pub struct Coordinator {
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) options: Setting<CoordinatorOptions>,
     pub(crate) background: BackgroundBudget,
+    rows: Rc<InFlightReads>,
     counter_coordinator: Rc<CounterCoordinator>,
     system: Rc<SystemTableReader>,
     is_virtual: Box<dyn Fn(TableId) -> bool>,
@@ -329,6 +330,7 @@ impl Coordinator {
         };
         Self {
             local,
+            rows: Rc::new(InFlightReads::new(Rc::clone(&reader))),
             reader,
             writer,
             batchlog,
@@ -479,6 +481,15 @@ impl Coordinator {
     /// Writes in flight get no response.
     pub async fn run_write_handlers(self: Rc<Self>) {
         Rc::clone(&self.writer.in_flight).run().await;
+    }
+
+    /// Takes the responses of other shards to replicated reads of single rows, and hands the slow
+    /// ones to the general read; never ends.
+    ///
+    /// # Cancel safety
+    /// Reads in flight may get no response.
+    pub async fn run_read_handlers(self: Rc<Self>) {
+        self.rows.run().await;
     }
 
     /// For a shard that stops, after its clients: what other replicas have not acknowledged becomes hints on its disk.

@@ -20,6 +20,7 @@
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
 //! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
 //! | `SystemTableStore` | `system_tables` | the system tables that are stored in shards |
+//! | `InFlightReads` | `read` | reads of one row from one or two replicas, without a future |
 //! | `PagedReader`, `ReplicatedReader` | `read` | pages, digest reads, speculative retry, read repair |
 //! | `RemoteReplicas` | `remote_replicas` | one call to one replica |
 //! | `LocalShards` | `node_replica` | this node as a replica |

@@ -317,16 +317,6 @@ impl Quorum {
         self.required[..] == [1]
     }
 
-    /// Whether the level needs two responses, and these replicas can give them.
-    pub(crate) fn is_reached_by(&self, pair: [HostId; 2]) -> bool {
-        self.required[..] == [2]
-            && self
-                .set(0)
-                .filter(|voter| pair.contains(&voter.host))
-                .count()
-                == 2
-    }
-
     /// Whether every replica has responded with success.
     pub(crate) fn is_unanimous(&self) -> bool {
         self.replicas.iter().all(|voter| voter.vote == Vote::Yes)

@@ -5,32 +5,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
+use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows, RowRead};
 use cql_schema::Table;
 use cql_types::HostId;
 use futures_util::future::try_join_all;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{Deadline, Reader};
 use node_replica::messages::read;
 use node_replica::messages::response::{decode_read, decode_write};
+use node_replica::messages::row_digest;
 use node_replica::messages::traced;
 use node_replica::messages::update;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
-    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext, ShardView,
-    Trace, Update, Updated, WriteCause, WriteError,
+    Fallback, Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, RequestContext,
+    ShardView, Trace, Update, Updated, WriteCause, WriteError,
 };
 use node_rpc::{CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, verb};
 
 use crate::counters::CoordinatorCounters;
-use crate::traced_call::{ReplicaCall, TracedCall};
+use crate::traced_call::TracedCall;
 
 /// About so many bytes of a [`FencedWriter`] are in flight at a time: a replica accepts only so much that it has not acknowledged.
 const WINDOW_BYTES: usize = 4 << 20;
+
+/// Enough for most requests of `row_digest`.
+const ROW_REQUEST_BYTES: usize = 96;
+
+/// Who gets the response to a request that has no future.
+pub(crate) struct ResponseTarget {
+    pub(crate) callback: Weak<dyn ResponseCallback>,
+    pub(crate) tag: usize,
+}
 
 /// One shard's client of the other nodes.
 pub(crate) struct RemoteReplicas {
@@ -41,6 +50,8 @@ pub(crate) struct RemoteReplicas {
     counters: Arc<CoordinatorCounters>,
     /// The traced writes that wait for their callback, which comes by their deadline.
     traced_writes: RefCell<BTreeMap<(usize, HostId), TracedCall>>,
+    /// The buffer in which a request of `row_digest` is encoded.
+    row_request: RefCell<Vec<u8>>,
 }
 
 impl RemoteReplicas {
@@ -56,6 +67,7 @@ impl RemoteReplicas {
             down: RefCell::new(down),
             counters,
             traced_writes: RefCell::default(),
+            row_request: RefCell::default(),
         }
     }
 
@@ -67,6 +79,14 @@ impl RemoteReplicas {
     /// Whether the failure detector misses a node. It does not miss one that has left.
     pub(crate) fn is_marked_down(&self, host: HostId) -> bool {
         self.down.borrow_mut().load().contains(&host)
+    }
+
+    /// A number that changes whenever the nodes that are marked down do.
+    #[inline]
+    pub(crate) fn down_version(&self) -> u64 {
+        let mut down = self.down.borrow_mut();
+        down.load();
+        down.version()
     }
 
     /// Follows the nodes that are marked down.
@@ -255,40 +275,104 @@ impl RemoteReplicas {
             .await
     }
 
-    /// Asks another node for its digest, if the connection can take the request now.
-    pub(crate) fn try_send_digest_read(
+    /// The digest of one row of another node, which is that of [`ReadResult::row_digest`].
+    pub(crate) async fn read_row_digest(
+        &self,
+        host: HostId,
+        row: &RowRead,
+        context: RequestContext,
+    ) -> Result<u128, ReadError> {
+        let mut request = Vec::with_capacity(ROW_REQUEST_BYTES);
+        encode_row_digest(&self.local.state(), row, context.version, &mut request);
+        let response = self.call(host, &verb::ROW_DIGEST, &request, context.deadline);
+        self.digest_response(host, None, response.await)
+    }
+
+    /// Asks another node for the digest of a row, without a future. The target must pass the
+    /// response and the returned call to [`RemoteReplicas::digest_response`].
+    #[inline]
+    pub(crate) fn try_send_row_digest(
+        &self,
+        state: &ShardView,
+        host: HostId,
+        row: &RowRead,
+        context: RequestContext,
+        target: ResponseTarget,
+    ) -> Result<Option<Box<TracedCall>>, Fallback> {
+        let request = &mut *self.row_request.borrow_mut();
+        request.clear();
+        encode_row_digest(state, row, context.version, request);
+        self.try_send_to(
+            state,
+            host,
+            &verb::ROW_DIGEST,
+            request,
+            context.deadline,
+            target,
+        )
+    }
+
+    /// Asks another node for a row, without a future. The target must pass the response and the
+    /// returned call to [`RemoteReplicas::row_response`].
+    pub(crate) fn try_send_read(
         &self,
         state: &ShardView,
         host: HostId,
         command: &ReadCommand,
-        version: i64,
-        timeout: Duration,
-    ) -> Option<ReplicaCall> {
-        let (peer, request) = (peer(state, host)?, encode_read(state, command, version));
-        let Some(trace) = self.trace(state) else {
-            let call = self
-                .peers
-                .try_call(peer, &verb::DIGEST, &request, timeout)?;
-            return Some(ReplicaCall { call, traced: None });
-        };
-        let wrapped = traced::encode(&verb::DIGEST, &request);
-        let call = self
-            .peers
-            .try_call(peer, &verb::TRACED, &wrapped, timeout)?;
-        let traced = TracedCall::begin(trace, peer, &verb::DIGEST, request.len());
-        Some(ReplicaCall {
-            call,
-            traced: Some(Box::new(traced)),
-        })
+        context: RequestContext,
+        target: ResponseTarget,
+    ) -> Result<Option<Box<TracedCall>>, Fallback> {
+        let request = encode_read(state, command, context.version);
+        self.try_send_to(state, host, &verb::READ, &request, context.deadline, target)
     }
 
-    /// The digest in the response to [`RemoteReplicas::try_send_digest_read`].
-    pub(crate) fn decode_digest(
+    /// Sends a request if the connection can take it now. Returns its call if it is traced.
+    #[inline]
+    fn try_send_to(
+        &self,
+        state: &ClusterState,
+        host: HostId,
+        verb: &Verb,
+        request: &[u8],
+        deadline: Deadline,
+        ResponseTarget { callback, tag }: ResponseTarget,
+    ) -> Result<Option<Box<TracedCall>>, Fallback> {
+        let (peers, not_sent) = (&self.peers, Fallback::ConnectionNotReady);
+        let peer = peer(state, host).ok_or(not_sent)?;
+        let Some(trace) = self.trace(state) else {
+            let is_sent = peers.try_send(peer, verb, request, deadline, callback, tag);
+            return is_sent.then_some(None).ok_or(not_sent);
+        };
+        let wrapped = traced::encode(verb, request);
+        if !peers.try_send(peer, &verb::TRACED, &wrapped, deadline, callback, tag) {
+            return Err(not_sent);
+        }
+        let call = TracedCall::begin(trace, peer, verb, request.len());
+        Ok(Some(Box::new(call)))
+    }
+
+    /// The digest in the response to `row_digest`.
+    #[inline]
+    pub(crate) fn digest_response(
         &self,
         host: HostId,
+        traced: Option<Box<TracedCall>>,
         response: Result<Bytes, CallError>,
     ) -> Result<u128, ReadError> {
+        let response = unwrap_traced(traced, response);
         self.decode_response(host, response, |content| read::decode_digest(content))
+    }
+
+    /// The rows in the response to [`RemoteReplicas::try_send_read`].
+    pub(crate) fn row_response(
+        &self,
+        host: HostId,
+        traced: Option<Box<TracedCall>>,
+        row: &RowRead,
+        response: Result<Bytes, CallError>,
+    ) -> Result<ReadResult, ReadError> {
+        let response = unwrap_traced(traced, response);
+        self.decode_response(host, response, |content| Ok(row.decode_response(content)?))
     }
 
     /// The rows and tombstones of one replica, which may be this node.
@@ -412,6 +496,31 @@ fn encode_read(state: &ShardView, command: &ReadCommand, version: i64) -> Vec<u8
         command,
         |feature| state.feature_enabled(feature),
     )
+}
+
+#[inline]
+fn encode_row_digest(state: &ShardView, row: &RowRead, version: i64, out: &mut Vec<u8>) {
+    let version = state.may_migrate().then_some(version);
+    row_digest::encode(version, request_truncation(state, [row.table]), row, out);
+}
+
+/// The response to the verb that a call has wrapped, if it is traced.
+#[inline]
+fn unwrap_traced(
+    traced: Option<Box<TracedCall>>,
+    response: Result<Bytes, CallError>,
+) -> Result<Bytes, CallError> {
+    match traced {
+        None => response,
+        Some(call) => call.finish(response),
+    }
+}
+
+/// Whether every node understands `row_digest`, and `digest` for the reads that it cannot serve.
+#[inline]
+pub(crate) fn supports_row_digests(state: &ClusterState) -> bool {
+    state.feature_enabled(ClusterFeature::RowDigests)
+        && state.feature_enabled(ClusterFeature::DigestReads)
 }
 
 /// The result of a write that was sent to a node.

@@ -2,14 +2,12 @@
 //! its response brings the replica's steps. A traced request takes the same path as any other.
 
 use std::net::IpAddr;
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use node_replica::messages::traced::TracedResponse;
 use node_replica::{Step, Trace};
-use node_rpc::{CallError, Peer, SentCall, Verb, body};
+use node_rpc::{CallError, Peer, Verb, body};
 
 /// A call in flight whose steps go to a trace.
 pub(crate) struct TracedCall {
@@ -58,24 +56,5 @@ impl TracedCall {
             response.len()
         ));
         Ok(response.into())
-    }
-}
-
-/// The response to a request that was sent without waiting, whether it is traced or not.
-pub(crate) struct ReplicaCall {
-    pub(crate) call: SentCall,
-    pub(crate) traced: Option<Box<TracedCall>>,
-}
-
-impl Future for ReplicaCall {
-    type Output = Result<Bytes, CallError>;
-
-    #[inline]
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let response = ready!(Pin::new(&mut self.call).poll(context));
-        Poll::Ready(match self.traced.take() {
-            None => response,
-            Some(traced) => traced.finish(response),
-        })
     }
 }

@@ -97,6 +97,15 @@ impl Stopwatch {
     pub fn elapsed(self) -> Duration {
         self.0.elapsed()
     }
+
+    /// The deadline that is so much later than its start. It reads no clock.
+    #[must_use]
+    #[inline]
+    pub fn deadline(self, wait: Duration) -> Deadline {
+        Deadline {
+            at: self.0 + wait.min(Deadline::LONGEST),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -129,6 +129,8 @@ pub enum InjectedBug {
     RetryCounterWithoutReplicas,
     /// A replica serves a read that was routed by a topology before the fence.
     SkipReadFence,
+    /// A coordinator takes any digest of a row for that of its own row.
+    IgnoreRowDigest,
     /// A former replica fails an update from an older topology, and does not call it stale.
     RejectUpdateAtFormerReplica,
     /// A tablet enters its next stage without a barrier.

@@ -77,7 +77,7 @@ pub use link_watch::LinkWatch;
 pub use listener::{IncomingConnection, ServerThreads};
 pub use membership::{Claims, LostGeneration, Membership, MisdirectedCall};
 pub use network::{DetachedSocket, Listener, Network, Socket};
-pub use outbound::{ResponseCallback, SentCall};
+pub use outbound::ResponseCallback;
 pub use peers::{Peer, Peers};
 pub use tcp::TcpNetwork;
 pub use verb::{Class, Verb};

@@ -141,19 +141,6 @@ impl OutboundConnection {
         response.await
     }
 
-    /// Sends a request if it can go immediately.
-    pub(crate) fn try_call(
-        self: &Rc<Self>,
-        verb: &Verb,
-        body: &[u8],
-        timeout: Duration,
-    ) -> Option<PendingCall> {
-        let State::Open(client) = &mut *self.state.borrow_mut() else {
-            return None;
-        };
-        self.begin(client, verb, body, timeout).ok()
-    }
-
     fn begin(
         self: &Rc<Self>,
         client: &mut ClientState<Waiter>,
@@ -471,21 +458,6 @@ impl Future for PendingCall {
         };
         let response = Pin::new(&mut self.response).poll(context);
         response.map(|response| response.unwrap_or_else(stopped))
-    }
-}
-
-/// The response to [`Peers::try_call`](crate::Peers::try_call), which comes by its deadline. Dropping it cancels the call.
-pub struct SentCall(pub(crate) PendingCall);
-
-impl Future for SentCall {
-    type Output = CallResult;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<CallResult> {
-        let response = Pin::new(&mut self.0).poll(context);
-        if let Poll::Ready(Err(_)) = response {
-            self.0.connection.endpoint.counters().calls_failed.add(1);
-        }
-        response
     }
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, ShardId};
@@ -14,7 +13,7 @@ use node_env::{Deadline, TaskGroup};
 use crate::endpoint::Endpoint;
 use crate::error::{CallError, SendError};
 use crate::handshake::Preamble;
-use crate::outbound::{OutboundConnection, ResponseCallback, SentCall};
+use crate::outbound::{OutboundConnection, ResponseCallback};
 use crate::verb::{Class, Verb};
 
 /// Another node.
@@ -115,25 +114,6 @@ impl Peers {
                 .try_send(verb, body, deadline, to, tag);
         self.endpoint.counters().calls.add(is_sent.into());
         is_sent
-    }
-
-    /// Sends a request if the connection is open and has room for it. Otherwise [`Peers::call`] waits, or says why not.
-    #[must_use]
-    pub fn try_call(
-        &self,
-        peer: Peer,
-        verb: &Verb,
-        body: &[u8],
-        timeout: Duration,
-    ) -> Option<SentCall> {
-        if self.endpoint.inner.injections.is_enabled(verb.send_point) {
-            return None;
-        }
-        let call = self
-            .connection(peer, verb.class)
-            .try_call(verb, body, timeout)?;
-        self.endpoint.counters().calls.add(1);
-        Some(SentCall(call))
     }
 
     /// Tells a peer something, if a connection takes it or is about to.

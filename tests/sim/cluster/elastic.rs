@@ -16,6 +16,7 @@ mod recovery_leaders;
 mod relays;
 mod repair;
 mod replication_changes;
+mod row_digests;
 mod streams;
 mod strong;
 mod strong_full_disk;

@@ -151,12 +151,13 @@ fn explain_traces_and_counters_agree_on_three_nodes() {
         let (_network, members) = cluster_of(3, 1, &[TABLE, INSERT]).await;
         let (owner, other) = shards(&members);
         let one_digest = "an inline read with one digest from another replica";
-        let one_row = "a read of one row from as many replicas as the level needs";
+        let sent =
+            "a point read sent to another shard or node, with one digest from another replica";
         let paged = "a paged read from as many replicas as the level needs";
         for (shard, statement, path, work, remote_replicas) in [
             (owner, INSERT, "a write to all replicas", [0, 0, 3], 2),
             (owner, POINT_READ, one_digest, [0, 2, 0], 1),
-            (other, POINT_READ, one_row, [1, 2, 0], 1),
+            (other, POINT_READ, sent, [0, 2, 0], 1),
             (owner, SLICE, paged, [2, 2, 0], 1),
         ] {
             let events = check(&members, shard, Quorum, statement, path, Some(work)).await;
@@ -170,6 +171,11 @@ fn explain_traces_and_counters_agree_on_three_nodes() {
             (Quorum, batch.as_str(), "a write through the batchlog"),
             (Quorum, CONDITIONAL, "a conditional update by Paxos"),
             (Serial, POINT_READ, "a read by Paxos"),
+            (
+                All,
+                POINT_READ,
+                "a read of one row from as many replicas as the level needs",
+            ),
         ] {
             check(&members, owner, level, statement, path, None).await;
         }

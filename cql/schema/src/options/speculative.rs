@@ -2,30 +2,73 @@
 
 use std::time::Duration;
 
-/// How long a read waits for a replica before it asks another one; `None` if it never does.
-///
-/// `policy` is the option as a table has it. `percentile` says within which time so many percent of reads are answered.
-pub fn speculation_delay(policy: &str, percentile: impl Fn(f64) -> Duration) -> Option<Duration> {
-    let threshold = |text: &str| match text.strip_suffix('p') {
-        Some(percent) => Some(percentile(percent.parse().ok()?)),
-        None => {
-            Duration::try_from_secs_f64(text.strip_suffix("ms")?.parse::<f64>().ok()? / 1e3).ok()
+/// The parsed option `speculative_retry`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct SpeculativeRetry(Policy);
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Policy {
+    Never,
+    After(Threshold),
+    Min(Threshold, Threshold),
+    Max(Threshold, Threshold),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Threshold {
+    Percentile(f64),
+    Fixed(Duration),
+}
+
+impl SpeculativeRetry {
+    /// Parses the option as a table has it.
+    #[must_use]
+    pub fn parse(policy: &str) -> Self {
+        Self(parse_policy(policy).unwrap_or(Policy::Never))
+    }
+
+    /// How long a read waits for a replica before it asks another one; `None` if it never does.
+    ///
+    /// `percentile` says within which time so many percent of reads are answered.
+    #[inline]
+    pub fn delay(self, percentile: impl Fn(f64) -> Duration) -> Option<Duration> {
+        let delay = |threshold| match threshold {
+            Threshold::Percentile(percent) => percentile(percent),
+            Threshold::Fixed(delay) => delay,
+        };
+        match self.0 {
+            Policy::Never => None,
+            Policy::After(threshold) => Some(delay(threshold)),
+            Policy::Min(first, second) => Some(delay(first).min(delay(second))),
+            Policy::Max(first, second) => Some(delay(first).max(delay(second))),
         }
-    };
+    }
+}
+
+fn parse_policy(policy: &str) -> Option<Policy> {
     let Some((function, arguments)) = policy.split_once('(') else {
         return if policy == "ALWAYS" {
-            Some(Duration::ZERO)
+            Some(Policy::After(Threshold::Fixed(Duration::ZERO)))
         } else {
-            threshold(policy)
+            parse_threshold(policy).map(Policy::After)
         };
     };
     let (first, second) = arguments.strip_suffix(')')?.split_once(',')?;
-    let (first, second) = (threshold(first)?, threshold(second)?);
+    let (first, second) = (parse_threshold(first)?, parse_threshold(second)?);
     Some(if function == "MIN" {
-        first.min(second)
+        Policy::Min(first, second)
     } else {
-        first.max(second)
+        Policy::Max(first, second)
     })
+}
+
+fn parse_threshold(text: &str) -> Option<Threshold> {
+    if let Some(percent) = text.strip_suffix('p') {
+        return percent.parse().ok().map(Threshold::Percentile);
+    }
+    let millis: f64 = text.strip_suffix("ms")?.parse().ok()?;
+    let delay = Duration::try_from_secs_f64(millis / 1e3).ok()?;
+    Some(Threshold::Fixed(delay))
 }
 
 /// The usual form of a speculative retry: `ALWAYS`, `NEVER`, `99p`, `50ms`, `MIN(99p,50ms)`; `None` if it
@@ -86,7 +129,7 @@ mod tests {
             ("MIN(99p,50ms)", Some(7)),
             ("MAX(50ms,99p)", Some(50)),
         ] {
-            let delay = speculation_delay(policy, |_| Duration::from_millis(7));
+            let delay = SpeculativeRetry::parse(policy).delay(|_| Duration::from_millis(7));
             assert_eq!(delay, millis.map(Duration::from_millis), "{policy}");
         }
     }

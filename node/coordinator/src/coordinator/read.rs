@@ -193,6 +193,7 @@ impl Coordinator {
         };
         let paged =
             |source, replicas| self.read_paged(state, table, command, source, replicas, options);
+        let direct = |token, replicas| self.rows.read(token, replicas, table, command, options);
         let page: PendingRead = match path {
             ReadPath::Inline {
                 shard,
@@ -222,9 +223,10 @@ impl Coordinator {
             ReadPath::OtherShard { shard, token } => {
                 return Ok(self.send_read(state, shard, token, table, command, context()));
             }
-            ReadPath::RowAndDigest(token) => {
-                reader.read_row_and_digest(token, table, command, context())
+            ReadPath::RowAndDigest(token) | ReadPath::OtherRowAndDigest(token) => {
+                return Ok(direct(token, Replicas::Several));
             }
+            ReadPath::OtherNode(token) => return Ok(direct(token, Replicas::Nearest)),
             ReadPath::ShortRow(token, replicas) => {
                 reader.read_short_row(token, replicas, table, command, context())
             }

@@ -4,18 +4,17 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{IndexedCondition, Partitions, ReadCommand};
+use cql_mutation::{IndexedCondition, Partitions, ReadCommand, RowRead};
 use cql_schema::{Index, KeyspaceKind, Table};
 use cql_types::{Consistency, PartitionKey, ShardId, Token};
 use node_cluster::ClusterFeature;
 use node_paxos::state_row;
 use node_replica::{ReadCause, ReadError, Route, Scope, ShardView, keys_of_single_rows};
-use node_rpc::verb;
 use system_tables::system::batchlog;
 
 use super::planner::Planner;
 use crate::quorum::{check_single_replica, needs_one_replica};
-use crate::remote_replicas::verb_supported;
+use crate::remote_replicas::supports_row_digests;
 
 /// How a page is read.
 pub enum ReadPath<'p> {
@@ -49,6 +48,10 @@ pub enum ReadPath<'p> {
     },
     /// A fast path: this shard has the row at this token, and one digest completes the level.
     RowAndDigest(Token),
+    /// A fast path: another shard or node has the row at this token, and one digest completes the level.
+    OtherRowAndDigest(Token),
+    /// A fast path: the row at this token is read from the nearest replica, which is another node.
+    OtherNode(Token),
     /// A fast path: the row at this token is read from its replicas without a memory permit.
     ShortRow(Token, Replicas),
     /// The entries of a global index are read, and then the rows that they name.
@@ -143,14 +146,7 @@ pub(crate) fn plan_read<'p>(
             });
         }
         if others.is_empty() && command.slices_of(key).as_slice().len() == 1 {
-            let is_one_digest = replicas == Replicas::Several
-                && route.owner(token) == Some(planner.shard)
-                && needs_one_digest(state, &route, command, level);
-            return Ok(if is_one_digest {
-                ReadPath::RowAndDigest(token)
-            } else {
-                ReadPath::ShortRow(token, replicas)
-            });
+            return Ok(plan_row(planner, &route, command, token, replicas, level));
         }
     }
     if command.nearest.is_some() {
@@ -215,21 +211,32 @@ pub(crate) fn may_have_paxos_state(state: &ShardView, table: &Table) -> bool {
         && state.feature_enabled(ClusterFeature::LightweightTransactions)
 }
 
-/// Whether the level needs two replicas, and equal digests prove that they agree.
-fn needs_one_digest(
-    state: &ShardView,
+/// Chooses the path for one row that needs another node.
+#[inline]
+fn plan_row<'p>(
+    planner: Planner<'p>,
     route: &Route,
     command: &ReadCommand,
+    token: Token,
+    replicas: Replicas,
     level: Consistency,
-) -> bool {
+) -> ReadPath<'p> {
     let factors = route.factors();
     let needs_two = level == Consistency::Two
         || level == Consistency::Quorum && matches!(factors.total, 2 | 3)
         || level == Consistency::LocalQuorum && matches!(factors.local, 2 | 3);
-    needs_two
-        && command.filter.is_empty()
-        && command.digests_suffice()
-        && verb_supported(state, &verb::DIGEST)
+    match replicas {
+        _ if !RowRead::can_replace(command) => ReadPath::ShortRow(token, replicas),
+        Replicas::Nearest => ReadPath::OtherNode(token),
+        Replicas::Several if needs_two && supports_row_digests(planner.state) => {
+            if route.owner(token) == Some(planner.shard) {
+                ReadPath::RowAndDigest(token)
+            } else {
+                ReadPath::OtherRowAndDigest(token)
+            }
+        }
+        Replicas::Several | Replicas::StronglyConsistent => ReadPath::ShortRow(token, replicas),
+    }
 }
 
 #[inline]
@@ -273,6 +280,10 @@ impl fmt::Display for ReadPath<'_> {
             Self::RowAndDigest(_) => {
                 f.write_str("an inline read with one digest from another replica")
             }
+            Self::OtherRowAndDigest(_) => f.write_str(
+                "a point read sent to another shard or node, with one digest from another replica",
+            ),
+            Self::OtherNode(_) => f.write_str("a point read sent to the nearest replica"),
             Self::ShortRow(_, replicas) => write!(f, "a read of one row from {replicas}"),
             Self::GlobalIndex(index, replicas) => {
                 let name = &index.condition.index.name;

@@ -95,6 +95,7 @@ fn state() -> ShardView {
     let features = [
         Some(ClusterFeature::LightweightTransactions.name()),
         verb::DIGEST.feature,
+        verb::ROW_DIGEST.feature,
     ];
     topology
         .features
@@ -186,6 +187,8 @@ const NEAREST: &str = "a paged read from the nearest replica";
 const SEVERAL: &str = "a paged read from as many replicas as the level needs";
 const BARRIER: &str = "a paged read from one replica after a Raft read barrier";
 const ONE_DIGEST: &str = "an inline read with one digest from another replica";
+const OTHER_ROW: &str =
+    "a point read sent to another shard or node, with one digest from another replica";
 const ONE_ROW: &str = "a read of one row from as many replicas as the level needs";
 
 #[rstest]
@@ -195,7 +198,7 @@ const ONE_ROW: &str = "a read of one row from as many replicas as the level need
 #[case("three", "0", One, "an inline read on shard 0", NEAREST)]
 #[case("three", "0", Quorum, ONE_DIGEST, SEVERAL)]
 #[case("three", "0", LocalQuorum, ONE_DIGEST, SEVERAL)]
-#[case("three", "1", Quorum, ONE_ROW, SEVERAL)]
+#[case("three", "1", Quorum, OTHER_ROW, SEVERAL)]
 #[case("three", "0", All, ONE_ROW, SEVERAL)]
 #[case("five", "0", Quorum, ONE_ROW, SEVERAL)]
 #[case("five", "0", Two, ONE_DIGEST, SEVERAL)]

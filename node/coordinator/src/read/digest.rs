@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{IndexedCondition, Partitions, ReadCommand, ReadResult};
+use cql_mutation::{IndexedCondition, Partitions, ReadCommand, ReadResult, RowRead};
 use cql_schema::{Index, Table};
 use cql_types::HostId;
 use node_cluster::ClusterFeature;
@@ -14,9 +14,9 @@ use node_rpc::verb;
 use smallvec::SmallVec;
 
 use super::executor::{ReadKind, ReplicatedRead, ReplicatedReader};
-use super::short_row::SentDigest;
+use super::sent::SentRequests;
 use crate::quorum::{Quorum, needs_one_replica};
-use crate::remote_replicas::verb_supported;
+use crate::remote_replicas::{supports_row_digests, verb_supported};
 
 enum ReadResponse {
     Rows(ReadResult),
@@ -27,10 +27,10 @@ impl ReplicatedReader {
     /// Reads a part of a page whose partitions these nodes keep in the current topology, from as many as the level needs.
     ///
     /// It fails as [stale](ReadError::stale) once this node has a newer topology to route it by.
-    /// One replica may have been `sent` the request for its digest already.
+    /// A fast path may have `sent` its first requests already.
     pub(super) async fn read(
         &self,
-        sent: Option<SentDigest>,
+        sent: Option<SentRequests>,
         hosts: &ReadHosts,
         table: &Arc<Table>,
         command: &ReadCommand,
@@ -47,10 +47,10 @@ impl ReplicatedReader {
         let (version, deadline) = (hold.version(), context.deadline);
         let mut read =
             self.choose_replicas(hosts, table, command, mode, context.at_version(version))?;
-        // In another topology, its replica may no longer be one.
+        // In another topology, their replicas may no longer be replicas.
         let sent = sent.filter(|sent| sent.version == version);
         if let Some(sent) = &sent {
-            read.waited = self.clock.monotonic() - sent.at;
+            read.waited = sent.began.elapsed();
         }
         let is_one_response = read.quorum.is_one_response();
         let condition = if is_one_response || table.indexes().is_empty() {
@@ -147,7 +147,7 @@ impl ReplicatedReader {
         &self,
         read: &ReplicatedRead<'_>,
         command: &ReadCommand,
-        sent: Option<SentDigest>,
+        sent: Option<SentRequests>,
     ) -> Result<Option<ReadResult>, ReadError> {
         let ReplicatedRead {
             table,
@@ -155,30 +155,38 @@ impl ReplicatedReader {
             mode,
             ..
         } = *read;
-        let sent = &RefCell::new(sent);
-        let send = |host, kind| async move {
-            let is_sent = |sent: &mut SentDigest| sent.host == host && kind == ReadKind::Digest;
-            let sent = sent.borrow_mut().take_if(is_sent);
-            if let Some(sent) = sent {
-                let digest = self.remote.decode_digest(host, sent.response().await);
-                return digest.map(ReadResponse::Digest);
+        let (sent_rows, sent_digest) = sent.map_or((None, None), |sent| (sent.rows, sent.digest));
+        // All digests of a read have one verb, because each verb has its own hash.
+        let is_by_row = sent_digest.is_some()
+            || mode == ReadMode::ShortRow && supports_row_digests(&self.local.state());
+        let row = is_by_row.then(|| RowRead::of(command)).flatten();
+        let row = row.as_ref();
+        let (sent_rows, sent_digest) = (&RefCell::new(sent_rows), &RefCell::new(sent_digest));
+        let send = |host: HostId, kind: ReadKind| async move {
+            if kind == ReadKind::Rows || host == self.local.state().local.host_id {
+                let sent = sent_rows.borrow_mut().take_if(|sent| sent.host == host);
+                let rows = match sent {
+                    Some(sent) => sent.into_response().await,
+                    None => {
+                        self.remote
+                            .read_rows(host, table, command, mode, context)
+                            .await
+                    }
+                };
+                return rows.map(ReadResponse::Rows);
             }
-            match kind {
-                ReadKind::Digest if host != self.local.state().local.host_id => self
-                    .remote
-                    .read_digest(host, command, context)
-                    .await
-                    .map(ReadResponse::Digest),
-                ReadKind::Rows | ReadKind::Digest => self
-                    .remote
-                    .read_rows(host, table, command, mode, context)
-                    .await
-                    .map(ReadResponse::Rows),
-            }
+            let sent = sent_digest.borrow_mut().take_if(|sent| sent.host == host);
+            let digest = match (sent, row) {
+                (Some(sent), _) => sent.into_response().await,
+                (None, Some(row)) => self.remote.read_row_digest(host, row, context).await,
+                (None, None) => self.remote.read_digest(host, command, context).await,
+            };
+            digest.map(ReadResponse::Digest)
         };
         let responses = self.query_replicas(read, send).await?;
         if responses.len() > 1 {
             let mut digests = responses.iter().map(|(_, response)| match response {
+                ReadResponse::Rows(rows) if row.is_some() => rows.row_digest(),
                 ReadResponse::Rows(rows) => rows.digest(),
                 ReadResponse::Digest(digest) => *digest,
             });

@@ -7,12 +7,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::{Table, speculation_delay};
+use cql_schema::{SpeculativeRetry, Table};
 use cql_types::HostId;
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::ClusterState;
-use node_env::{Deadline, InjectedBugs, NodeClock};
+use node_env::{Deadline, InjectedBugs, NodeClock, Stopwatch};
 use node_replica::{LocalShards, ReadCause, ReadError, ReadMode, RequestContext, ResponseCounts};
 use node_strong::StrongClient;
 use smallvec::SmallVec;
@@ -257,14 +257,36 @@ impl ReplicatedReader {
         speculation.record(self.clock.monotonic() - began);
     }
 
-    pub(super) fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
+    /// Learns from a read whose first requests, for the rows and perhaps a digest, were enough.
+    #[inline]
+    pub(super) fn record_direct_read(
+        &self,
+        began: Stopwatch,
+        rows: HostId,
+        digest: Option<HostId>,
+    ) {
+        let mut speculation = self.speculation.borrow_mut();
+        speculation.record(began.elapsed());
+        speculation.record_response(rows);
+        if let Some(digest) = digest {
+            speculation.record_response(digest);
+        }
+    }
+
+    fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
         if !read.may_speculate {
             return None;
         }
+        self.delay_of(SpeculativeRetry::parse(
+            &read.table.options.speculative_retry,
+        ))
+    }
+
+    /// How long a read by key waits before it contacts one more replica.
+    #[inline]
+    pub(super) fn delay_of(&self, policy: SpeculativeRetry) -> Option<Duration> {
         let speculation = self.speculation.borrow();
-        speculation_delay(&read.table.options.speculative_retry, |percent| {
-            speculation.percentile(percent)
-        })
+        policy.delay(|percent| speculation.percentile(percent))
     }
 
     /// The nodes that live: this one first, and those of this data center and rack before others. Last come those that
@@ -300,6 +322,16 @@ impl ReplicatedReader {
         self.unrepaired
             .borrow_mut()
             .insert(host, Deadline::after(REPAIR_BACKOFF));
+    }
+
+    /// Whether any replica is contacted last for now.
+    #[inline]
+    pub(super) fn avoids_replicas(&self) -> bool {
+        let mut unrepaired = self.unrepaired.borrow_mut();
+        if !unrepaired.is_empty() {
+            unrepaired.retain(|_, until| !until.has_passed());
+        }
+        !unrepaired.is_empty()
     }
 
     /// Whether a replica has failed a read repair lately.

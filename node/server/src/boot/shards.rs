@@ -319,6 +319,8 @@ fn spawn_background_work(
     coordinator: &Rc<Coordinator>,
     tasks: &TaskGroup,
 ) -> Result<(), BootError> {
+    let reads = Rc::clone(coordinator).run_read_handlers();
+    spawn_until_stopped(tasks, "reads from replicas", reads)?;
     let scheduler = || Rc::clone(coordinator.scheduler());
     if coordinator.shard() == ShardId(0) {
         shared.env.injections.register(&[upgrade::BEFORE_COPY]);
