@@ -518,7 +518,7 @@ fn unwrap_traced(
 
 /// Whether every node understands `row_digest`, and `digest` for the reads that it cannot serve.
 #[inline]
-pub(crate) fn supports_row_digests(state: &ClusterState) -> bool {
+pub(crate) fn supports_row_digests(state: &ShardView) -> bool {
     state.feature_enabled(ClusterFeature::RowDigests)
         && state.feature_enabled(ClusterFeature::DigestReads)
 }

@@ -48,10 +48,11 @@ pub(super) fn serve_row_digest(service: &Rc<ReplicaService>, request: Request) -
         let token = table.token(&read.key);
         let owner = route.owner(token);
         service.count_forwarded(owner);
+        // After an error here, the general read reports it.
         if owner == Some(local.shard())
             && local.replica().fast_paths().is_enabled()
-            // The general read reports an error.
-            && let Ok((digest, position)) = local.read_row(&route, table, &read, token, RowResult::digest)
+            && let Ok((digest, position)) =
+                local.read_row(&route, table, &read, token, RowResult::digest)
         {
             let response = encode(Ok(digest));
             return if local.is_durable(position) {
