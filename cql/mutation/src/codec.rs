@@ -87,12 +87,17 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 }
 
 /// How many bytes [`put_bytes`] appends.
+#[inline]
 pub(crate) fn bytes_len(bytes: &[u8]) -> usize {
     varint_len(bytes.len() as u64) + bytes.len()
 }
 
 /// How many bytes [`put_varint`] appends.
+#[inline]
 pub(crate) fn varint_len(value: u64) -> usize {
+    if value < 0x80 {
+        return 1;
+    }
     // 64 - leading zeros, in groups of seven, at least one.
     let bits = 64 - (value | 1).leading_zeros() as usize;
     bits.div_ceil(7)

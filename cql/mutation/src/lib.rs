@@ -7,6 +7,7 @@
 //! ```text
 //!  write   RowBuilder ─► RowBuf ─► PartitionUpdate ─► Mutation ─► bytes: log, other shards, other nodes
 //!                                                        └─► memtable: merge, shadow
+//!          Mutation or its bytes ─► RowMutation, a view of one row ─► log, memtable
 //!  flush   merge with the older row, purge ─► engine
 //!  read    ReadCommand ─► Reconciler ◄─ RowSource (memtables, engine) ─► ReadResult
 //!                                        └ several replicas: ReplicaRows ─► reconcile ─► ReadResult, repairs
@@ -38,6 +39,7 @@ mod clustering;
 mod header;
 mod mutation;
 mod range;
+mod row_mutation;
 mod update;
 
 mod collection;
@@ -101,6 +103,7 @@ pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,
     RowBuf, RowBuilder, RowRef, WrittenClustering,
 };
+pub use row_mutation::RowMutation;
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
 pub use view::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};

@@ -97,7 +97,7 @@ impl RowBuf {
         if replaces(other.as_ref(), self.as_ref()) {
             return other.clone();
         }
-        self.merged_by_cell(other)
+        Self::merged_by_cell(self.as_ref(), other.as_ref())
     }
 
     /// As [`RowBuf::merged`]; copies nothing if this row overwrites all of `older`.
@@ -106,13 +106,13 @@ impl RowBuf {
         if replaces(self.as_ref(), older.as_ref()) {
             self
         } else {
-            older.merged_by_cell(&self)
+            Self::merged_by_cell(older.as_ref(), self.as_ref())
         }
     }
 
-    fn merged_by_cell(&self, other: &Self) -> Self {
-        let mut out = Vec::with_capacity(self.as_bytes().len() + other.as_bytes().len());
-        merge(self.as_ref(), other.as_ref(), &mut out);
+    pub(crate) fn merged_by_cell(a: RowRef<'_>, b: RowRef<'_>) -> Self {
+        let mut out = Vec::with_capacity(a.as_bytes().len() + b.as_bytes().len());
+        merge(a, b, &mut out);
         Self::from_written(out)
     }
 
@@ -143,11 +143,8 @@ impl RowBuf {
 /// Whether `new` overwrites everything that `old` has, as an INSERT over a row does: then it is the merge of the two.
 #[must_use]
 pub fn replaces(new: RowRef<'_>, old: RowRef<'_>) -> bool {
-    if let Some((new_time, new_columns)) = new.plain_columns()
-        && let Some((old_time, old_columns)) = old.plain_columns()
-        && new_time > old_time
-    {
-        return old_columns & !new_columns == 0;
+    if let Some(is_replaced) = new.plain_columns().and_then(|new| replaces_plain(new, old)) {
+        return is_replaced;
     }
     let (Some(new), Some(old)) = (new.front(), old.front()) else {
         return false;
@@ -164,6 +161,14 @@ pub fn replaces(new: RowRef<'_>, old: RowRef<'_>) -> bool {
         && old.clustering.max(new.clustering).is_none()
         && new.liveness >= old.liveness
         && old.raw_columns().all(is_replaced)
+}
+
+/// As [`replaces`], from the [write time and columns](RowRef::plain_columns) of the new row. Returns
+/// `None` if those do not decide it.
+#[inline]
+pub(crate) fn replaces_plain(new: (WriteTime, u64), old: RowRef<'_>) -> Option<bool> {
+    let ((new_time, new_columns), (old_time, old_columns)) = (new, old.plain_columns()?);
+    (new_time > old_time).then_some(old_columns & !new_columns == 0)
 }
 
 /// The rest of a row under a deletion that is not part of it.

@@ -114,18 +114,13 @@ impl Mutation {
     }
 
     fn encode_front(&self, out: &mut Vec<u8>) {
-        out.push(match self.partitioner {
-            Partitioner::Murmur3 => MUTATION_FORMAT,
-            Partitioner::FixedShard => FIXED_SHARD_FORMAT,
-        });
-        out.extend_from_slice(self.table.0.as_bytes());
-        put_bytes(out, self.key.as_bytes());
+        put_header(self.partitioner, self.table, self.key.as_bytes(), out);
     }
 
     /// An upper bound of what [`Mutation::encode`] appends, exact but for a few dozen bytes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
-        1 + 16 + bytes_len(self.key.as_bytes()) + self.update.encoded_len()
+        header_len(self.key.as_bytes()) + self.update.encoded_len()
     }
 
     /// Reads one mutation that fills `bytes`. Rows are allocated one by one and can be moved on.
@@ -163,7 +158,25 @@ impl Mutation {
     }
 }
 
-fn read_header<'a>(reader: &mut Reader<'a>) -> Result<MutationHeader<'a>, DecodeError> {
+/// Appends the front of a mutation.
+#[inline]
+pub(crate) fn put_header(partitioner: Partitioner, table: TableId, key: &[u8], out: &mut Vec<u8>) {
+    out.push(match partitioner {
+        Partitioner::Murmur3 => MUTATION_FORMAT,
+        Partitioner::FixedShard => FIXED_SHARD_FORMAT,
+    });
+    out.extend_from_slice(table.0.as_bytes());
+    put_bytes(out, key);
+}
+
+/// How many bytes [`put_header`] appends.
+#[inline]
+pub(crate) fn header_len(key: &[u8]) -> usize {
+    1 + 16 + bytes_len(key)
+}
+
+#[inline]
+pub(crate) fn read_header<'a>(reader: &mut Reader<'a>) -> Result<MutationHeader<'a>, DecodeError> {
     const WHAT: &str = "a mutation";
     let partitioner = match reader.byte().or_truncated(WHAT)? {
         MUTATION_FORMAT => Partitioner::Murmur3,

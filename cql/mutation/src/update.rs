@@ -25,6 +25,12 @@ const FLAG_DELETION: u8 = 0x01;
 const FLAG_STATIC: u8 = 0x02;
 const FLAG_RANGES: u8 = 0x04;
 
+/// The flags and the count of rows of an update that has one row and nothing else.
+pub(crate) const ONE_ROW: [u8; 2] = [0, 1];
+
+/// The most bytes that the flags, a deletion and the count of rows take.
+pub(crate) const FIXED_BYTES_MAX: usize = 1 + 18 + 10;
+
 /// Changes of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct PartitionUpdate {
@@ -223,14 +229,12 @@ impl PartitionUpdate {
         } else {
             self.tombstones.encoded_len()
         };
-        // Flags, a deletion, the count of rows.
-        1 + 18
+        FIXED_BYTES_MAX
             + ranges
             + self
                 .static_row
                 .as_ref()
                 .map_or(0, |row| bytes_len(row.as_bytes()))
-            + 10
             + self.rows.iter().map(row).sum::<usize>()
     }
 

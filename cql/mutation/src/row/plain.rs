@@ -4,7 +4,7 @@ use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
 use super::columns::{RawColumns, split_plain};
-use super::format::{FLAG_MARKER, ROW_FORMAT};
+use super::format::{FLAG_MARKER, HEAD_SKIP_MASK, ROW_FORMAT};
 use super::front::narrow_base;
 use super::view::RowRef;
 use super::write::{HEADER_BYTES, put_head};
@@ -38,12 +38,20 @@ impl<'a> RowRef<'a> {
     #[must_use]
     #[inline]
     pub fn plain_columns(self) -> Option<(WriteTime, u64)> {
-        let [_format, _flags, base @ ..] = *self.as_bytes().first_chunk::<HEADER_BYTES>()?;
-        let (mut columns, mut last) = (0_u64, 0);
-        let is_plain = self.visit_plain(|ColumnNumber(number), _, _| {
-            (columns, last) = (columns | 1_u64.wrapping_shl(number.into()), number);
-        });
-        (is_plain && u32::from(last) < u64::BITS).then(|| (narrow_base(base), columns))
+        let (header, mut rest) = self.as_bytes().split_first_chunk::<HEADER_BYTES>()?;
+        let [ROW_FORMAT, FLAG_MARKER, base @ ..] = *header else {
+            return None;
+        };
+        // Every write walks its row here, and the row that it replaces. So this loop does the work
+        // of `split_plain` with one check of the column numbers, at the end.
+        let (mut columns, mut next_number) = (0_u64, 0_u64);
+        while let [head @ 0..HEAD_SKIP_MASK, length @ 0..0x80, after @ ..] = rest {
+            rest = after.get(usize::from(*length)..)?;
+            next_number += u64::from(*head);
+            columns |= 1 << (next_number % 64);
+            next_number += 1;
+        }
+        (rest.is_empty() && next_number <= 64).then(|| (narrow_base(base), columns))
     }
 
     /// What [`RowRef::write_plain`] appends, if that is the beginning of the usual row.

@@ -241,6 +241,16 @@ impl RowBuf {
         Self(Box::from(bytes))
     }
 
+    /// Replaces the row with a copy of another, in the same memory if the lengths are equal.
+    #[inline]
+    pub(crate) fn overwrite(&mut self, new: RowRef<'_>) {
+        if self.0.len() == new.0.len() {
+            self.0.copy_from_slice(new.0);
+        } else {
+            *self = new.to_buf();
+        }
+    }
+
     /// The view of the row.
     #[must_use]
     pub fn as_ref(&self) -> RowRef<'_> {

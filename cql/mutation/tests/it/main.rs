@@ -19,6 +19,7 @@ mod malformed;
 mod model;
 mod reading;
 mod replicas;
+mod row_mutations;
 mod row_reads;
 mod scripts;
 mod table;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_mutation::{
     DecodeError, Mutation, Narrowing, PartitionHeader, Partitions, Position, RangeTombstones,
-    ReadCommand, ReadResult, ReplicaRows, Row, RowRead, RowRef, reconcile_narrowed,
+    ReadCommand, ReadResult, ReplicaRows, Row, RowMutation, RowRead, RowRef, reconcile_narrowed,
 };
 use cql_types::Seconds;
 use proptest::prelude::*;
@@ -28,6 +28,9 @@ fn decode_everything(bytes: &[u8]) {
         let mut again = Vec::new();
         mutation.encode(&mut again);
         assert_eq!(Mutation::decode(&again), Ok(mutation));
+    }
+    if let Some(view) = RowMutation::parse(bytes) {
+        assert_eq!(Mutation::decode(bytes), Ok(view.to_mutation()));
     }
     let _ = Mutation::peek(bytes);
     let _ = PartitionHeader::decode(bytes);
