@@ -13,6 +13,7 @@ mod project;
 mod read;
 mod read_before_write;
 mod row_sink;
+mod single_row;
 mod slices;
 mod timeout;
 mod token;

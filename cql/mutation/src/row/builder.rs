@@ -7,7 +7,7 @@ use super::cell::{CellRef, Deletion, Liveness};
 use super::front::WrittenClustering;
 use super::view::RowBuf;
 use super::write::{HEADER_BYTES, Header, RowWriter};
-use crate::codec::varint_len;
+use crate::codec::{bytes_len, varint_len};
 
 /// Collects marker, deletions and cells into one row.
 ///
@@ -52,6 +52,36 @@ impl RowBuilder {
             out: Vec::with_capacity(HEADER_BYTES + cells.sum::<usize>()),
             ..Self::default()
         }
+    }
+
+    /// The row that a builder makes of these values, which must ascend by column. `stamp` has their
+    /// write time and expiry, and is also the row marker if `has_marker` is set.
+    #[must_use]
+    pub fn row_of_values(
+        stamp: Liveness,
+        has_marker: bool,
+        values: &[(ColumnNumber, &[u8])],
+    ) -> RowBuf {
+        // An expiry is the time to live, and a difference of seconds that is usually 0.
+        let expiry = match stamp.ttl {
+            0 => 0,
+            ttl => varint_len(ttl.into()) + 1,
+        };
+        let cells = values
+            .iter()
+            .map(|(_, value)| 1 + expiry + bytes_len(value));
+        let front = HEADER_BYTES + if has_marker { expiry } else { 0 };
+        let mut out = Vec::with_capacity(front + cells.sum::<usize>());
+        let header = Header {
+            liveness: has_marker.then_some(stamp),
+            ..Header::default()
+        };
+        let mut writer = RowWriter::begin(header, stamp.timestamp, &mut out);
+        for (number, value) in values {
+            let cell = CellRef::expiring(stamp.timestamp, stamp.ttl, stamp.expires_at, value);
+            writer.cell(*number, &cell, &mut out);
+        }
+        RowBuf::from_written(out)
     }
 
     /// Adds the row marker of an INSERT.

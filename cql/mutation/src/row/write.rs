@@ -145,7 +145,7 @@ impl<'a> RowWriter<'a> {
     }
 
     /// Appends a simple column. `number` must be larger than those before.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn cell(&mut self, number: ColumnNumber, cell: &CellRef<'_>, out: &mut Vec<u8>) {
         let skipped = u32::from(number.0) - self.next_number;
         if let CellRef {
@@ -164,6 +164,11 @@ impl<'a> RowWriter<'a> {
             self.next_number = u32::from(number.0) + 1;
             return;
         }
+        self.any_cell(number, cell, out);
+    }
+
+    #[inline(never)]
+    fn any_cell(&mut self, number: ColumnNumber, cell: &CellRef<'_>, out: &mut Vec<u8>) {
         let base = self.base(cell.timestamp, out);
         self.put_head(number, cell_head(base, cell), out);
         put_cell(out, base, cell);

@@ -56,6 +56,7 @@ impl CellStamp {
         }
     }
 
+    #[inline]
     pub(crate) fn liveness(&self) -> Liveness {
         match self.ttl {
             0 => Liveness::non_expiring(self.timestamp),

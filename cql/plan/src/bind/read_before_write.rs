@@ -38,6 +38,8 @@ pub struct Writes {
     pub is_limited: bool,
     /// Whether the tables are counter tables. Then each mutation is a `CounterUpdate`.
     pub is_counter: bool,
+    /// Whether simple statements are bound on the fast path, which gives the same mutations.
+    pub uses_fast_paths: bool,
     /// Bytes of changes that were made once and belong to several partitions.
     pub(crate) repeated_bytes: usize,
 }

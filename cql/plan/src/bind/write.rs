@@ -15,6 +15,7 @@ use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exac
 use crate::bind::cells::{CellStamp, Cells, PriorCells};
 use crate::bind::keys::{partition_key, partition_keys, with_key};
 use crate::bind::read_before_write::{ReadBeforeWrite, Writes};
+use crate::bind::single_row;
 use crate::bind::slices::full_key;
 use crate::bind::timeout::timeout;
 use crate::error::PlanError;
@@ -120,12 +121,21 @@ impl WritePlan {
                 .push(ReadBeforeWrite::new(self, OwnedValues::of(values), ctx)?);
             return Ok(());
         }
+        if out.uses_fast_paths
+            && single_row::applies_to(self)
+            && let Ok(stamp) = self.stamp(values, ctx, false)
+            && let Some(mutation) = single_row::bind(self, &stamp, values)
+        {
+            out.mutations.push(mutation);
+            return Ok(());
+        }
         match &self.json {
             None => self.mutations(values, ctx, out),
             Some(json) => self.mutations(&json.read(&self.table, values, ctx)?, ctx, out),
         }
     }
 
+    #[inline(never)]
     fn mutations<V: BindValues + ?Sized>(
         &self,
         values: &V,
@@ -174,13 +184,14 @@ impl WritePlan {
         Ok(Mutation::new(&self.table, key, update))
     }
 
+    #[inline]
     fn stamp<V: BindValues + ?Sized>(
         &self,
         values: &V,
         ctx: &BindContext,
-        found: &PriorCells<'_>,
+        is_conditional: bool,
     ) -> Result<CellStamp, PlanError> {
-        let is_unassigned = found.deferred.is_some() || self.table.is_strongly_consistent;
+        let is_unassigned = is_conditional || self.table.is_strongly_consistent;
         let timestamp = match &self.timestamp {
             _ if is_unassigned => ConditionalUpdate::UNASSIGNED,
             Some(term) => timestamp(term, values, ctx)?,
@@ -210,7 +221,7 @@ impl WritePlan {
         ctx: &BindContext,
         found: &PriorCells<'_>,
     ) -> Result<PartitionUpdate, PlanError> {
-        let stamp = &self.stamp(values, ctx, found)?;
+        let stamp = &self.stamp(values, ctx, found.deferred.is_some())?;
         let mut builder = PartitionUpdateBuilder::new();
         // As in Cassandra, what a conditional batch writes survives its deletions of ranges and of the partition.
         let deletion = || match found.deferred {

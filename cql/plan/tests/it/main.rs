@@ -5,4 +5,5 @@ mod literals;
 mod names;
 mod properties;
 mod rows;
+mod single_row;
 mod support;

@@ -80,6 +80,8 @@ impl BatchBinder {
         batch: &Batch<'_>,
         context: BindContext,
     ) -> Self {
+        let mut writes = Writes::default();
+        writes.uses_fast_paths = writing.coordinator.fast_paths().is_enabled();
         Self {
             writing,
             keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
@@ -88,7 +90,7 @@ impl BatchBinder {
                 now: batch.now.map_or(context.now, |now| Seconds(now.into())),
                 ..context
             },
-            writes: Writes::default(),
+            writes,
             drafts: Vec::new(),
             last_statement: LastStatement::default(),
             plans,

@@ -45,7 +45,7 @@ impl Execution<'_> {
                 Bound::Conditional(reply, Box::new(bound), self.parameters.serial_consistency)
             }
             StatementKind::Write(write) => {
-                let (reply, writes) = self.writes(write)?;
+                let (reply, writes) = self.writes(write, false)?;
                 Bound::Write(Arc::clone(&self.statement.text), reply, writes)
             }
             StatementKind::Explain(explain) => Bound::Explain(

@@ -427,9 +427,13 @@ impl Executor {
         if statement.is_conditional() {
             return self.write_conditional(state, &execution, statement, out);
         }
-        let (reply, writes) = execution.writes(statement)?;
-        let drafts =
-            StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
+        let uses_fast_paths = self.coordinator.fast_paths().is_enabled();
+        let (reply, writes) = execution.writes(statement, uses_fast_paths)?;
+        let drafts = if writes.read_before_writes.is_empty() {
+            Vec::new()
+        } else {
+            StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect()
+        };
         let writing = self.writing(state, reply);
         writing.run(writes.mutations, drafts, out)
     }

@@ -71,11 +71,13 @@ impl Execution<'_> {
     pub(super) fn writes(
         &self,
         statement: &WriteStatement,
+        uses_fast_paths: bool,
     ) -> Result<(WriteReply, Writes), ErrorBody> {
         let mut writes = Writes::default();
+        writes.uses_fast_paths = uses_fast_paths;
         let (bound, kind) = match statement {
             WriteStatement::One(plan) => {
-                writes.mutations.reserve_exact(1);
+                writes.mutations = Vec::with_capacity(1);
                 let bound = plan.bind(&self.values, &self.context, &mut writes);
                 (bound, WriteType::Simple)
             }
@@ -471,10 +473,15 @@ fn check_concealed_size(mutations: &[Mutation]) -> Result<(), ErrorBody> {
 }
 
 fn row_bytes(mutations: &[Mutation]) -> usize {
-    let updates = mutations.iter().map(|mutation| &mutation.update);
-    let rows = updates.flat_map(|update| {
-        let rows = update.rows.iter().map(|(_, row)| row);
-        rows.chain(&update.static_row)
-    });
-    rows.map(|row| row.as_bytes().len()).sum()
+    let mut bytes = 0;
+    for Mutation { update, .. } in mutations {
+        bytes += update
+            .static_row
+            .as_ref()
+            .map_or(0, |row| row.as_bytes().len());
+        for (_, row) in &update.rows {
+            bytes += row.as_bytes().len();
+        }
+    }
+    bytes
 }
