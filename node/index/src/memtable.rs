@@ -93,6 +93,12 @@ impl MemtablePostings {
         !self.spaces.is_empty()
     }
 
+    /// Whether a space of the memtable has an index.
+    #[inline]
+    pub fn has_indexes_in(&self, space: Space) -> bool {
+        self.spaces.contains_key(&space)
+    }
+
     /// The postings of an index of terms; `None` if the memtable is older than the index.
     pub fn set(&self, id: IndexId) -> Option<&PostingSet> {
         match self.index_set(id)? {

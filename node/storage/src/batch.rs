@@ -2,11 +2,17 @@
 //!
 //! Its bytes, the body of a frame, are in `docs/internals/storage-format.md`.
 
-use cql_mutation::{LongCell, Mutation, OmittedValue, RowBuf};
+use cql_mutation::{LongCell, Mutation, OmittedValue, RowBuf, RowMutation};
 use cql_types::{Space, WriteTime, length_u32};
 
 use crate::commitlog::frame::{SharedValue, u32_at, u64_at};
 use crate::layout::value::take_bytes;
+
+/// The bytes before the mutations: the assigned time and their count.
+const HEADER_BYTES: usize = 12;
+
+/// The bytes before each mutation: its space and its length.
+const PREFIX_BYTES: usize = 8;
 
 /// Changes that are logged together and become visible together.
 #[derive(Clone, Debug, Default)]
@@ -37,9 +43,29 @@ impl WriteBatch {
     #[must_use]
     pub fn bytes_of<'m>(mutations: impl IntoIterator<Item = &'m Mutation>) -> usize {
         let each = mutations.into_iter();
-        12 + each
-            .map(|mutation| 8 + mutation.encoded_len())
-            .sum::<usize>()
+        let bytes = each.map(|mutation| PREFIX_BYTES + mutation.encoded_len());
+        HEADER_BYTES + bytes.sum::<usize>()
+    }
+
+    /// As [`WriteBatch::bytes_of`], for a mutation of one row.
+    #[inline]
+    pub(crate) fn bytes_of_row(mutation: &RowMutation<'_>) -> usize {
+        HEADER_BYTES + PREFIX_BYTES + mutation.encoded_len()
+    }
+
+    /// Appends the bytes of a batch that has one mutation of one row.
+    #[inline]
+    pub(crate) fn encode_row(
+        space: Space,
+        mutation: &RowMutation<'_>,
+        assigned: Option<WriteTime>,
+        out: &mut Vec<u8>,
+    ) {
+        put_header(assigned, 1, out);
+        put_mutation(space, out, |out| {
+            mutation.encode(out);
+            0
+        });
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -89,19 +115,30 @@ impl WriteBatch {
         out: &mut Vec<u8>,
         mut encode: impl FnMut(&Mutation, &mut Vec<u8>) -> usize,
     ) {
-        // No clock has ever told this time.
-        out.extend_from_slice(&self.assigned.unwrap_or(WriteTime::MIN).0.to_le_bytes());
-        out.extend_from_slice(&length_u32(self.mutations.len()).to_le_bytes());
+        put_header(self.assigned, self.mutations.len(), out);
         for (space, mutation) in &self.mutations {
-            out.extend_from_slice(&space.0.to_le_bytes());
-            let at = out.len();
-            out.extend_from_slice(&[0; 4]);
-            let shared = encode(mutation, out);
-            let length = length_u32(out.len() - at - 4 + shared);
-            if let Some(field) = out.get_mut(at..at + 4) {
-                field.copy_from_slice(&length.to_le_bytes());
-            }
+            put_mutation(*space, out, |out| encode(mutation, out));
         }
+    }
+}
+
+#[inline]
+fn put_header(assigned: Option<WriteTime>, mutations: usize, out: &mut Vec<u8>) {
+    // No clock has ever told this time.
+    out.extend_from_slice(&assigned.unwrap_or(WriteTime::MIN).0.to_le_bytes());
+    out.extend_from_slice(&length_u32(mutations).to_le_bytes());
+}
+
+/// `encode` appends the mutation and returns how many bytes of it are shared.
+#[inline]
+fn put_mutation(space: Space, out: &mut Vec<u8>, encode: impl FnOnce(&mut Vec<u8>) -> usize) {
+    out.extend_from_slice(&space.0.to_le_bytes());
+    let at = out.len();
+    out.extend_from_slice(&[0; 4]);
+    let shared = encode(out);
+    let length = length_u32(out.len() - at - 4 + shared);
+    if let Some(field) = out.get_mut(at..at + 4) {
+        field.copy_from_slice(&length.to_le_bytes());
     }
 }
 
@@ -130,7 +167,7 @@ impl<'a> BatchReader<'a> {
             assigned: (assigned != WriteTime::MIN).then_some(assigned),
             left,
             bytes,
-            at: 12,
+            at: HEADER_BYTES,
         })
     }
 
@@ -197,6 +234,19 @@ mod tests {
                 .into(),
             assigned: Some(WriteTime(5)),
         }
+    }
+
+    #[test]
+    fn a_row_is_logged_as_the_batch_of_its_mutation() {
+        let mut batch = batch();
+        batch.mutations.truncate(1);
+        let (space, mutation) = &batch.mutations[0];
+        let row = RowMutation::of(mutation).unwrap();
+        let (mut expected, mut bytes) = (Vec::new(), Vec::new());
+        batch.encode(&mut expected);
+        WriteBatch::encode_row(*space, &row, batch.assigned, &mut bytes);
+        assert_eq!(bytes, expected);
+        assert_eq!(WriteBatch::bytes_of_row(&row), batch.encoded_len());
     }
 
     /// The log has the bytes that it would have with copies, and shares them with the memtable.

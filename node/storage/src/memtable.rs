@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cql_mutation::{LongCell, PartitionUpdate};
+use cql_mutation::{LongCell, Mutation, PartitionUpdate, RowMutation};
 use cql_types::{PartitionKey, Space, Token, WriteTime};
 
 pub(crate) use partition::Partition;
@@ -165,13 +165,58 @@ impl Memtable {
         if self.postings.has_indexes() {
             self.bytes += self.postings.add((space, token, &key), &update, &long);
         }
+        let (space_token, part_bytes) = (SpaceToken::new(space, token), self.part_bytes);
+        self.change_partition(space_token, key, position, |partition| {
+            let (mut before, mut after) = partition.apply(update, position, part_bytes);
+            for cell in long {
+                let (was, is) = partition.put(cell, part_bytes);
+                (before, after) = (before + was, after + is);
+            }
+            (before, after)
+        });
+    }
+
+    /// As [`Memtable::merge`], for a mutation of one row that is not large.
+    #[inline]
+    pub(crate) fn merge_row(
+        &mut self,
+        space: Space,
+        mutation: &RowMutation<'_>,
+        position: LogPosition,
+    ) {
+        let pin = self.pins.get(&space);
+        let Some(pin) = pin.filter(|_| !self.postings.has_indexes_in(space)) else {
+            // The first write to a space begins its postings, and postings are made from an update.
+            let Mutation {
+                token, key, update, ..
+            } = mutation.to_mutation();
+            return self.merge(space, token, key, update, Vec::new(), position);
+        };
+        pin.lower(mutation.min_timestamp());
+        self.spaces.enter(space, self.usage());
+        let space_token = SpaceToken::new(space, mutation.header().token);
+        let (key, part_bytes) = (mutation.partition_key(), self.part_bytes);
+        self.change_partition(space_token, key, position, |partition| {
+            partition.apply_row(mutation, position, part_bytes)
+        });
+    }
+
+    /// Finds or adds a partition, and accounts for a change of it. `change` returns the bytes that
+    /// the changed parts took before and take now.
+    #[inline]
+    fn change_partition(
+        &mut self,
+        space_token: SpaceToken,
+        key: PartitionKey,
+        position: LogPosition,
+        change: impl FnOnce(&mut Partition) -> (usize, usize),
+    ) {
         debug_assert!(
             self.last <= position,
             "log position regressed from {:?} to {position:?}",
             self.last
         );
         self.last = self.last.max(position);
-        let space_token = SpaceToken::new(space, token);
         let partition = match self.partitions.get_mut(space_token) {
             Some(slot) => {
                 let (partition, added) = slot.find_or_add(key);
@@ -187,12 +232,8 @@ impl Memtable {
                 }
             }
         };
-        let (before, after) = partition.apply(update, position, self.part_bytes);
+        let (before, after) = change(partition);
         resize(&mut self.bytes, before, after);
-        for cell in long {
-            let (before, after) = partition.put(cell, self.part_bytes);
-            resize(&mut self.bytes, before, after);
-        }
         self.heavy.charge_growth(space_token, self.bytes);
     }
 
@@ -477,5 +518,56 @@ impl IndexedMemtable for Memtable {
     fn row_count(&self, space: Space, token: Token, key: &PartitionKey) -> usize {
         self.partition(space, token, key)
             .map_or(0, |partition| partition.row_count())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{ClusteringKey, Liveness, RowBuilder};
+    use cql_schema::{ColumnNumber, Table};
+    use cql_types::CqlType;
+    use node_env::{Rng as _, SeededRng};
+
+    use super::*;
+
+    const SPACE: Space = Space(1_025);
+    const PART_BYTES: usize = 40;
+
+    /// A row that is not large, though a few of them merge into a large one.
+    fn random_row(rng: &mut SeededRng, table: &Table) -> Mutation {
+        let (mut row, time) = (RowBuilder::new(), WriteTime(rng.below(50).cast_signed()));
+        row.liveness(Liveness::non_expiring(time));
+        for number in [[0, 1], [0, 1], [0, 2], [3, 4]][rng.index(4)] {
+            row.set(ColumnNumber(number), time, &vec![7; [5, 60][rng.index(2)]]);
+        }
+        let key = PartitionKey::from_slice(&rng.below(3).to_be_bytes()).unwrap();
+        let clustering = ClusteringKey::new(&rng.below(20).to_be_bytes());
+        Mutation::new(
+            table,
+            key,
+            PartitionUpdate::of_row(clustering, row.finish()),
+        )
+    }
+
+    #[test]
+    fn borrowed_rows_give_the_memtable_of_owned_ones() {
+        let table = Table::builder("k", "t").partition_key("p", CqlType::Blob);
+        let (table, mut rng) = (table.build().unwrap(), SeededRng::new(1));
+        let [mut owned, mut borrowed] =
+            [(); 2].map(|()| Memtable::new(Arc::default(), PART_BYTES, Origin::Replay));
+        for position in (1..600).map(LogPosition) {
+            let mutation = random_row(&mut rng, &table);
+            borrowed.merge_row(SPACE, &RowMutation::of(&mutation).unwrap(), position);
+            let Mutation {
+                token, key, update, ..
+            } = mutation;
+            owned.apply(SPACE, token, key.clone(), update, position);
+            let summary = |memtable: &Memtable| {
+                let partition = memtable.partition(SPACE, token, &key).unwrap();
+                let pin = memtable.pins[&SPACE].time();
+                format!("{partition:?} {pin:?} {:?}", memtable.usage_by_space())
+            };
+            assert_eq!(summary(&borrowed), summary(&owned));
+        }
     }
 }

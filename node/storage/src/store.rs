@@ -33,6 +33,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use backend::Health;
+use cql_mutation::RowMutation;
 use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
@@ -43,7 +44,7 @@ use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, Sync
 use crate::cpu_priority::Urgency;
 use crate::disk::DiskSpace;
 use crate::error::{StorageError, WriteError};
-use crate::memtable::{Memtable, Origin};
+use crate::memtable::{Memtable, Origin, large_row_bytes};
 use crate::node::Node;
 use crate::purge::watermark::WatermarkPin;
 use crate::replay::Replayed;
@@ -314,6 +315,30 @@ impl ShardStore {
             self.shard.counters.rejected.add(1);
         }
         applied
+    }
+
+    /// The fast path of [`ShardStore::admit`] and [`ShardStore::apply`] for a mutation of one row.
+    /// Returns `None`, and changes nothing, if the write must wait or the row is large.
+    ///
+    /// # Errors
+    /// As [`ShardStore::apply`].
+    #[inline]
+    pub fn try_apply_row(
+        &self,
+        space: Space,
+        mutation: &RowMutation<'_>,
+        assigned: Option<WriteTime>,
+    ) -> Result<Option<LogPosition>, WriteError> {
+        let (shard, bytes) = (&*self.shard, WriteBatch::bytes_of_row(mutation));
+        let is_large =
+            mutation.row().as_bytes().len() > large_row_bytes(shard.node.options.part_bytes);
+        if is_large || !self.can_admit(bytes) {
+            return Ok(None);
+        }
+        let applied = shard.apply_row(space, mutation, bytes, assigned);
+        applied
+            .map(Some)
+            .inspect_err(|_| shard.counters.rejected.add(1))
     }
 
     /// Has the log synced up to the position that was just applied, in periodic mode too. Until then [`ShardStore::durable`]

@@ -2,6 +2,7 @@
 
 use cql_mutation::{
     ClusteringKey, Deletion, LongCell, PartitionHead, PartitionUpdate, RangeTombstoneRuns,
+    RowMutation,
 };
 use cql_types::PartitionKey;
 
@@ -101,6 +102,19 @@ impl Partition {
             after += is;
         }
         (before, after)
+    }
+
+    /// As [`Partition::apply`], for a mutation of one row that is not large.
+    #[inline]
+    pub(super) fn apply_row(
+        &mut self,
+        mutation: &RowMutation<'_>,
+        position: LogPosition,
+        part_bytes: usize,
+    ) -> (usize, usize) {
+        self.position = self.position.max(position);
+        let key = ClusteringKey::new(mutation.clustering());
+        self.rows.merge(key, mutation, part_bytes)
     }
 
     /// Merges a long value in, behind the update that it was taken out of; gives the bytes as [`Partition::apply`] does.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::{LargeRow, RowBuf, RowParts, RowRef, WHOLE_ROW_PARTS_MAX};
+use cql_mutation::{LargeRow, RowBuf, RowMutation, RowParts, RowRef, WHOLE_ROW_PARTS_MAX};
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
@@ -22,6 +22,45 @@ fn allocated_bytes(bytes: usize) -> usize {
 pub(crate) enum Row {
     Whole(RowBuf),
     Large(Box<LargeRow>),
+}
+
+/// The changes of a row on their way into a memtable, owned or borrowed.
+pub(super) trait NewRow {
+    /// The row of a key that had none.
+    fn into_row(self, part_bytes: usize) -> Row;
+
+    /// Merges the changes into the row that is there.
+    fn merge_into_row(self, old: &mut Row, part_bytes: usize);
+}
+
+impl NewRow for RowBuf {
+    fn into_row(self, part_bytes: usize) -> Row {
+        Row::new(self, part_bytes)
+    }
+
+    fn merge_into_row(self, old: &mut Row, part_bytes: usize) {
+        old.merge(self, part_bytes);
+    }
+}
+
+impl NewRow for &RowMutation<'_> {
+    #[inline]
+    fn into_row(self, part_bytes: usize) -> Row {
+        Row::new(self.row().to_buf(), part_bytes)
+    }
+
+    #[inline]
+    fn merge_into_row(self, old: &mut Row, part_bytes: usize) {
+        match old {
+            Row::Whole(stored) => {
+                self.merge_into(stored);
+                if stored.as_bytes().len() > large_row_bytes(part_bytes) {
+                    *old = Row::Large(Box::new(LargeRow::new(stored.as_ref(), part_bytes)));
+                }
+            }
+            Row::Large(large) => large.merge(self.row()),
+        }
+    }
 }
 
 impl Row {

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Bound;
 
-use cql_mutation::{ClusteringKey, RowBuf};
+use cql_mutation::ClusteringKey;
 
-use super::row::Row;
+use super::row::{NewRow, Row};
 
 /// With more rows than this the vector becomes a map.
 const FEW: usize = 16;
@@ -67,7 +67,7 @@ impl Rows {
     pub(super) fn merge(
         &mut self,
         key: ClusteringKey,
-        row: RowBuf,
+        row: impl NewRow,
         part_bytes: usize,
     ) -> (usize, usize) {
         match self {
@@ -82,7 +82,7 @@ impl Rows {
                 self.merge(key, row, part_bytes)
             }
             Self::Few(rows) if rows.capacity() == 0 => {
-                let row = Row::new(row, part_bytes);
+                let row = row.into_row(part_bytes);
                 let taken = bytes(&key, &row);
                 *self = Self::One(key, row);
                 (0, taken)
@@ -93,7 +93,7 @@ impl Rows {
                     None => unreachable!("the search found row {at}"),
                 },
                 Err(at) => {
-                    let row = Row::new(row, part_bytes);
+                    let row = row.into_row(part_bytes);
                     let taken = bytes(&key, &row);
                     rows.insert(at, (key, row));
                     if rows.len() > FEW {
@@ -104,14 +104,14 @@ impl Rows {
             },
             Self::Many(rows) => match rows.entry(key) {
                 btree_map::Entry::Vacant(vacant) => {
-                    let row = Row::new(row, part_bytes);
+                    let row = row.into_row(part_bytes);
                     let taken = bytes(vacant.key(), &row);
                     vacant.insert(row);
                     (0, taken)
                 }
                 btree_map::Entry::Occupied(mut occupied) => {
                     let before = bytes(occupied.key(), occupied.get());
-                    occupied.get_mut().merge(row, part_bytes);
+                    row.merge_into_row(occupied.get_mut(), part_bytes);
                     (before, bytes(occupied.key(), occupied.get()))
                 }
             },
@@ -196,17 +196,17 @@ impl Rows {
 fn merge_into(
     key: &ClusteringKey,
     old: &mut Row,
-    row: RowBuf,
+    row: impl NewRow,
     part_bytes: usize,
 ) -> (usize, usize) {
     let before = bytes(key, old);
-    old.merge(row, part_bytes);
+    row.merge_into_row(old, part_bytes);
     (before, bytes(key, old))
 }
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{Liveness, RowBuilder};
+    use cql_mutation::{Liveness, RowBuf, RowBuilder};
     use cql_types::WriteTime;
 
     use super::*;

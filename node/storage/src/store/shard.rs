@@ -8,8 +8,8 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use backend::ReadOptions;
-use cql_mutation::Mutation;
-use cql_types::Partitioner;
+use cql_mutation::{Mutation, MutationHeader, RowMutation};
+use cql_types::{Partitioner, Space, WriteTime};
 use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
@@ -111,7 +111,7 @@ impl Shard {
         if wake {
             self.to_sync.notify_one();
         }
-        let is_full = {
+        {
             let mut active = self.active.borrow_mut();
             if let Some(assigned) = batch.assigned {
                 active.assigned(assigned);
@@ -141,6 +141,50 @@ impl Shard {
                     active.drop_shadowed_rows(space, token);
                 }
             }
+        }
+        self.finish_write();
+        Ok(position)
+    }
+
+    /// As [`Shard::apply`], for a mutation of one row that is not large. `bytes` is its size in the log.
+    pub(super) fn apply_row(
+        &self,
+        space: Space,
+        mutation: &RowMutation<'_>,
+        bytes: usize,
+        assigned: Option<WriteTime>,
+    ) -> Result<LogPosition, WriteError> {
+        if !space.is_for_data() {
+            return Err(WriteError::NotForData { space });
+        }
+        let _whole = self.node.env.fail_stop.guard("applying a write");
+        let write = |out: &mut Vec<u8>| WriteBatch::encode_row(space, mutation, assigned, out);
+        let (position, wake) = self.log.append(bytes, Vec::new(), write)?;
+        if wake {
+            self.to_sync.notify_one();
+        }
+        self.counters.writes.add(1);
+        self.counters.mutations.add(1);
+        {
+            let mut active = self.active.borrow_mut();
+            if let Some(assigned) = assigned {
+                active.assigned(assigned);
+            }
+            let MutationHeader { table, token, .. } = *mutation.header();
+            let _timer = self.activity.begin(table, Operation::Write);
+            self.requests.count(table, || token);
+            self.backlog.note_write(&self.node.backlog, space, token);
+            active.merge_row(space, mutation, position);
+        }
+        self.finish_write();
+        Ok(position)
+    }
+
+    /// Seals the memtable if a write has filled it, and tells the row cache of its growth.
+    #[inline]
+    fn finish_write(&self) {
+        let is_full = {
+            let active = self.active.borrow();
             self.budget.is_full(active.bytes() as u64)
                 || active.has_heavy_partition()
                 || active.postings().is_full
@@ -149,7 +193,6 @@ impl Shard {
             self.seal();
         }
         self.resize_row_cache();
-        Ok(position)
     }
 
     /// Puts the active memtable behind the sealed ones and begins a new one.
