@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cql_mutation::{Mutation, PARTITION_END};
+use cql_mutation::{Mutation, PARTITION_END, PartitionUpdate};
 use cql_types::ShardId;
 use node_storage::WriteBatch;
 
@@ -47,12 +47,25 @@ pub fn group_by_shard(
     Ok(parts.into_iter().collect())
 }
 
-/// The most bytes that a mutation takes in a frame. A Paxos commit is logged as two mutations, its
-/// data and its state row, and neither is larger than the whole.
-fn logged_bytes_max(mutation: &Mutation) -> usize {
-    let last = mutation.update.rows.last();
-    let is_commit = last.is_some_and(|(key, _)| key.as_bytes() == PARTITION_END);
-    WriteBatch::bytes_of([mutation]) * (1 + usize::from(is_commit))
+/// The most bytes of the frame in which mutations are logged. A Paxos commit is logged as two
+/// mutations, its data and its state row, so it has the front of a mutation twice.
+pub(crate) fn logged_bytes(mutations: &[Mutation]) -> usize {
+    let mut bytes = WriteBatch::bytes_of(mutations);
+    for mutation in mutations {
+        let rows = &mutation.update.rows;
+        if rows
+            .last()
+            .is_some_and(|(key, _)| key.as_bytes() == PARTITION_END)
+        {
+            let front = Mutation {
+                key: mutation.key.clone(),
+                update: PartitionUpdate::default(),
+                ..*mutation
+            };
+            bytes += WriteBatch::bytes_of([&front]) - WriteBatch::bytes_of([]);
+        }
+    }
+    bytes
 }
 
 /// Divides what is too large for one frame: tablets may lie otherwise than when the batch came, and logs may be smaller.
@@ -62,7 +75,7 @@ pub(crate) fn split_into_frames(parts: Vec<ShardWrite>, max: usize) -> Vec<Shard
         let mut frame = Vec::new();
         let mut bytes = 0;
         for mutation in mutations {
-            let more = logged_bytes_max(&mutation);
+            let more = logged_bytes(std::slice::from_ref(&mutation));
             if bytes + more > max && !frame.is_empty() {
                 frames.push((shard, std::mem::take(&mut frame)));
                 bytes = 0;
@@ -77,7 +90,7 @@ pub(crate) fn split_into_frames(parts: Vec<ShardWrite>, max: usize) -> Vec<Shard
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, RowBuilder};
+    use cql_mutation::{ClusteringKey, Liveness, RowBuilder};
     use cql_schema::Table;
     use cql_types::{CqlType, PartitionKey, ShardId, WriteTime};
 
@@ -119,11 +132,22 @@ mod tests {
         let table = Table::builder("k", "t").partition_key("p", CqlType::Blob);
         let mut row = RowBuilder::new();
         row.liveness(Liveness::non_expiring(WriteTime(1)));
-        let update = PartitionUpdate::of_row(ClusteringKey::new(PARTITION_END), row.take());
-        let key = PartitionKey::from_components(&[b"p"]).unwrap();
-        let commit = Mutation::new(&table.build().unwrap(), key, update);
-        let max = 4 * WriteBatch::bytes_of([&commit]);
-        let frames = split_into_frames(vec![(ShardId(0), vec![commit; 4])], max);
+        let (table, row) = (table.build().unwrap(), row.take());
+        let mutation = |keys: &[&[u8]]| {
+            let rows = keys
+                .iter()
+                .map(|key| (ClusteringKey::new(key), row.clone()));
+            let update = PartitionUpdate {
+                rows: rows.collect(),
+                ..PartitionUpdate::default()
+            };
+            let key = PartitionKey::from_components(&[&[7; 300]]).unwrap();
+            Mutation::new(&table, key, update)
+        };
+        let commit = mutation(&[b"row", PARTITION_END]);
+        let logged = WriteBatch::bytes_of(&[mutation(&[b"row"]), mutation(&[PARTITION_END])]);
+        assert_eq!(logged_bytes(std::slice::from_ref(&commit)), logged);
+        let frames = split_into_frames(vec![(ShardId(0), vec![commit; 4])], 2 * logged);
         let lengths = Vec::from_iter(frames.iter().map(|(_, frame)| frame.len()));
         assert_eq!(lengths, [2, 2]);
     }

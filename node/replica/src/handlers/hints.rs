@@ -4,13 +4,13 @@ use std::rc::Rc;
 
 use node_env::{Deadline, injected_bug};
 use node_rpc::{HandlerResult, Request};
-use node_storage::WriteBatch;
 
 use super::service::ReplicaService;
 use crate::error::{MessageError, WriteCause, WriteError};
 use crate::messages::response::encode_write;
 use crate::messages::{hints, write};
 use crate::truncation::tables_of;
+use crate::write_routing::logged_bytes;
 
 pub(super) async fn serve(service: Rc<ReplicaService>, request: Request) -> HandlerResult {
     Ok(encode_write(
@@ -41,7 +41,7 @@ impl ReplicaService {
         let mut wanted = Vec::with_capacity(mutations.len());
         for (truncation, mutation) in truncations.into_iter().zip(mutations) {
             // Rejecting what this node's log can never take would hold up all hints behind it.
-            let fits = WriteBatch::bytes_of([&mutation]) <= self.local.batch_max();
+            let fits = logged_bytes(std::slice::from_ref(&mutation)) <= self.local.batch_max();
             if !fits {
                 // With the other lines about hints.
                 tracing::warn!(

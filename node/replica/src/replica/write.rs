@@ -23,6 +23,7 @@ use crate::request::Write;
 use crate::truncation::tables_of;
 use crate::view::ShardView;
 use crate::view_updates::Applied;
+use crate::write_routing::logged_bytes;
 
 /// A change of the schema mostly arrives within this time, and then needs no read barrier.
 const USUAL_LAG: Duration = Duration::from_millis(250);
@@ -210,7 +211,7 @@ impl Replica {
     /// Whether a write of these mutations need not wait.
     fn can_admit(&self, mutations: &[Mutation]) -> bool {
         !self.pending_tablets.borrow().any_pending()
-            && self.store.can_admit(WriteBatch::bytes_of(mutations))
+            && self.store.can_admit(logged_bytes(mutations))
     }
 
     /// Applies mutations as soon as storage admits them and their tablets have arrived.
@@ -229,7 +230,7 @@ impl Replica {
         if origin.fencing_token.is_replicated() {
             self.await_columns(&mutations).await?;
         }
-        self.store.admit(WriteBatch::bytes_of(&mutations)).await?;
+        self.store.admit(logged_bytes(&mutations)).await?;
         self.await_tablets(&mutations).await;
         match self.apply(mutations, origin) {
             Err(ApplyError::MustWait(mutations)) => {
