@@ -320,6 +320,13 @@ impl NodeClock {
         WriteTime(self.now().max(self.last_request.load(Ordering::Acquire)))
     }
 
+    /// The largest time that [`NodeClock::request_time`] has returned. It does not read the clock.
+    #[must_use]
+    #[inline]
+    pub fn last_request_time(&self) -> WriteTime {
+        WriteTime(self.last_request.load(Ordering::Acquire))
+    }
+
     /// Seconds since 1970: what expires at this time or before is gone.
     #[must_use]
     pub fn expiry_seconds(&self) -> Seconds {

@@ -12,7 +12,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{ColumnRef, PARTITION_END, PartitionUpdate, RowRef};
+use cql_mutation::{ColumnRef, PARTITION_END, PartitionUpdate, RowMutation, RowRef};
 use cql_schema::{ColumnNumber, KeyspaceKind, Table};
 use cql_types::{
     ComponentOrder, CqlType, ListIter, MapIter, Seconds, TableId, TupleIter, UdtType, VectorIter,
@@ -82,8 +82,34 @@ impl KnownColumns {
             })
     }
 
+    /// As [`KnownColumns::cover`], for a mutation of one row.
+    #[inline]
+    pub(crate) fn cover_mutation(&self, mutation: &RowMutation<'_>) -> bool {
+        match mutation.plain_columns() {
+            Some(columns) if self.with_user_types.is_none() => self.cover_plain(columns),
+            Some(_) | None => {
+                self.cover_cells(mutation.row()) && self.cover_key(mutation.clustering())
+            }
+        }
+    }
+
     #[inline]
     fn cover_row(&self, row: RowRef<'_>) -> bool {
+        if self.with_user_types.is_none()
+            && let Some((_, columns)) = row.plain_columns()
+        {
+            return self.cover_plain(columns);
+        }
+        self.cover_cells(row)
+    }
+
+    /// `columns` has a bit for each column of a row, and the table has no user types.
+    #[inline]
+    fn cover_plain(&self, columns: u64) -> bool {
+        columns.checked_shr(self.next.into()).unwrap_or(0) == 0
+    }
+
+    fn cover_cells(&self, row: RowRef<'_>) -> bool {
         let table = self.with_user_types.as_deref();
         row.cells().all(|(number, cells)| {
             !(self.next..ColumnNumber::MAX).contains(&number.0)
@@ -211,7 +237,7 @@ fn fits(ty: &CqlType, value: Option<&[u8]>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{CellRef, RowBuilder};
+    use cql_mutation::{CellRef, Liveness, RowBuilder};
     use cql_types::{WriteTime, push_element};
     use node_env::{Rng as _, SeededRng};
 
@@ -255,6 +281,27 @@ mod tests {
             );
         }
         assert!(!covers(1, 5, None, &[]) && covers(1, ColumnNumber::VIEW_LIVENESS.0, None, &[]));
+    }
+
+    #[test]
+    fn the_bits_of_a_plain_row_decide_as_its_cells_do() {
+        for count in 0..=64 {
+            let mut row = RowBuilder::new();
+            row.liveness(Liveness::non_expiring(WriteTime(1)));
+            for number in 0..count {
+                row.set(ColumnNumber(number), WriteTime(1), b"v");
+            }
+            let row = row.finish();
+            let (_, columns) = row.as_ref().plain_columns().unwrap();
+            for next in 0..70 {
+                let known = KnownColumns {
+                    next,
+                    with_user_types: None,
+                };
+                assert_eq!(known.cover_plain(columns), count <= next);
+                assert_eq!(known.cover_cells(row.as_ref()), count <= next);
+            }
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{Mutation, PartitionUpdate, ViewUpdater};
+use cql_mutation::{Mutation, PartitionUpdate, RowMutation, ViewUpdater};
 use cql_schema::{Replication, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{
@@ -131,6 +131,13 @@ impl Route {
     #[inline]
     pub fn replica_sets(&self, token: Token) -> ReplicaSets<'_> {
         self.tablet(token).replica_sets()
+    }
+
+    /// Whether the schema has given out all columns and fields of a row.
+    #[inline]
+    pub(crate) fn knows_row(&self, mutation: &RowMutation<'_>) -> bool {
+        let columns = self.columns.as_ref();
+        columns.is_none_or(|columns| columns.cover_mutation(mutation))
     }
 
     /// The tablet that has a token.

@@ -166,8 +166,8 @@ impl Coordinator {
         };
         let writing: PendingWrite = match path {
             WritePath::Inline(_) => {
-                let origin = Origin::planned(Some(self.clock.newest_time()), state.time());
-                return match self.local.replica().try_apply(mutations, origin)? {
+                let origin = Origin::planned(Some(self.clock.last_request_time()), state.time());
+                return match self.local.replica().try_apply(mutations, None, origin)? {
                     ApplyOutcome::Applied(position) => Ok(WriteOutcome::Local(position)),
                     ApplyOutcome::Declined(back, why) => {
                         self.fall_back(leave_inline_path(back), why)

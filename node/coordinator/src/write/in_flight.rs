@@ -252,7 +252,7 @@ impl InFlightWrites {
             Some(shard) => match self
                 .local
                 .replica()
-                .try_apply(write.mutations, write.origin)
+                .try_apply(write.mutations, None, write.origin)
             {
                 Ok(ApplyOutcome::Applied(position)) => {
                     handlers.unsynced.borrow_mut().push_back((position, id));

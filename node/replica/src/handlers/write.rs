@@ -2,32 +2,60 @@
 
 use std::rc::Rc;
 
+use cql_mutation::{Mutation, RowMutation};
+use cql_types::Consistency;
 use node_env::injected_bug;
 use node_rpc::{Reply, Request};
+use system_tables::system::batchlog_v2;
 
 use super::service::ReplicaService;
 use crate::batchlog_entry::{batch_in_entry, redirect_late_entry};
 use crate::error::WriteError;
 use crate::fallback::ApplyOutcome;
-use crate::fencing::Origin;
+use crate::fencing::{Fence, Origin};
+use crate::messages::mutations;
 use crate::messages::response::{encode_write, encode_write_for};
-use crate::messages::write::decode;
+use crate::messages::write::split;
 use crate::truncation::{fence_of, tables_of};
 use crate::write_routing::local_owner;
 
-pub(super) fn serve(
-    service: &Rc<ReplicaService>,
-    Request {
-        from,
-        body,
-        deadline,
-    }: Request,
-) -> Reply {
-    let failed = |error: WriteError| Reply::Now(Ok(encode_write_for(&from.features, Err(error))));
-    let (mut fence, level, mut mutations) = match decode(&body) {
+/// A mutation of one row goes from the request into the commit log and the memtable. Any other
+/// write, and one that cannot be applied at once, is decoded first.
+pub(super) fn serve(service: &Rc<ReplicaService>, request: Request) -> Reply {
+    let (fence, level, list) = match split(&request.body) {
         Ok(write) => write,
-        Err(error) => return failed(error.into()),
+        Err(error) => return failed(&request, error.into()),
     };
+    let replica = service.local.replica();
+    let single = mutations::single(list).filter(|_| replica.fast_paths().is_enabled());
+    let decoded = match single.and_then(RowMutation::parse) {
+        Some(row) if row.header().table == batchlog_v2::TABLE.id() => Ok(vec![row.to_mutation()]),
+        Some(row) => match replica.try_apply_row(&row, &fence.into()) {
+            Ok(Some(position)) => return Reply::WhenDurable(position.0, encode_write(Ok(()))),
+            Ok(None) => Ok(vec![row.to_mutation()]),
+            Err(error) => return failed(&request, error.into()),
+        },
+        None => mutations::decode(list),
+    };
+    match decoded {
+        Ok(decoded) => serve_decoded(service, request, fence, level, decoded),
+        Err(error) => failed(&request, error.into()),
+    }
+}
+
+#[cold]
+fn failed(request: &Request, error: WriteError) -> Reply {
+    Reply::Now(Ok(encode_write_for(&request.from.features, Err(error))))
+}
+
+#[inline(never)]
+fn serve_decoded(
+    service: &Rc<ReplicaService>,
+    request: Request,
+    mut fence: Fence,
+    level: Option<Consistency>,
+    mut mutations: Vec<Mutation>,
+) -> Reply {
     redirect_late_entry(&service.clock, &mut mutations);
     let local = &*service.local;
     let state = local.state();
@@ -48,7 +76,7 @@ pub(super) fn serve(
         && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
         && unknown_batch.is_none()
     {
-        mutations = match local.replica().try_apply(mutations, origin) {
+        mutations = match local.replica().try_apply_owned(mutations, origin) {
             Ok(ApplyOutcome::Applied(position)) => {
                 return Reply::WhenDurable(position.0, encode_write(Ok(())));
             }
@@ -56,11 +84,11 @@ pub(super) fn serve(
                 local.note_fallback("a write that waits for its shard", why);
                 mutations
             }
-            Err(error) => return failed(error.into()),
+            Err(error) => return failed(&request, error.into()),
         };
     }
     service.count_forwarded(owner);
-    let service = Rc::clone(service);
+    let (service, Request { from, deadline, .. }) = (Rc::clone(service), request);
     Reply::later(async move {
         if let Some((truncation, batch)) = unknown_batch
             && let Err(error) = service.admit_batch(truncation, &batch, deadline).await

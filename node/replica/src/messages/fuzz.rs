@@ -4,13 +4,13 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{
-    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, RowRead,
+    Narrowing, Partitions, Ranking, ReadCommand, ReadResult, ReplicaRows, RowMutation, RowRead,
     reconcile_narrowed,
 };
 use cql_types::Seconds;
 use system_tables::system::messina_hints::TABLE;
 
-use super::{hints, read, response, row_digest, write};
+use super::{hints, mutations, read, response, row_digest, write};
 use crate::known_columns;
 
 pub use super::fuzz_updates::updates;
@@ -27,6 +27,9 @@ fn command() -> ReadCommand {
 }
 
 /// Reads the bytes as each request and as each response, and merges what are rows.
+///
+/// # Panics
+/// The view of a row differs from the decoded write.
 pub fn bodies(bytes: &Bytes) {
     drop((
         write::decode(bytes),
@@ -44,6 +47,13 @@ pub fn bodies(bytes: &Bytes) {
         let mut again = Vec::new();
         read.encode(&mut again);
         assert_eq!(RowRead::decode(&again), Ok(read));
+    }
+    if let Ok((.., list)) = write::split(bytes)
+        && let Some(row) = mutations::single(list).and_then(RowMutation::parse)
+    {
+        let (owned, columns) = (row.to_mutation(), known_columns::example(1));
+        assert_eq!(columns.cover_mutation(&row), columns.cover(&owned.update));
+        assert_eq!(mutations::decode(list), Ok(vec![owned]));
     }
     if let Ok(content) = response::decode_read(bytes) {
         let command = ReadCommand {

@@ -16,6 +16,11 @@ pub(crate) fn encode<'m>(
             .map(|one| 4 + one.encoded_len())
             .sum(),
     );
+    append(mutations, out);
+}
+
+/// As [`encode`], for a caller that has reserved the room.
+pub(super) fn append<'m>(mutations: impl IntoIterator<Item = &'m Mutation>, out: &mut Vec<u8>) {
     for mutation in mutations {
         let start = out.len();
         out.extend([0; 4]);
@@ -29,6 +34,13 @@ pub(crate) fn encode<'m>(
 fn split_first(data: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = data.split_first_chunk()?;
     rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)
+}
+
+/// The bytes of the mutation, if the list has exactly one.
+#[inline]
+pub(crate) fn single(data: &[u8]) -> Option<&[u8]> {
+    let (mutation, rest) = split_first(data)?;
+    rest.is_empty().then_some(mutation)
 }
 
 /// Decodes the first mutation, and leaves the rest in `data`.

@@ -42,13 +42,14 @@ impl WriteRequest {
     ) -> Self {
         let version = version | level.map_or(0, |level| i64::from(level.code() + 1) << LEVEL_SHIFT);
         let mut out = Vec::with_capacity(16 + WriteBatch::bytes_of(mutations));
-        out.extend(
-            truncation
-                .map_or(version, |_| version | NAMES_TRUNCATION)
-                .to_le_bytes(),
-        );
-        out.extend(truncation.iter().flat_map(|time| time.0.to_le_bytes()));
-        mutations::encode(mutations, &mut out);
+        match truncation {
+            Some(time) => {
+                out.extend_from_slice(&(version | NAMES_TRUNCATION).to_le_bytes());
+                out.extend_from_slice(&time.0.to_le_bytes());
+            }
+            None => out.extend_from_slice(&version.to_le_bytes()),
+        }
+        mutations::append(mutations, &mut out);
         Self(out.into())
     }
 
@@ -61,6 +62,14 @@ impl WriteRequest {
         }
     }
 
+    /// The encoding of its mutation, if it has exactly one.
+    #[must_use]
+    #[inline]
+    pub fn single_mutation(&self) -> Option<&[u8]> {
+        let (.., list) = split(&self.0).ok()?;
+        mutations::single(list)
+    }
+
     /// The body of the request.
     #[must_use]
     #[inline]
@@ -70,8 +79,15 @@ impl WriteRequest {
 }
 
 pub(crate) fn decode(
-    mut bytes: &[u8],
+    bytes: &[u8],
 ) -> Result<(Fence, Option<Consistency>, Vec<Mutation>), MessageError> {
+    let (fence, level, list) = split(bytes)?;
+    Ok((fence, level, mutations::decode(list)?))
+}
+
+/// As [`decode`], but leaves the list of mutations encoded.
+#[inline]
+pub(crate) fn split(mut bytes: &[u8]) -> Result<(Fence, Option<Consistency>, &[u8]), MessageError> {
     let mut number = || bytes.try_get_i64_le().map_err(|_| MessageError::Truncated);
     let version = number()?;
     let truncation = (version & NAMES_TRUNCATION != 0)
@@ -88,7 +104,7 @@ pub(crate) fn decode(
             truncation,
         },
         level.transpose()?,
-        mutations::decode(bytes)?,
+        bytes,
     ))
 }
 

@@ -135,7 +135,7 @@ impl ShardServer {
         let replica = Rc::clone(&self.replica);
         match envelope.request {
             ReplicaRequest::Write(Write { mutations, origin }) => {
-                match replica.try_apply(mutations, origin) {
+                match replica.try_apply(mutations, None, origin) {
                     Ok(ApplyOutcome::Applied(position)) => {
                         self.hold(position, responder, ReplicaResponse::Written(Ok(())))
                     }

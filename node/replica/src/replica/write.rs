@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 
-use cql_mutation::{ClusteringKey, Mutation, RowBuf};
+use cql_mutation::{ClusteringKey, Mutation, MutationHeader, RowBuf, RowMutation};
 use cql_types::{Space, TableId, WriteTime};
 use futures_util::future::select;
 use node_env::{Deadline, injected_bug};
@@ -16,7 +16,7 @@ use super::Replica;
 use super::views::ViewWriter;
 use crate::error::ApplyError;
 use crate::fallback::{ApplyOutcome, Fallback};
-use crate::fencing::{FencingToken, Origin};
+use crate::fencing::{Fence, FencingToken, Origin};
 use crate::full_disk;
 use crate::known_columns::SCHEMA_TIMEOUT;
 use crate::request::Write;
@@ -27,6 +27,9 @@ use crate::write_routing::logged_bytes;
 
 /// A change of the schema mostly arrives within this time, and then needs no read barrier.
 const USUAL_LAG: Duration = Duration::from_millis(250);
+
+/// A longer row that this node owns already moves into the memtable, which is cheaper than a copy.
+const COPIED_ROW_BYTES_MAX: usize = 4 << 10;
 
 /// The tables of a write.
 #[derive(Clone, Copy)]
@@ -39,10 +42,79 @@ pub(super) enum Tables {
 impl Replica {
     /// The fast path of all writes: applies mutations of this shard if that needs no wait.
     ///
+    /// `encoded` is the encoding of the only mutation, if the caller has it for other replicas.
+    ///
     /// # Errors
     /// As [`Replica::apply`], except those that return the mutations.
     #[inline]
     pub fn try_apply(
+        &self,
+        mutations: Vec<Mutation>,
+        encoded: Option<&[u8]>,
+        origin: Origin,
+    ) -> Result<ApplyOutcome, ApplyError> {
+        if let [mutation] = &mutations[..]
+            && let Some(mut row) = RowMutation::of(mutation)
+            && row.row().as_bytes().len() <= COPIED_ROW_BYTES_MAX
+        {
+            if let Some(bytes) = encoded {
+                row.reuse_encoding(bytes);
+            }
+            if let Some(position) = self.try_apply_row(&row, &origin)? {
+                return Ok(ApplyOutcome::Applied(position));
+            }
+        }
+        self.try_apply_owned(mutations, origin)
+    }
+
+    /// Applies a mutation of one row from its view. Returns `None`, and changes nothing, for all that
+    /// is not ordinary, such as views, a moved tablet, another fence or a full disk. The owned
+    /// mutation then gets its wait or its error from `try_apply_owned`.
+    pub(crate) fn try_apply_row(
+        &self,
+        mutation: &RowMutation<'_>,
+        origin: &Origin,
+    ) -> Result<Option<LogPosition>, ApplyError> {
+        if !self.store.fast_paths().is_enabled() {
+            return Ok(None);
+        }
+        let MutationHeader { table, token, .. } = *mutation.header();
+        let view = self.state();
+        let Some(route) = view.route(table) else {
+            return Ok(None);
+        };
+        let is_ordinary = route.owner(token) == Some(self.shard)
+            && route.views().is_empty()
+            && !self.pending_tablets.borrow().any_pending()
+            && !self.store.disk().is_full()
+            && match origin.fencing_token {
+                FencingToken::Local => route.is_local(token),
+                FencingToken::Planned(time) => !route.is_newer_than(time) && route.is_local(token),
+                FencingToken::Fenced(Fence {
+                    version,
+                    truncation,
+                }) => {
+                    version >= view.topology.fence_version
+                        && truncation.is_none_or(|known| known == route.truncation())
+                        && route.knows_row(mutation)
+                }
+            };
+        if !is_ordinary {
+            return Ok(None);
+        }
+        debug_assert!(
+            view.knows_columns(&[mutation.to_mutation()]),
+            "a write has a column or field that this node has not applied"
+        );
+        match route.space(token) {
+            Some(space) => Ok(self.store.try_apply_row(space, mutation, origin.assigned)?),
+            None => Ok(None),
+        }
+    }
+
+    /// As [`Replica::try_apply`], for mutations of any shape.
+    #[inline(never)]
+    pub(crate) fn try_apply_owned(
         &self,
         mutations: Vec<Mutation>,
         origin: Origin,
