@@ -4,7 +4,7 @@
 //! operation, on which the processors of a large machine would wait for each other; and what a shard finds out about a table
 //! it finds out once.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -35,6 +35,8 @@ pub struct ShardView {
     state: Arc<ClusterState>,
     time: WriteTime,
     may_migrate: bool,
+    /// Whether each feature is enabled, once a request has asked. The state has them by name.
+    features: [Cell<Option<bool>>; ClusterFeature::NAMES.len()],
     orphans: Rc<Orphans>,
     routes: RefCell<BTreeMap<TableId, Rc<Route>>>,
     /// For the tables with several spaces. The next view takes them over.
@@ -269,6 +271,7 @@ impl ShardView {
         Self {
             time: state.newest_change_time(),
             may_migrate: state.feature_enabled(ClusterFeature::TabletMigration),
+            features: std::array::from_fn(|_| Cell::new(None)),
             state,
             orphans,
             routes: RefCell::default(),
@@ -301,6 +304,20 @@ impl ShardView {
     #[must_use]
     pub fn time(&self) -> WriteTime {
         self.time
+    }
+
+    /// As [`ClusterState::feature_enabled`], but it compares names only once for each feature.
+    #[must_use]
+    #[inline]
+    pub fn feature_enabled(&self, feature: ClusterFeature) -> bool {
+        let Some(known) = self.features.get(feature as usize) else {
+            unreachable!("{feature:?} has no name")
+        };
+        known.get().unwrap_or_else(|| {
+            let is_enabled = self.state.feature_enabled(feature);
+            known.set(Some(is_enabled));
+            is_enabled
+        })
     }
 
     /// Whether tablets may move between nodes.

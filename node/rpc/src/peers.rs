@@ -1,13 +1,14 @@
 //! The other nodes, as one thread of this one talks to them.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
 use cql_types::{HostId, ShardId};
+use hashbrown::HashMap;
 use node_env::{Deadline, TaskGroup};
 
 use crate::endpoint::Endpoint;
@@ -34,6 +35,22 @@ impl fmt::Display for Peer {
     }
 }
 
+/// Identifies a connection among those of its thread.
+#[derive(PartialEq, Eq)]
+struct ConnectionKey(Peer, Class);
+
+impl Hash for ConnectionKey {
+    /// Each request looks its connection up, and the host ID alone is cheaper than the address.
+    #[inline]
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        match self.0.host_id {
+            Some(host_id) => hasher.write_u128(host_id.0.as_u128()),
+            None => self.0.address.hash(hasher),
+        }
+        hasher.write_u8(self.1.number());
+    }
+}
+
 /// Connections of one thread to other nodes. They are opened when they are needed.
 ///
 /// A connection belongs to an address and a host id: after a node has moved, nothing goes to its former address.
@@ -41,7 +58,7 @@ pub struct Peers {
     endpoint: Endpoint,
     /// The shard that talks; its connections go to the one with the same number, as far as there is one.
     shard: u16,
-    connections: RefCell<BTreeMap<(Peer, Class), Rc<OutboundConnection>>>,
+    connections: RefCell<HashMap<ConnectionKey, Rc<OutboundConnection>>>,
     tasks: TaskGroup,
 }
 
@@ -128,7 +145,7 @@ impl Peers {
     pub fn forget(&self, address: IpAddr) {
         self.connections
             .borrow_mut()
-            .retain(|(peer, _), _| peer.address.ip() != address);
+            .retain(|ConnectionKey(peer, _), _| peer.address.ip() != address);
         self.endpoint.disconnect(address);
     }
 
@@ -142,18 +159,20 @@ impl Peers {
 
     fn connection(&self, peer: Peer, class: Class) -> Rc<OutboundConnection> {
         let mut connections = self.connections.borrow_mut();
-        let connection = connections.entry((peer, class)).or_insert_with(|| {
-            let preamble = Preamble {
-                class,
-                shard: self.shard,
-                is_encrypted: self.endpoint.dialing_tls().is_some(),
-            };
-            Rc::new(OutboundConnection::new(
-                self.endpoint.clone(),
-                peer,
-                preamble,
-            ))
-        });
+        let connection = connections
+            .entry(ConnectionKey(peer, class))
+            .or_insert_with(|| {
+                let preamble = Preamble {
+                    class,
+                    shard: self.shard,
+                    is_encrypted: self.endpoint.dialing_tls().is_some(),
+                };
+                Rc::new(OutboundConnection::new(
+                    self.endpoint.clone(),
+                    peer,
+                    preamble,
+                ))
+            });
         let connection = Rc::clone(connection);
         drop(connections);
         if connection.start_connecting() {
