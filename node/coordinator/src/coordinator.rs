@@ -49,7 +49,7 @@ use crate::trace_store::TraceStore;
 use crate::unique_ids::UniqueIds;
 use crate::views::{ViewBuilder, ViewDelivery, ViewSender};
 use crate::virtual_tables::VirtualTables;
-use crate::write::{InFlightWrites, ReplicatedWriter};
+use crate::write::{InFlightWrites, LiveReplicaCache, ReplicatedWriter};
 
 /// Virtual tables get this part of the read memory: one of sixteen.
 const VIRTUAL_PART: u64 = 16;
@@ -256,6 +256,7 @@ impl Coordinator {
                 options.clone(),
                 bugs,
             )),
+            live_replicas: LiveReplicaCache::default(),
         });
         let delivery = Rc::new(ViewDelivery {
             local: Rc::clone(&local),

@@ -377,22 +377,23 @@ impl Quorum {
             .map(|replica| replica.host)
     }
 
+    #[inline]
     pub(crate) fn verdict(&self) -> Verdict {
-        if self
-            .short_sets(|voter| voter.vote == Vote::Yes)
-            .next()
-            .is_none()
-        {
-            Verdict::Reached
-        } else if self
-            .short_sets(|voter| voter.vote != Vote::No)
-            .next()
-            .is_none()
-        {
-            Verdict::Open
-        } else {
-            Verdict::Lost
+        let mut verdict = Verdict::Reached;
+        for (set, required) in self.required.iter().enumerate() {
+            let (mut acknowledged, mut possible) = (0, 0);
+            for voter in self.set(set) {
+                acknowledged += u32::from(voter.vote == Vote::Yes);
+                possible += u32::from(voter.vote != Vote::No);
+            }
+            if possible < *required {
+                return Verdict::Lost;
+            }
+            if acknowledged < *required {
+                verdict = Verdict::Open;
+            }
         }
+        verdict
     }
 
     /// How many responses it takes.
@@ -442,7 +443,7 @@ impl Quorum {
     fn set(&self, set: usize) -> impl Iterator<Item = &Voter> {
         self.replicas
             .iter()
-            .filter(move |voter| voter.sets.contains(&Some(set)))
+            .filter(move |voter| voter.sets[0] == Some(set) || voter.sets[1] == Some(set))
     }
 
     /// The sets in which too few voters count, each with how many must and how many do.

@@ -49,7 +49,7 @@ pub(crate) struct RemoteReplicas {
     down: RefCell<Reader<BTreeSet<HostId>>>,
     counters: Arc<CoordinatorCounters>,
     /// The traced writes that wait for their callback, which comes by their deadline.
-    traced_writes: RefCell<BTreeMap<(usize, HostId), TracedCall>>,
+    traced_writes: RefCell<BTreeMap<(usize, Option<HostId>), TracedCall>>,
     /// The buffer in which a request of `row_digest` is encoded.
     row_request: RefCell<Vec<u8>>,
 }
@@ -74,6 +74,14 @@ impl RemoteReplicas {
     /// Whether a node is neither marked down nor excluded in `state`.
     pub(crate) fn is_up(&self, state: &ClusterState, host: HostId) -> bool {
         state.topology.is_up(host, self.down.borrow_mut().load())
+    }
+
+    /// Whether the failure detector misses one of these nodes.
+    #[inline]
+    pub(crate) fn is_any_marked_down(&self, mut hosts: impl Iterator<Item = HostId>) -> bool {
+        let mut down = self.down.borrow_mut();
+        let down = down.load();
+        !down.is_empty() && hosts.any(|host| down.contains(&host))
     }
 
     /// Whether the failure detector misses a node. It does not miss one that has left.
@@ -153,15 +161,12 @@ impl RemoteReplicas {
     pub(crate) fn try_send_write(
         &self,
         state: &ClusterState,
-        host: HostId,
+        peer: Peer,
         request: &WriteRequest,
         deadline: Deadline,
         callback: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
-        let Some(peer) = peer(state, host) else {
-            return false;
-        };
         let request = request.as_bytes();
         let Some(trace) = self.trace(state) else {
             return self
@@ -174,7 +179,9 @@ impl RemoteReplicas {
             .try_send(peer, &verb::TRACED, &wrapped, deadline, callback, tag);
         if is_sent {
             let call = TracedCall::begin(trace, peer, &verb::WRITE, request.len());
-            self.traced_writes.borrow_mut().insert((tag, host), call);
+            self.traced_writes
+                .borrow_mut()
+                .insert((tag, peer.host_id), call);
         }
         is_sent
     }
@@ -187,7 +194,7 @@ impl RemoteReplicas {
         host: HostId,
         response: Result<Bytes, CallError>,
     ) -> Result<(), WriteError> {
-        let traced = self.traced_writes.borrow_mut().remove(&(tag, host));
+        let traced = self.traced_writes.borrow_mut().remove(&(tag, Some(host)));
         match traced {
             None => write_result(host, response),
             Some(call) => write_result(host, call.finish(response)),
@@ -558,7 +565,8 @@ pub(crate) fn verb_supported(state: &ClusterState, verb: &Verb) -> bool {
         .is_none_or(|name| state.topology.features.contains(name))
 }
 
-fn peer(state: &ClusterState, host: HostId) -> Option<Peer> {
+/// Where a node is reached, if the state has its addresses.
+pub(crate) fn peer(state: &ClusterState, host: HostId) -> Option<Peer> {
     let addresses = state.topology.nodes.get(&host)?.addresses?;
     Some(Peer {
         address: (addresses.internal, state.local.storage_port).into(),

@@ -6,17 +6,20 @@
 //! ```
 //!
 //! # Cost
-//! A write is encoded once, and takes a call to each remote replica.
+//! A write is encoded once, and each remote replica gets these bytes in a shared message. A client's
+//! write of one mutation to replicas that are all up has no future, and allocates only its request.
 
 mod in_flight;
+mod live_replicas;
+mod open_handlers;
 mod outcome;
 mod partitions;
 mod replicated;
 mod response_handler;
 
 pub(crate) use in_flight::InFlightWrites;
-pub use outcome::{WriteCompletion, WriteOutcome};
+pub(crate) use live_replicas::LiveReplicaCache;
+pub use outcome::{PendingWrite, WriteCompletion, WriteOutcome};
 pub(crate) use partitions::{CONCURRENCY, write_each};
-pub use replicated::PendingWrite;
 pub(crate) use replicated::{ReplicatedWriter, WriteTargets};
 pub(crate) use response_handler::{Derived, HintPolicy, Leader, ReplicaGroup};

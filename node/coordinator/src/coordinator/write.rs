@@ -186,13 +186,14 @@ impl Coordinator {
                     .write(state, targets, assigned, context().deadline)
             }
             WritePath::Replicated => {
-                let groups = self
-                    .writer
-                    .group_by_replicas(state, mutations, options.level)?;
-                let (targets, assigned) =
-                    (WriteTargets::Nodes(groups), Some(self.clock.newest_time()));
-                self.writer
-                    .write(state, targets, assigned, context().deadline)
+                let (assigned, deadline) = (Some(self.clock.newest_time()), context().deadline);
+                return self.writer.write_for_client(
+                    state,
+                    mutations,
+                    options.level,
+                    assigned,
+                    deadline,
+                );
             }
             WritePath::Batchlog => self.write_logged(leave_inline_path(mutations)),
             WritePath::StronglyConsistent => {

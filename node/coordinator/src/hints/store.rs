@@ -58,6 +58,9 @@ impl HintManager {
         mut replicas: impl Iterator<Item = HostId>,
     ) -> Result<(), WriteError> {
         let unstored = self.queues.unstored_bytes.borrow();
+        if unstored.is_empty() {
+            return Ok(());
+        }
         let bytes: usize = unstored.values().sum();
         if bytes <= self.options.get().hints.unstored_bytes
             || !replicas.any(|host| unstored.contains_key(&host))

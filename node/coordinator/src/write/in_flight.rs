@@ -1,4 +1,4 @@
-//! Writes in flight to replicas. Each has a response handler, which responses find by its id; ids are never reused.
+//! Writes in flight to replicas. Each has a response handler, which responses find by its id.
 //!
 //! ```text
 //!  other nodes ──────┐
@@ -9,34 +9,39 @@
 //! # Cost
 //! No task, future or timer for a replica, unless the queue of its connection or shard is full.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, WriteTime};
-use hashbrown::HashMap;
 use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::{fence_of, tables_of};
 use node_replica::{
-    ApplyError, ApplyOutcome, Fallback, FencingToken, LocalShards, LogPosition, Mailbox, Origin,
-    ResponseCounts, ShardResponse, ShardView, Write, WriteCause, WriteError, local_owner,
+    ApplyError, ApplyOutcome, Completions, Fallback, FencingToken, LocalShards, LogPosition,
+    Mailbox, Origin, ResponseCounts, ShardResponse, ShardView, Write, WriteCause, WriteError,
+    local_owner,
 };
 use node_rpc::{CallError, Peer, ResponseCallback};
 use tokio::sync::{Notify, oneshot};
 
+use super::live_replicas::LiveReplicas;
+use super::open_handlers::OpenHandlers;
+use super::outcome::{WriteCompletion, WriteOutcome};
 use super::response_handler::{
-    Decision, Derived, HintPolicy, ReplicaGroup, WriteResponseHandler, may_be_applied,
+    Attempt, Client, Conclude, Decision, Derived, HintPolicy, ReplicaGroup, SentWrite,
+    WriteResponseHandler, may_be_applied,
 };
 use crate::background::BackgroundTasks;
 use crate::hints::{HintManager, HintReceipt, Retention};
 use crate::options::CoordinatorOptions;
 use crate::plan::WritePath;
 use crate::quorum::{Quorum, Verdict};
-use crate::remote_replicas::{RemoteReplicas, addresses};
+use crate::remote_replicas::{RemoteReplicas, addresses, peer};
 
 /// About what a handler and its calls take.
 const HANDLER_BYTES: usize = 1 << 10;
@@ -60,14 +65,14 @@ pub(crate) struct InFlightWrites {
 /// The response handlers of one shard.
 #[derive(Default)]
 struct ResponseHandlers {
-    open: RefCell<HashMap<usize, Box<WriteResponseHandler>>>,
-    next_id: Cell<usize>,
+    open: RefCell<OpenHandlers<WriteResponseHandler>>,
     has_open: Notify,
     /// Those that this shard has applied, in the order of its log.
     unsynced: RefCell<VecDeque<(LogPosition, usize)>>,
     has_unsynced: Notify,
     /// For the responses of other shards.
     mailbox: Rc<Mailbox>,
+    outcomes: Completions<Result<WriteOutcome, WriteError>>,
 }
 
 impl ResponseCallback for InFlightWrites {
@@ -113,71 +118,34 @@ impl InFlightWrites {
         hint_policy: HintPolicy,
         derived: Derived,
         deadline: Deadline,
-    ) -> (WriteRequest, oneshot::Receiver<Decision>) {
-        debug_assert!(
-            quorum.is_reachable(),
-            "a write requires more responses than it has replicas: {quorum:?}"
-        );
-        let fence = fence_of(state, tables_of(&mutations));
-        let level = tables_of(&mutations)
-            .any(|table| state.has_views(table))
-            .then(|| quorum.level());
-        let origin = Origin {
-            level,
+    ) -> SentWrite {
+        let attempt = Attempt {
+            fence: fence_of(state, tables_of(&mutations)),
+            planned: state.time(),
+            level: quorum.level(),
             assigned,
-            fencing_token: FencingToken::Fenced(fence),
-        };
-        let request = WriteRequest::at(level, fence, &mutations);
-        let (client, decision) = oneshot::channel();
-        let handler = Box::new(WriteResponseHandler {
-            quorum: quorum.clone(),
-            state: Rc::clone(state),
-            _version: self.local.replica().hold_version(),
-            request: request.clone(),
-            origin,
             hint_policy,
-            on_all_acknowledged: derived.on_all_acknowledged,
             deadline,
-            errors: Vec::new(),
-            may_be_applied: false,
-            straggler_bytes: None,
-            decision: None,
-            client: Some(client),
-        });
-        let handlers = &self.handlers;
-        let id = handlers.next_id.replace(handlers.next_id.get() + 1);
-        let former = handlers.open.borrow_mut().insert(id, handler);
-        debug_assert!(former.is_none(), "the id {id} of a write was reused");
-        handlers.has_open.notify_one();
-
-        if injected_bug!(self.bugs, CountNonReplica)
-            && quorum.hosts().all(|host| host != state.local.host_id)
-            && let Some(host) = quorum.hosts().next()
-        {
-            self.count_response(id, host, Ok(()));
-        }
-        let try_send = |host| {
-            self.remote.try_send_write(
-                state,
-                host,
-                &request,
-                deadline,
-                Rc::<Self>::downgrade(self),
-                id,
-            )
         };
+        let (client, decision) = oneshot::channel();
+        let (id, request, origin) = self.open(
+            state,
+            &quorum,
+            &mutations,
+            &attempt,
+            derived.on_all_acknowledged,
+            Client::Future(client),
+        );
+        let try_send = |peer| self.try_send(state, peer, &request, deadline, id);
         for host in quorum.hosts() {
             if let Some(leader) = derived.leader.filter(|leader| leader.host == host) {
                 self.count_leader(id, host, leader.position);
             } else if host == state.local.host_id {
-                self.apply_local(
-                    id,
-                    Write {
-                        mutations: std::mem::take(&mut mutations),
-                        origin,
-                    },
-                    deadline,
-                );
+                let mutations = std::mem::take(&mut mutations);
+                let (write, encoded) = (Write { mutations, origin }, request.single_mutation());
+                if let Some(position) = self.apply_local(id, write, encoded, deadline) {
+                    self.await_sync(id, position);
+                }
             } else if hint_policy == HintPolicy::Hint
                 && !self.remote.is_up(state, host)
                 && self.hints.should_hint(state, host)
@@ -190,11 +158,120 @@ impl InFlightWrites {
                 );
             } else if !self.local.replica().fast_paths().is_enabled() {
                 self.send_later(id, host, &request, deadline, Fallback::Disabled);
-            } else if !try_send(host) {
+            } else if !peer(state, host).is_some_and(try_send) {
                 self.send_later(id, host, &request, deadline, Fallback::ConnectionNotReady);
             }
         }
         (request, decision)
+    }
+
+    /// The fast path of [`InFlightWrites::send`]: sends a client's write to replicas that are all
+    /// up, without a future. If the write fails, `writer` makes the future that concludes it.
+    #[inline]
+    pub(super) fn send_to_live(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        replicas: &LiveReplicas,
+        mut mutations: Vec<Mutation>,
+        attempt: Attempt,
+        writer: Weak<dyn Conclude>,
+    ) -> WriteCompletion {
+        let (promise, completion) = self.handlers.outcomes.begin();
+        let client = Client::Completion {
+            promise,
+            writer,
+            attempt,
+        };
+        let (id, request, origin) =
+            self.open(state, &replicas.quorum, &mutations, &attempt, None, client);
+        let (local_host, deadline) = (state.local.host_id, attempt.deadline);
+        let mut applied = None;
+        for (host, peer) in &replicas.peers {
+            if *host == local_host {
+                let mutations = std::mem::take(&mut mutations);
+                let (write, encoded) = (Write { mutations, origin }, request.single_mutation());
+                applied = self.apply_local(id, write, encoded, deadline);
+            } else if !self.try_send(state, *peer, &request, deadline, id) {
+                self.send_later(id, *host, &request, deadline, Fallback::ConnectionNotReady);
+            }
+        }
+        match applied {
+            // With a periodic commit log there is nothing to wait for.
+            Some(position) if self.local.is_durable(position) => {
+                self.count_response(id, local_host, Ok(()));
+            }
+            Some(position) => self.await_sync(id, position),
+            None => {}
+        }
+        completion
+    }
+
+    /// Encodes a write and opens its response handler, whose id comes first in the result.
+    #[inline]
+    fn open(
+        &self,
+        state: &Rc<ShardView>,
+        quorum: &Quorum,
+        mutations: &[Mutation],
+        attempt: &Attempt,
+        on_all_acknowledged: Option<Box<dyn FnOnce()>>,
+        client: Client,
+    ) -> (usize, WriteRequest, Origin) {
+        debug_assert!(
+            quorum.is_reachable(),
+            "a write requires more responses than it has replicas: {quorum:?}"
+        );
+        let level = tables_of(mutations)
+            .any(|table| state.has_views(table))
+            .then_some(attempt.level);
+        let origin = Origin {
+            level,
+            assigned: attempt.assigned,
+            fencing_token: FencingToken::Fenced(attempt.fence),
+        };
+        let request = WriteRequest::at(level, attempt.fence, mutations);
+        let mut open = self.handlers.open.borrow_mut();
+        if open.is_empty() {
+            self.handlers.has_open.notify_one();
+        }
+        let id = open.insert(WriteResponseHandler {
+            quorum: quorum.clone(),
+            state: Rc::clone(state),
+            _version: self.local.replica().hold_version(),
+            request: request.clone(),
+            origin,
+            hint_policy: attempt.hint_policy,
+            on_all_acknowledged,
+            deadline: attempt.deadline,
+            errors: Vec::new(),
+            may_be_applied: false,
+            straggler_bytes: None,
+            decision: None,
+            client: Some(client),
+        });
+        drop(open);
+        if injected_bug!(self.bugs, CountNonReplica)
+            && quorum.hosts().all(|host| host != state.local.host_id)
+            && let Some(host) = quorum.hosts().next()
+        {
+            self.count_response(id, host, Ok(()));
+        }
+        (id, request, origin)
+    }
+
+    /// Sends a write if the connection can take it now.
+    #[inline]
+    fn try_send(
+        self: &Rc<Self>,
+        state: &ShardView,
+        peer: Peer,
+        request: &WriteRequest,
+        deadline: Deadline,
+        id: usize,
+    ) -> bool {
+        let callback = Rc::<Self>::downgrade(self);
+        self.remote
+            .try_send_write(state, peer, request, deadline, callback, id)
     }
 
     /// Sends a write from a task, which can wait for the connection.
@@ -220,15 +297,29 @@ impl InFlightWrites {
         if position == LogPosition::NONE {
             return self.count_response(id, leader, Ok(()));
         }
-        self.handlers
-            .unsynced
-            .borrow_mut()
-            .push_back((position, id));
-        self.handlers.has_unsynced.notify_one();
+        self.await_sync(id, position);
     }
 
-    /// This node's part of a write.
-    fn apply_local(self: &Rc<Self>, id: usize, mut write: Write, deadline: Deadline) {
+    /// Counts this node for a write once a position of this shard's log is durable.
+    fn await_sync(&self, id: usize, position: LogPosition) {
+        let mut unsynced = self.handlers.unsynced.borrow_mut();
+        if unsynced.is_empty() {
+            self.handlers.has_unsynced.notify_one();
+        }
+        unsynced.push_back((position, id));
+    }
+
+    /// Begins this node's part of a write; `encoded` is the encoding of its only mutation.
+    ///
+    /// Returns the position in this shard's log if the write was applied there at once. The caller
+    /// must then count this node when that is durable.
+    fn apply_local(
+        self: &Rc<Self>,
+        id: usize,
+        mut write: Write,
+        encoded: Option<&[u8]>,
+        deadline: Deadline,
+    ) -> Option<LogPosition> {
         self.local
             .note(|| "Writing to the replica on this node".to_owned());
         let handlers = &self.handlers;
@@ -236,11 +327,9 @@ impl InFlightWrites {
             Some(other) if other != self.local.shard() => {
                 match self.local.shard_client().send_write(other, write, deadline) {
                     Ok(request_id) => {
-                        return self.local.shard_client().deliver(
-                            request_id,
-                            Rc::clone(&handlers.mailbox),
-                            id,
-                        );
+                        let mailbox = Rc::clone(&handlers.mailbox);
+                        self.local.shard_client().deliver(request_id, mailbox, id);
+                        return None;
                     }
                     Err(back) => {
                         self.local
@@ -249,21 +338,23 @@ impl InFlightWrites {
                     }
                 }
             }
-            Some(shard) => match self
-                .local
-                .replica()
-                .try_apply(write.mutations, None, write.origin)
-            {
-                Ok(ApplyOutcome::Applied(position)) => {
-                    handlers.unsynced.borrow_mut().push_back((position, id));
-                    return handlers.has_unsynced.notify_one();
+            Some(shard) => {
+                match self
+                    .local
+                    .replica()
+                    .try_apply(write.mutations, encoded, write.origin)
+                {
+                    Ok(ApplyOutcome::Applied(position)) => return Some(position),
+                    Ok(ApplyOutcome::Declined(back, why)) => {
+                        self.local.note_fallback(WritePath::OneShard(shard), why);
+                        write.mutations = back;
+                    }
+                    Err(error) => {
+                        self.count_local_response(id, Err(error.into()));
+                        return None;
+                    }
                 }
-                Ok(ApplyOutcome::Declined(back, why)) => {
-                    self.local.note_fallback(WritePath::OneShard(shard), why);
-                    write.mutations = back;
-                }
-                Err(error) => return self.count_local_response(id, Err(error.into())),
-            },
+            }
             None => {}
         }
         let writes = Rc::clone(self);
@@ -276,6 +367,7 @@ impl InFlightWrites {
                     .await,
             );
         });
+        None
     }
 
     fn count_local_response(&self, id: usize, written: Result<(), WriteError>) {
@@ -286,7 +378,7 @@ impl InFlightWrites {
     fn count_response(&self, id: usize, host: HostId, written: Result<(), WriteError>) {
         let mut open = self.handlers.open.borrow_mut();
         // Its time was over.
-        let Some(handler) = open.get_mut(&id) else {
+        let Some(handler) = open.get_mut(id) else {
             return;
         };
         handler.quorum.count(host, written.is_ok());
@@ -295,15 +387,17 @@ impl InFlightWrites {
             handler.quorum.count(other.unwrap_or(host), true);
         }
         handler.may_be_applied |= may_be_applied(&written);
-        handler
-            .errors
-            .extend(written.err().map(|error| (host, error)));
+        if let Err(error) = written {
+            handler.errors.push((host, error));
+        }
 
         let stragglers = self.hints.straggler_bytes();
         let is_last = handler.quorum.pending().next().is_none();
         if handler.straggler_bytes.is_some() {
-            self.store_hints(handler);
-            handler.errors.clear();
+            if !handler.errors.is_empty() {
+                self.store_hints(handler);
+                handler.errors.clear();
+            }
         } else if is_last || handler.may_be_applied && handler.quorum.verdict() != Verdict::Open {
             // A lost level is not enough to say that nothing was written: for that all replicas must have said no.
             debug_assert!(
@@ -332,7 +426,7 @@ impl InFlightWrites {
             {
                 callback();
             }
-            open.remove(&id);
+            open.remove(id);
         }
     }
 
@@ -370,6 +464,12 @@ impl InFlightWrites {
     }
 
     fn decide(&self, handler: &mut WriteResponseHandler) -> Decision {
+        if handler.errors.is_empty() && handler.quorum.verdict() == Verdict::Reached {
+            return Decision {
+                written: Ok(()),
+                hints: Vec::new(),
+            };
+        }
         let is_any = handler.quorum.level() == Consistency::Any;
         // A client that is told that nothing was written must not find it later.
         let may_be_hinted = is_any && !handler.errors.iter().all(|(_, error)| error.is_rejection());
@@ -448,7 +548,7 @@ impl InFlightWrites {
             .flat_map(|(id, handler)| handler.quorum.pending().map(|host| (*id, host)))
             .collect();
         drop(open);
-        // The order of the map is random, and a simulation must repeat.
+        // Older writes time out first, whichever slots they have.
         timed_out.sort_by_key(|(id, _)| *id);
         for (id, host) in timed_out {
             self.count_response(
@@ -494,11 +594,14 @@ impl InFlightWrites {
                     Ok(Err(ApplyError::Moved(mutations))) => {
                         let handler = handlers
                             .open
-                            .borrow()
-                            .get(&tag)
+                            .borrow_mut()
+                            .get_mut(tag)
                             .map(|handler| (handler.origin, handler.deadline));
-                        if let Some((origin, deadline)) = handler {
-                            self.apply_local(tag, Write { mutations, origin }, deadline);
+                        if let Some((origin, deadline)) = handler
+                            && let Some(position) =
+                                self.apply_local(tag, Write { mutations, origin }, None, deadline)
+                        {
+                            self.await_sync(tag, position);
                         }
                     }
                     Ok(written) => {
@@ -520,6 +623,7 @@ impl InFlightWrites {
                 tokio::time::sleep(EXPIRY_INTERVAL).await;
                 self.expire(now);
             }
+            handlers.open.borrow_mut().shrink();
         }
     }
 }

@@ -1,8 +1,11 @@
 //! What became of a write in the poll that began it.
 
+use std::pin::Pin;
+
 use node_replica::{Completion, LogPosition, RequestId, WriteError};
 
-use super::replicated::PendingWrite;
+/// A write in flight.
+pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
 
 /// Receives the next outcome of a write that waits for other nodes.
 pub type WriteCompletion = Completion<Result<WriteOutcome, WriteError>>;

@@ -1,23 +1,23 @@
 //! Writes to all replicas of a partition; the client gets its response when as many as its level requires have acknowledged.
 
-use std::pin::Pin;
 use std::rc::Rc;
 
 use cql_mutation::Mutation;
 use cql_types::{Consistency, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::{check_same_tables, fence_of, tables_of};
-use node_replica::{Fence, LocalShards, Origin, ShardView, ShardWrite, WriteError, group_by_shard};
+use node_replica::{LocalShards, Origin, ShardView, ShardWrite, WriteError, group_by_shard};
 use smallvec::SmallVec;
 
 use super::in_flight::InFlightWrites;
-use super::response_handler::{Decision, Derived, HintPolicy, ReplicaGroup, may_be_applied};
+use super::live_replicas::LiveReplicaCache;
+use super::outcome::{PendingWrite, WriteOutcome};
+use super::response_handler::{
+    Attempt, Conclude, Decision, Derived, HintPolicy, ReplicaGroup, SentWrite, may_be_applied,
+};
 use crate::hints::HintManager;
 use crate::quorum::Quorum;
 use crate::remote_replicas::RemoteReplicas;
-
-/// A write in flight.
-pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
 
 /// Where the parts of a write go.
 pub(crate) enum WriteTargets {
@@ -33,9 +33,85 @@ pub(crate) struct ReplicatedWriter {
     pub(crate) remote: Rc<RemoteReplicas>,
     pub(crate) hints: Rc<HintManager>,
     pub(crate) in_flight: Rc<InFlightWrites>,
+    pub(crate) live_replicas: LiveReplicaCache,
+}
+
+impl Conclude for ReplicatedWriter {
+    fn conclude(
+        self: Rc<Self>,
+        mut sent: SmallVec<[SentWrite; 1]>,
+        attempt: Attempt,
+    ) -> PendingWrite {
+        Box::pin(async move {
+            let (mut failure, mut is_partial, mut is_stale) = (None, false, false);
+            for (_, decision) in &mut sent {
+                let Ok(Decision { mut written, hints }) = decision.await else {
+                    unreachable!("a write response handler was dropped without a decision")
+                };
+                if !hints.is_empty() && Box::pin(self.hints.await_any_stored(hints)).await {
+                    written = Ok(());
+                }
+                is_partial |= may_be_applied(&written);
+                is_stale |= matches!(written, Err(WriteError::Stale));
+                failure = failure.or(written.err());
+            }
+            match failure {
+                None => Ok(()),
+                // Its client still waits, so the write may as well begin now: all of it, or a batch would be half there.
+                Some(_) if is_stale && attempt.hint_policy == HintPolicy::Hint => {
+                    let mutations = sent
+                        .into_iter()
+                        .flat_map(|(request, _)| request.mutations())
+                        .collect();
+                    Box::pin(self.retry_stale(mutations, attempt))
+                        .await
+                        .map_err(WriteError::into_partial)
+                }
+                Some(error) if is_partial => Err(error.into_partial()),
+                Some(error) => Err(error),
+            }
+        })
+    }
 }
 
 impl ReplicatedWriter {
+    /// Sends a client's write to all replicas of its partitions.
+    ///
+    /// # Errors
+    /// As [`ReplicatedWriter::group_by_replicas`].
+    pub(crate) fn write_for_client(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        mutations: Vec<Mutation>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<WriteOutcome, WriteError> {
+        if self.local.replica().fast_paths().is_enabled()
+            && let [Mutation { table, token, .. }] = mutations[..]
+            && let Some(replicas) = self.live_replicas.get(state, table, token, level)
+            && !self.remote.is_any_marked_down(replicas.quorum.hosts())
+        {
+            self.hints.check_memory(replicas.quorum.hosts())?;
+            let attempt = Attempt {
+                fence: fence_of(state, [table]),
+                planned: state.time(),
+                level,
+                assigned,
+                hint_policy: HintPolicy::Hint,
+                deadline,
+            };
+            let writer = Rc::<Self>::downgrade(self);
+            let completion = self
+                .in_flight
+                .send_to_live(state, &replicas, mutations, attempt, writer);
+            return Ok(WriteOutcome::InFlight(completion));
+        }
+        let groups = self.group_by_replicas(state, mutations, level)?;
+        let writing = self.write_groups(state, groups, assigned, HintPolicy::Hint, deadline);
+        Ok(WriteOutcome::Pending(writing))
+    }
+
     /// Where mutations are to be written.
     ///
     /// # Errors
@@ -135,12 +211,18 @@ impl ReplicatedWriter {
         hint_policy: HintPolicy,
         deadline: Deadline,
     ) -> PendingWrite {
-        let fence = fence_of(
-            state,
-            groups.iter().flat_map(|group| tables_of(&group.mutations)),
-        );
-        let planned = state.time();
-        let level = groups.first().map(|group| group.quorum.level());
+        let Some(level) = groups.first().map(|group| group.quorum.level()) else {
+            return Box::pin(std::future::ready(Ok(())));
+        };
+        let tables = groups.iter().flat_map(|group| tables_of(&group.mutations));
+        let attempt = Attempt {
+            fence: fence_of(state, tables),
+            planned: state.time(),
+            level,
+            assigned,
+            hint_policy,
+            deadline,
+        };
         let begin = |group| {
             self.in_flight.send(
                 state,
@@ -151,42 +233,8 @@ impl ReplicatedWriter {
                 deadline,
             )
         };
-        let mut sent: SmallVec<[_; 1]> = groups.into_iter().map(begin).collect();
-        let writer = Rc::clone(self);
-        Box::pin(async move {
-            let (mut failure, mut is_partial, mut is_stale) = (None, false, false);
-            for (_, decision) in &mut sent {
-                let Ok(Decision { mut written, hints }) = decision.await else {
-                    unreachable!("a write response handler was dropped without a decision")
-                };
-                if !hints.is_empty() && Box::pin(writer.hints.await_any_stored(hints)).await {
-                    written = Ok(());
-                }
-                is_partial |= may_be_applied(&written);
-                is_stale |= matches!(written, Err(WriteError::Stale));
-                failure = failure.or(written.err());
-            }
-            match (failure, level) {
-                (None, _) => Ok(()),
-                // Its client still waits, so the write may as well begin now: all of it, or a batch would be half there.
-                (Some(_), Some(level)) if is_stale && hint_policy == HintPolicy::Hint => {
-                    let mutations = sent
-                        .into_iter()
-                        .flat_map(|(request, _)| request.mutations())
-                        .collect();
-                    Box::pin(
-                        writer.retry_stale(fence, planned, mutations, level, assigned, deadline),
-                    )
-                    .await
-                    .map_err(WriteError::into_partial)
-                }
-                (Some(error), _) => Err(if is_partial {
-                    error.into_partial()
-                } else {
-                    error
-                }),
-            }
-        })
+        let sent = groups.into_iter().map(begin).collect();
+        Rc::clone(self).conclude(sent, attempt)
     }
 
     /// Rejects a write that too few live replicas could take, or whose hints would find no memory.
@@ -259,13 +307,17 @@ impl ReplicatedWriter {
     /// Repeats a write that was stale, with the same times, to the replicas of a newer state.
     async fn retry_stale(
         self: &Rc<Self>,
-        stale: Fence,
-        planned: WriteTime,
         mutations: Vec<Mutation>,
-        level: Consistency,
-        assigned: Option<WriteTime>,
-        deadline: Deadline,
+        attempt: Attempt,
     ) -> Result<(), WriteError> {
+        let Attempt {
+            fence: stale,
+            planned,
+            level,
+            assigned,
+            deadline,
+            ..
+        } = attempt;
         self.local
             .await_newer_fence(&Vec::from_iter(tables_of(&mutations)), stale, deadline)
             .await?;

@@ -1,15 +1,17 @@
 //! The state of one write that was sent to replicas.
 
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use cql_mutation::Mutation;
-use cql_types::HostId;
+use cql_types::{Consistency, HostId, WriteTime};
 use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::messages::write::WriteRequest;
-use node_replica::{LogPosition, Origin, ShardView, WriteError};
+use node_replica::{Fence, LogPosition, Origin, Promise, ShardView, WriteError};
+use smallvec::{SmallVec, smallvec};
 use tokio::sync::oneshot;
 
+use super::outcome::{PendingWrite, WriteOutcome};
 use crate::hints::HintReceipt;
 use crate::quorum::Quorum;
 
@@ -57,6 +59,38 @@ pub(crate) struct Derived {
     pub(crate) on_all_acknowledged: Option<Box<dyn FnOnce()>>,
 }
 
+/// The terms on which a write is sent, and on which it is repeated if it was stale.
+#[derive(Clone, Copy)]
+pub(super) struct Attempt {
+    pub(super) fence: Fence,
+    /// The time of the state in which it began.
+    pub(super) planned: WriteTime,
+    pub(super) level: Consistency,
+    pub(super) assigned: Option<WriteTime>,
+    pub(super) hint_policy: HintPolicy,
+    pub(super) deadline: Deadline,
+}
+
+/// The request to one group of replicas, and their decision.
+pub(super) type SentWrite = (WriteRequest, oneshot::Receiver<Decision>);
+
+/// Turns the decisions of the replicas into the result of a write.
+pub(super) trait Conclude {
+    /// Waits for the decisions and for the hints of a write at ANY, and repeats a stale write.
+    fn conclude(self: Rc<Self>, sent: SmallVec<[SentWrite; 1]>, attempt: Attempt) -> PendingWrite;
+}
+
+/// Who waits for the decision.
+pub(super) enum Client {
+    Future(oneshot::Sender<Decision>),
+    /// The write gets a future only if it fails.
+    Completion {
+        promise: Promise<Result<WriteOutcome, WriteError>>,
+        writer: Weak<dyn Conclude>,
+        attempt: Attempt,
+    },
+}
+
 /// Counts the responses of the replicas. It outlives the response to the client, until all replicas have responded.
 pub(super) struct WriteResponseHandler {
     pub(super) quorum: Quorum,
@@ -75,7 +109,7 @@ pub(super) struct WriteResponseHandler {
     pub(super) straggler_bytes: Option<usize>,
     /// Until the client is told.
     pub(super) decision: Option<Decision>,
-    pub(super) client: Option<oneshot::Sender<Decision>>,
+    pub(super) client: Option<Client>,
 }
 
 /// What the replicas have made of a write.
@@ -86,10 +120,34 @@ pub(super) struct Decision {
 }
 
 impl WriteResponseHandler {
+    #[inline]
     pub(super) fn respond(&mut self) {
-        if let Some((client, decision)) = self.client.take().zip(self.decision.take()) {
+        if self.decision.is_none() {
+            return;
+        }
+        let (Some(client), Some(decision)) = (self.client.take(), self.decision.take()) else {
+            unreachable!("a write is decided twice")
+        };
+        match client {
             // It may have left.
-            let _ = client.send(decision);
+            Client::Future(sender) => drop(sender.send(decision)),
+            Client::Completion { promise, .. } if decision.written.is_ok() => {
+                promise.complete(Ok(WriteOutcome::Local(LogPosition::NONE)));
+            }
+            Client::Completion {
+                promise,
+                writer,
+                attempt,
+            } => {
+                // Without its writer the shard has stopped, which the dropped promise tells.
+                let Some(writer) = writer.upgrade() else {
+                    return;
+                };
+                let (sender, receiver) = oneshot::channel();
+                drop(sender.send(decision));
+                let sent = smallvec![(self.request.clone(), receiver)];
+                promise.complete(Ok(WriteOutcome::Pending(writer.conclude(sent, attempt))));
+            }
         }
     }
 }
