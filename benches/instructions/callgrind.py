@@ -17,11 +17,16 @@ MEASURED_FUNCTION = "requests::measured_instructions"
 # The inserts fit into the first commit log segment. Whether a write waits for the next one
 # depends on another thread, and moves the count of `insert` by 3 %.
 SIZE = ("--rows", "2500", "--passes", "4")
+FEW = (*SIZE, "--in-flight", "2")
 # The suffix of the cases' names, and the arguments. Changing them needs a new baseline.
 RUNS = (
     ("", SIZE),
     (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "overwrite")),
     (", 3 nodes", (*SIZE, "--nodes", "3", "--case", "read")),
+    (", 2 in flight", (*FEW, "--case", "overwrite")),
+    (", 2 in flight", (*FEW, "--case", "read")),
+    (", 3 nodes, 2 in flight", (*FEW, "--nodes", "3", "--case", "overwrite")),
+    (", 3 nodes, 2 in flight", (*FEW, "--nodes", "3", "--case", "read")),
 )
 
 

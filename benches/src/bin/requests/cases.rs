@@ -8,9 +8,6 @@ use messina_benches::pipeline::{ENCODER, execute_at};
 
 use crate::node::InProcess;
 
-/// Requests in flight.
-const WINDOW: usize = 256;
-
 /// Bytes of each of the five columns.
 const COLUMN_BYTES: usize = 34;
 
@@ -186,8 +183,14 @@ impl Frames {
         }
     }
 
-    /// The requests of a case.
-    pub(crate) fn encode(case: Case, statements: &Statements, rows: u64, points: u64) -> Self {
+    /// The requests of a case, in windows of `in_flight`.
+    pub(crate) fn encode(
+        case: Case,
+        statements: &Statements,
+        rows: u64,
+        points: u64,
+        in_flight: usize,
+    ) -> Self {
         let count = match case {
             Case::Options
             | Case::Insert
@@ -207,7 +210,7 @@ impl Frames {
         };
         let numbers: Vec<u64> = (0..count).collect();
         let windows = numbers
-            .chunks(WINDOW)
+            .chunks(in_flight)
             .map(|numbers| {
                 let mut out = BytesMut::new();
                 for (stream, number) in (0_i16..).zip(numbers) {

@@ -4,9 +4,9 @@
 //!  pre-encoded frames ─► pipe ─► node_query::serve ─► executor ─► shard ─► responses ─► pipe ─► counted
 //! ```
 //!
-//! A node with one shard boots in this process, on real files, with the engine `lsm` and a periodic commit log.
+//! A node with one shard boots in this process, on real files, with a periodic commit log.
 //! CPU time is that of this thread, which runs everything but the log, flushes and the engine's background work, and includes the pipe.
-//! Allocations are those of all threads. 256 requests are in flight.
+//! Allocations are those of all threads. Requests are sent `--in-flight` at a time.
 //!
 //! Rows have the shape of `cassandra-stress`. The *read* cases find them in the memtable, the *engine* cases after a flush.
 //! `benches/instructions` runs this program under callgrind, and depends on the name `measured_instructions` and on the table's headings.
@@ -39,6 +39,10 @@ fn parse_arguments() -> Arguments {
                 "Replicas, on one thread and over TCP; several use QUORUM",
             )
             .default_value("1"),
+            option::<String>("engine", "The storage engine").default_value("sstable"),
+            option::<u16>("in-flight", "Requests in flight")
+                .value_parser(clap::value_parser!(u16).range(1..=256))
+                .default_value("256"),
             option::<String>(
                 "as",
                 "Log in as a role with inherited grants; leveled adds an unused service level",
@@ -56,7 +60,14 @@ fn main() -> BenchResult {
     let only: Option<String> = arguments.optional("case");
     let nodes: u8 = arguments.get("nodes")?;
     let role: Option<String> = arguments.optional("as");
-    let mut node = InProcess::boot(nodes, role.is_some())?;
+    let in_flight: u16 = arguments.get("in-flight")?;
+    let name: String = arguments.get("engine")?;
+    let engines = messina::engines();
+    let Some(engine) = engines.iter().find(|engine| engine.name() == name) else {
+        let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
+        return Err(format!("--engine takes one of {}", names.join(", ")).into());
+    };
+    let mut node = InProcess::boot(nodes, &**engine, role.is_some())?;
     let statements = cases::prepare(&mut node, nodes)?;
     cases::log_in(&mut node, role.as_deref())?;
     let mut table = Table::new(&[
@@ -71,7 +82,7 @@ fn main() -> BenchResult {
         if case.is_after_flush() {
             node.flush()?;
         }
-        let frames = Frames::encode(case, &statements, rows, points);
+        let frames = Frames::encode(case, &statements, rows, points, in_flight.into());
         // A case that fills the table for others runs once even if it is not selected.
         let wanted = only.as_deref().is_none_or(|name| name == case.name());
         if !wanted {

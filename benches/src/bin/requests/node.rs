@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend_lsm::LsmFactory;
+use backend::Factory;
 use messina::boot::{Control, Identity, NodeOptions, Shard, Transport, boot};
 use messina_benches::BenchResult;
 use messina_tests::client::{Connection, SUPERUSER};
@@ -54,6 +54,7 @@ impl Node {
         directory: &Path,
         number: u8,
         port: &mut u16,
+        engine: &dyn Factory,
         has_logins: bool,
     ) -> BenchResult<Self> {
         let address = Ipv4Addr::new(127, 0, 0, number).into();
@@ -71,7 +72,7 @@ impl Node {
             network: Arc::new(TcpNetwork { from: address }),
             listener: Some(Box::new(listener)),
         };
-        let (control, seeds) = boot(env, options, &LsmFactory::default(), transport).await?;
+        let (control, seeds) = boot(env, options, engine, transport).await?;
         let Control {
             shared,
             running,
@@ -97,15 +98,22 @@ impl Node {
 
 impl InProcess {
     /// Boots so many nodes, in a directory of their own.
-    pub(crate) fn boot(nodes: u8, has_logins: bool) -> BenchResult<Self> {
+    pub(crate) fn boot(nodes: u8, engine: &dyn Factory, has_logins: bool) -> BenchResult<Self> {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())?;
         let directory = tempfile::tempdir()?;
         let connections = TaskGroup::new("connections");
         let mut port = 0;
-        let mut start =
-            |number| runtime.block_on(Node::boot(directory.path(), number, &mut port, has_logins));
+        let mut start = |number| {
+            runtime.block_on(Node::boot(
+                directory.path(),
+                number,
+                &mut port,
+                engine,
+                has_logins,
+            ))
+        };
         let coordinator = start(1)?;
         let others = (2..=nodes).map(start).collect::<BenchResult<_>>()?;
         let client = runtime.block_on(async { pipe(&coordinator.shard, &connections) })?;
