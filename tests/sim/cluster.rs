@@ -28,6 +28,7 @@ mod placement;
 mod protocol_extensions;
 mod read_repair;
 mod rejoined_node;
+mod replicated_writes;
 mod request_paths;
 mod role_migration;
 mod schema_agreement;

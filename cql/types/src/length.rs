@@ -6,8 +6,8 @@
 /// It does not fit. Everything that is encoded was bounded far below when it was accepted, so this is a bug; a clamped
 /// number would be written into a log or sent to a peer as if it were true.
 #[must_use]
-#[inline]
 #[track_caller]
+#[inline]
 pub fn length_u32(length: usize) -> u32 {
     match u32::try_from(length) {
         Ok(length) => length,
