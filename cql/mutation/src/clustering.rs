@@ -38,6 +38,7 @@ enum Repr {
 impl ClusteringKey {
     /// Copies an encoded key.
     #[must_use]
+    #[inline]
     pub fn new(encoded: &[u8]) -> Self {
         let mut bytes = [0; INLINE_BYTES];
         match (bytes.get_mut(..encoded.len()), u8::try_from(encoded.len())) {
@@ -61,6 +62,7 @@ impl ClusteringKey {
 
     /// The position right behind this key. Keys are prefix-free, so nothing lies between a key and the key with a zero byte
     /// behind it.
+    #[inline]
     fn successor(&self) -> Self {
         match &self.0 {
             // The room that a key leaves is zero.
@@ -106,6 +108,7 @@ impl From<&[u8]> for ClusteringKey {
 impl Deref for ClusteringKey {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         self.as_bytes()
     }
@@ -171,6 +174,7 @@ impl Slice {
 
     /// Only the row with this encoded key.
     #[must_use]
+    #[inline]
     pub fn row(key: &[u8]) -> Self {
         let start = ClusteringKey::new(key);
         Self {
@@ -187,8 +191,11 @@ impl Slice {
 
     /// The key, if this is [`Slice::row`].
     #[must_use]
+    #[inline]
     pub fn single_row(&self) -> Option<&[u8]> {
         match self.end.split_last() {
+            // Every read of a table without clustering columns asks, and needs no call of `memcmp`.
+            Some((0, [])) => self.start.is_empty().then_some(&[][..]),
             Some((0, key)) if key == self.start.as_bytes() => Some(key),
             _ => None,
         }
@@ -219,13 +226,20 @@ impl Slices {
     /// The whole partition.
     #[must_use]
     pub fn all() -> Self {
-        Self::new([Slice::all()])
+        Self(SliceList::Few(Some(Slice::all())))
     }
 
     /// No row: only static columns are wanted.
     #[must_use]
     pub fn none() -> Self {
         Self::new([])
+    }
+
+    /// Only the row with this encoded key.
+    #[must_use]
+    #[inline]
+    pub fn row(key: &[u8]) -> Self {
+        Self(SliceList::Few(Some(Slice::row(key))))
     }
 
     /// Sorts, drops empty slices and joins those that touch or overlap.
@@ -255,6 +269,7 @@ impl Slices {
 
     /// The slices, ascending.
     #[must_use]
+    #[inline]
     pub fn as_slice(&self) -> &[Slice] {
         match &self.0 {
             SliceList::Few(slice) => slice.as_slice(),

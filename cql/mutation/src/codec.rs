@@ -89,7 +89,10 @@ pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 /// How many bytes [`put_bytes`] appends.
 #[inline]
 pub(crate) fn bytes_len(bytes: &[u8]) -> usize {
-    varint_len(bytes.len() as u64) + bytes.len()
+    match bytes.len() {
+        length @ ..0x80 => 1 + length,
+        length => varint_len(length as u64) + length,
+    }
 }
 
 /// How many bytes [`put_varint`] appends.
@@ -103,6 +106,7 @@ pub(crate) fn varint_len(value: u64) -> usize {
     bits.div_ceil(7)
 }
 
+#[inline]
 const fn low_byte(value: u64) -> u8 {
     value.to_le_bytes()[0]
 }
@@ -114,18 +118,22 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
+    #[inline]
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
+    #[inline]
     pub(crate) const fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
+    #[inline]
     pub(crate) const fn len(&self) -> usize {
         self.rest.len()
     }

@@ -48,6 +48,7 @@ pub struct Table {
     partition_types: Vec<CqlType>,
     void: Vec<(ColumnNumber, WriteTime)>,
     is_counter: bool,
+    column_mask: Option<u64>,
     /// Indices into `columns`, sorted by name.
     by_name: Vec<u16>,
     /// Index into `columns` by column number; `ABSENT` for dropped ones.
@@ -187,6 +188,7 @@ impl Table {
             partition_types: Vec::new(),
             void: Vec::new(),
             is_counter: false,
+            column_mask: None,
             by_name,
             by_number,
         };
@@ -231,6 +233,11 @@ impl Table {
         let dropped = self.dropped.iter().map(|column| &column.ty);
         let mut types = self.columns.iter().map(|column| &column.ty).chain(dropped);
         self.is_counter = types.any(|ty| *ty == CqlType::Counter);
+        let mut columns = self.statics().iter().chain(self.regulars());
+        let column_mask = columns.try_fold(0_u64, |mask, column| {
+            Some(mask | 1_u64.checked_shl(column.number.0.into())?)
+        });
+        self.column_mask = column_mask;
     }
 
     /// Takes the table apart, to change something and put it together again.
@@ -254,6 +261,7 @@ impl Table {
 
     /// The token of a key of this table; hashes the key, so keep the answer when it is needed again.
     #[must_use]
+    #[inline]
     pub fn token(&self, key: &PartitionKey) -> Token {
         self.partitioner.token(key.as_bytes())
     }
@@ -266,12 +274,14 @@ impl Table {
 
     /// Columns of the partition key; at least one.
     #[must_use]
+    #[inline]
     pub fn partition_key(&self) -> &[Column] {
         self.range(0..self.partition_len)
     }
 
     /// Columns of the clustering key; maybe none.
     #[must_use]
+    #[inline]
     pub fn clustering(&self) -> &[Column] {
         self.range(self.partition_len..self.partition_len + self.clustering_len)
     }
@@ -290,11 +300,19 @@ impl Table {
         self.range(start..self.columns.len())
     }
 
+    #[inline]
     fn range(&self, range: Range<usize>) -> &[Column] {
         match self.columns.get(range.clone()) {
             Some(columns) => columns,
             None => unreachable!("columns {range:?} of {}", self.columns.len()),
         }
+    }
+
+    /// A bit for the number of each static and regular column, if all numbers are below 64.
+    #[must_use]
+    #[inline]
+    pub const fn column_mask(&self) -> Option<u64> {
+        self.column_mask
     }
 
     /// Whether any column is static.
@@ -349,6 +367,7 @@ impl Table {
     /// Its materialized views and the tables of its global indexes.
     #[must_use]
     #[inline]
+    #[inline]
     pub fn views(&self) -> &[TableId] {
         &self.dependents.views
     }
@@ -375,12 +394,14 @@ impl Table {
 
     /// Types and orders of the clustering key's columns, as the key encoding wants them.
     #[must_use]
+    #[inline]
     pub fn clustering_types(&self) -> &[(CqlType, ComponentOrder)] {
         &self.clustering_types
     }
 
     /// Columns that were dropped and added again, with the write time (µs) up to which their values are void; mostly none.
     #[must_use]
+    #[inline]
     pub fn void(&self) -> &[(ColumnNumber, WriteTime)] {
         &self.void
     }

@@ -8,7 +8,7 @@ use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint}
 ///
 /// Of some columns no more than single elements may be wanted. That counts where a column is large: then the others
 /// are not read. A small one comes whole.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub struct ColumnSet {
     first: u64,
     rest: Vec<u64>,
@@ -20,16 +20,32 @@ impl ColumnSet {
     /// No column.
     #[must_use]
     pub const fn new() -> Self {
+        Self::of_mask(0)
+    }
+
+    /// Whole columns with numbers below 64, by their bits.
+    #[inline]
+    const fn of_mask(first: u64) -> Self {
         Self {
-            first: 0,
+            first,
             rest: Vec::new(),
             elements: Vec::new(),
         }
     }
 
+    /// The inverse of [`ColumnSet::of_mask`]. Nearly all sets have one, and then need no walk.
+    #[inline]
+    fn mask(&self) -> Option<u64> {
+        (self.rest.is_empty() && self.elements.is_empty()).then_some(self.first)
+    }
+
     /// All static and regular columns of a table.
     #[must_use]
+    #[inline]
     pub fn all_of(table: &Table) -> Self {
+        if let Some(mask) = table.column_mask() {
+            return Self::of_mask(mask);
+        }
         table
             .statics()
             .iter()
@@ -40,6 +56,7 @@ impl ColumnSet {
 
     /// Those and the [hidden](cql_schema::View::hidden) ones of a view: all by which a row may exist.
     #[must_use]
+    #[inline]
     pub(crate) fn stored_in(table: &Table) -> Self {
         let mut set = Self::all_of(table);
         if let Some(view) = &table.view {
@@ -114,7 +131,11 @@ impl ColumnSet {
 
     /// The columns that are in both sets, with the elements that `other` wants of them.
     #[must_use]
+    #[inline]
     pub fn intersection(&self, other: &Self) -> Self {
+        if let Some(mask) = other.mask() {
+            return Self::of_mask(self.first & mask);
+        }
         let rest = self
             .rest
             .iter()
@@ -185,6 +206,20 @@ impl ColumnSet {
             rest,
             elements,
         })
+    }
+}
+
+impl Clone for ColumnSet {
+    #[inline]
+    fn clone(&self) -> Self {
+        match self.mask() {
+            Some(mask) => Self::of_mask(mask),
+            None => Self {
+                first: self.first,
+                rest: self.rest.clone(),
+                elements: self.elements.clone(),
+            },
+        }
     }
 }
 

@@ -151,6 +151,7 @@ impl ReadCommand {
 
     /// How many rows may still be answered, over all pages.
     #[must_use]
+    #[inline]
     pub fn rows_left(&self) -> u64 {
         let resumed = self
             .resume
@@ -221,6 +222,7 @@ impl ReadCommand {
     }
 
     /// Whether static rows are read.
+    #[inline]
     pub(super) fn wants_statics(&self) -> bool {
         self.statics != Statics::Skip || self.distinct
     }

@@ -29,6 +29,7 @@ pub(super) struct RowFilterView<'a> {
 
 impl RowFilterView<'_> {
     /// Whether nothing outside of a row can hide a part of it.
+    #[inline]
     pub(super) const fn hides_nothing(&self) -> bool {
         self.bound.is_none() && self.void.is_empty() && !self.needs_liveness
     }

@@ -43,6 +43,7 @@ impl PageLimit {
     }
 
     /// Whether an answer of this size reaches a limit.
+    #[inline]
     pub(super) const fn is_reached(&self, rows: u64, bytes: u64, stats: &ReadStats) -> bool {
         rows >= self.rows
             || bytes >= self.bytes

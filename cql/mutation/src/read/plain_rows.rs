@@ -13,6 +13,7 @@ use crate::row::RowRef;
 /// Bytes of a row that are as much work as another row.
 const BYTES_OF_WORK: usize = 4096;
 
+#[inline]
 pub(super) const fn work_of(bytes: usize) -> u64 {
     (bytes / BYTES_OF_WORK) as u64
 }

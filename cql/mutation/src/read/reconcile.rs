@@ -670,6 +670,7 @@ impl<'c> Reconciler<'c> {
         Ok(Progress::Budget)
     }
 
+    #[inline]
     fn view(&self, deletion: Option<Deletion>) -> RowFilterView<'_> {
         RowFilterView {
             now: self.command.now,

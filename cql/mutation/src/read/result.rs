@@ -60,6 +60,7 @@ pub struct ReadStats {
 impl ReadStats {
     /// Rows and partitions looked at.
     #[must_use]
+    #[inline]
     pub const fn visits(&self) -> u64 {
         self.partitions + self.rows_scanned
     }
@@ -99,12 +100,14 @@ pub struct ResultRow<'a> {
 impl ReadResult {
     /// How many rows there are, in the sense of LIMIT.
     #[must_use]
+    #[inline]
     pub const fn row_count(&self) -> u64 {
         self.rows
     }
 
     /// How long the buffer is.
     #[must_use]
+    #[inline]
     pub const fn byte_count(&self) -> usize {
         self.items.len()
     }

@@ -25,6 +25,7 @@ pub struct Liveness {
 impl Liveness {
     /// A marker that stays.
     #[must_use]
+    #[inline]
     pub const fn non_expiring(timestamp: WriteTime) -> Self {
         Self {
             timestamp,

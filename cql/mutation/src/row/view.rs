@@ -44,12 +44,14 @@ impl<'a> RowRef<'a> {
     ///
     /// Reading bytes that are not a row ends early; it never panics.
     #[must_use]
+    #[inline]
     pub const fn trusted(bytes: &'a [u8]) -> Self {
         Self(bytes)
     }
 
     /// The row as it is stored, logged and sent.
     #[must_use]
+    #[inline]
     pub const fn as_bytes(self) -> &'a [u8] {
         self.0
     }
@@ -253,6 +255,7 @@ impl RowBuf {
 
     /// The view of the row.
     #[must_use]
+    #[inline]
     pub fn as_ref(&self) -> RowRef<'_> {
         RowRef::trusted(&self.0)
     }

@@ -5,7 +5,7 @@ use std::ops::{self, RangeBounds as _};
 use bytes::Bytes;
 use cql_mutation::{
     Comparison, CrossPartitionOrder, Filter, Operator, PageLimit, Partitions, Position, Predicate,
-    ReadCommand, RowSelection, Slice, Slices, TermMatch, TermTest, is_prefix_pattern,
+    ReadCommand, RowSelection, Slices, TermMatch, TermTest, is_prefix_pattern,
 };
 use cql_schema::Table;
 use cql_syntax as ast;
@@ -51,9 +51,10 @@ impl ReadPlan {
         ctx: &BindContext,
         paging: &Paging<'_>,
     ) -> Result<ReadCommand, PlanError> {
-        let slices = if self.table.clustering().is_empty() && self.restrictions.names_partitions() {
+        let names_partitions = self.restrictions.names_partitions();
+        let slices = if self.table.clustering().is_empty() && names_partitions {
             // The one row of each partition, so that the storage may look it up instead of scanning.
-            Slices::new([Slice::row(&[])])
+            Slices::row(&[])
         } else {
             let clustering = &self.restrictions.clustering;
             clustering.slices(&self.table, values, ctx)?
@@ -111,12 +112,12 @@ impl ReadPlan {
             columns: self.columns.clone(),
             statics: self.statics,
             distinct: self.distinct,
-            filter: self.restrictions.filter(
-                &self.table,
-                self.restrictions.names_partitions(),
-                values,
-                ctx,
-            )?,
+            filter: if names_partitions && self.restrictions.filters.is_empty() {
+                Filter::default()
+            } else {
+                self.restrictions
+                    .filter(&self.table, names_partitions, values, ctx)?
+            },
             // Limits count the rows of the result, which are groups then.
             row_limit: row_limit.filter(|_| !self.is_aggregate()),
             per_partition_limit: per_partition_limit.filter(|_| !self.is_aggregate()),

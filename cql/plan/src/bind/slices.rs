@@ -77,7 +77,7 @@ impl ClusteringRestriction {
         if self.has_one_prefix() && self.exclusions.is_empty() {
             return self.with_prefix(table, values, ctx, |prefix| {
                 if prefix.len() == types.len() {
-                    return Ok(Slices::new([Slice::row(&full_key(types, prefix)?)]));
+                    return Ok(Slices::row(&full_key(types, prefix)?));
                 }
                 let from = Encoded::prefix(types, prefix)?;
                 Ok(Slices::new(self.below(&from, table, values, ctx)?))

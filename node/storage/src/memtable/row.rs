@@ -99,6 +99,7 @@ impl Row {
     }
 
     /// The row, or its head if it is large.
+    #[inline]
     pub(crate) fn as_ref(&self) -> RowRef<'_> {
         match self {
             Self::Whole(row) => row.as_ref(),
@@ -107,6 +108,7 @@ impl Row {
     }
 
     /// The parts of a large row.
+    #[inline]
     pub(crate) fn parts(&self) -> Option<&Arc<RowParts>> {
         match self {
             Self::Whole(_) => None,
