@@ -91,17 +91,18 @@ pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,
 };
 pub use read::{
-    Candidates, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter,
-    FilterColumn, FilterRow, FirstRanges, IndexedCondition, NamedRows, Narrowing, Nearest,
-    Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead, PartitionRows,
-    Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult, ReadStats,
-    Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, RowCopies,
-    RowName, RowRead, RowResult, RowSelection, RowSource, RowVersions, Scorer, ShortRead,
-    SortedRows, SourceEnd, Statics, is_prefix_pattern, reconcile, reconcile_narrowed,
+    Candidates, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, DirectRead,
+    Filter, FilterColumn, FilterRow, FirstRanges, IndexedCondition, LiveRowSink, NamedRows,
+    Narrowing, Nearest, Neighbour, Operator, Order, PageLimit, PartitionAction, PartitionHead,
+    PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
+    ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows,
+    RowCopies, RowName, RowRead, RowResult, RowSelection, RowSource, RowVersions, Scorer,
+    ShortRead, SortedRows, SourceEnd, Statics, WrittenRows, is_prefix_pattern, reconcile,
+    reconcile_narrowed,
 };
 pub use row::{
-    CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,
-    RowBuf, RowBuilder, RowRef, WrittenClustering,
+    CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,
+    PlainValues, ROW_FORMAT, RowBuf, RowBuilder, RowRef, WrittenClustering,
 };
 pub use row_mutation::RowMutation;
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};

@@ -10,6 +10,8 @@
 //! The replica runs it on its shard; the owner of the sources decides when to yield, because the reconciler works in
 //! steps, and counts what it does in them.
 //!
+//! A short slice of one partition takes a [`DirectRead`] instead, which copies no row before its result.
+//!
 //! Where several replicas answer and do not agree, each of them is asked for [`ReplicaRows`], with all that is dead, and
 //! [`reconcile()`] runs the reconciler once more over these.
 
@@ -18,6 +20,7 @@ mod candidates;
 mod columns;
 mod command;
 mod cross_partition;
+mod direct;
 mod emit;
 mod filter;
 mod indexed;
@@ -49,6 +52,7 @@ pub use candidates::Candidates;
 pub use columns::ColumnSet;
 pub use command::{Order, Partitions, ReadCommand, Statics};
 pub use cross_partition::{CrossPartitionMerge, CrossPartitionOrder};
+pub use direct::{DirectRead, LiveRowSink, WrittenRows};
 pub use filter::{Comparison, Filter, FilterColumn, FilterRow, Operator, Predicate};
 pub use indexed::{IndexedCondition, is_prefix_pattern};
 pub use named_rows::NamedRows;

@@ -29,6 +29,7 @@ mod columns;
 mod format;
 mod front;
 mod plain;
+mod plain_row;
 mod view;
 mod write;
 
@@ -40,5 +41,7 @@ pub use format::ROW_FORMAT;
 pub(crate) use format::{HEAD_FORMAT, REFERENCE_FORMAT};
 pub(crate) use front::Front;
 pub use front::WrittenClustering;
+pub(crate) use plain_row::WantedCells;
+pub use plain_row::{PlainRow, PlainValues};
 pub use view::{RowBuf, RowRef};
 pub(crate) use write::{HEADER_BYTES, Header, RowWriter};

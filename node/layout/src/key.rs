@@ -107,11 +107,24 @@ impl PartitionPrefix {
     /// Encodes the prefix of a partition.
     #[inline]
     pub fn new(space: Space, token: Token, key: &PartitionKey) -> Self {
-        let mut out = Vec::with_capacity(FRONT + key.as_bytes().len() + 24);
-        out.extend_from_slice(&space.0.to_be_bytes());
-        out.extend_from_slice(&encode_token(token));
-        encode_partition_key(key.as_bytes(), &mut out);
-        Self(out)
+        let buffer = Vec::with_capacity(FRONT + key.as_bytes().len() + 24);
+        Self::in_buffer(space, token, key, buffer)
+    }
+
+    /// As [`PartitionPrefix::new`], in the memory of `buffer`.
+    #[inline]
+    pub fn in_buffer(space: Space, token: Token, key: &PartitionKey, mut buffer: Vec<u8>) -> Self {
+        buffer.clear();
+        buffer.extend_from_slice(&space.0.to_be_bytes());
+        buffer.extend_from_slice(&encode_token(token));
+        encode_partition_key(key.as_bytes(), &mut buffer);
+        Self(buffer)
+    }
+
+    /// Gives its memory back, for [`PartitionPrefix::in_buffer`].
+    #[inline]
+    pub fn into_buffer(self) -> Vec<u8> {
+        self.0
     }
 
     /// The bytes that all keys of the partition begin with.
@@ -238,6 +251,17 @@ impl PartitionPrefix {
         let (kind, clustering) = self.split(key)?;
         let start = self.0.len() + 1;
         (kind == Kind::Row).then(|| start..start + clustering.len())
+    }
+
+    /// The clustering in a key of [`PartitionPrefix::rows_between`], whose prefix needs no check.
+    #[inline]
+    pub fn clustering_within_rows<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        debug_assert!(
+            self.clustering_of_row(key).is_some(),
+            "a scan has left its range"
+        );
+        let clustering = key.get(self.0.len() + 1..key.len().saturating_sub(1));
+        clustering.unwrap_or_default()
     }
 
     /// Kind and clustering of a key of this partition; `None` for a key of another one. Of a part the place comes too,

@@ -10,6 +10,7 @@
 //! piece, when one of its entries changes. That is dear for a partition with a key above 32 KiB and very many rows, and
 //! costs nothing to everybody else.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use crate::panic::catch_panic;
 pub const CUT_KEY_BYTES: usize = 32_768;
 
 /// A key of exactly that length is in a list, too: the key of a large row's first part begins those of the others.
+#[inline]
 fn is_cut(key: &[u8]) -> bool {
     key.len() >= CUT_KEY_BYTES
 }
@@ -203,13 +205,13 @@ impl Reader {
     }
 
     /// The key in the engine of the piece that has or would have an entry; of a short key, the key itself.
-    fn physical_piece(&self, key: &[u8]) -> Result<Vec<u8>, StorageError> {
+    fn physical_piece<'k>(&self, key: &'k [u8]) -> Result<Cow<'k, [u8]>, StorageError> {
         if !is_cut(key) {
-            return Ok(key.to_vec());
+            return Ok(Cow::Borrowed(key));
         }
         let (cut, rest) = key.split_at(CUT_KEY_BYTES);
         let piece = self.piece_of(cut, rest)?.map_or(0, |(number, _)| number);
-        Ok(piece_key(cut, piece))
+        Ok(Cow::Owned(piece_key(cut, piece)))
     }
 
     /// The entries with keys from `start` up to but not including `end`.
@@ -219,15 +221,17 @@ impl Reader {
         end: Vec<u8>,
         direction: Direction,
     ) -> Result<KeyScan, StorageError> {
-        // An entry of a cut list sorts where its piece sorts, so the ranges may have to be a little wider.
-        let (first, last) = (self.physical_piece(&start)?, self.physical_piece(&end)?);
-        let upper = if is_cut(&end) {
-            Bound::Included(last.as_slice())
-        } else {
-            Bound::Excluded(last.as_slice())
+        let scan = {
+            // An entry of a cut list sorts where its piece sorts, so the ranges may have to be a little wider.
+            let (first, last) = (self.physical_piece(&start)?, self.physical_piece(&end)?);
+            let upper = if is_cut(&end) {
+                Bound::Included(&*last)
+            } else {
+                Bound::Excluded(&*last)
+            };
+            let lower = Bound::Included(&*first);
+            catch_panic(|| self.snapshot.scan(lower, upper, direction))?
         };
-        let lower = Bound::Included(first.as_slice());
-        let scan = catch_panic(|| self.snapshot.scan(lower, upper, direction))?;
         Ok(KeyScan {
             scan,
             wider: is_cut(&start) || is_cut(&end),
@@ -293,17 +297,23 @@ impl KeyScan {
                 wider,
                 ..
             } = self;
+            // One comparison tells the usual entry from those that need a closer look.
+            let unusual_from = if *wider { 0 } else { CUT_KEY_BYTES };
             let mut take = |key: &[u8], value: &[u8]| {
-                if is_cut(key) && value.first() == Some(&CUT_LIST) {
-                    piece = Some((key.to_vec(), Bytes::copy_from_slice(value)));
-                } else if !*wider || (&start[..]..&end[..]).contains(&key) {
-                    has_stopped = visitor(key, value).is_break();
+                if key.len() >= unusual_from {
+                    if is_cut(key) && value.first() == Some(&CUT_LIST) {
+                        piece = Some((key.to_vec(), Bytes::copy_from_slice(value)));
+                        return ControlFlow::Break(());
+                    }
+                    if *wider && !(&start[..]..&end[..]).contains(&key) {
+                        return ControlFlow::Continue(());
+                    }
                 }
-                if has_stopped || piece.is_some() {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
+                let flow = visitor(key, value);
+                if flow.is_break() {
+                    has_stopped = true;
                 }
+                flow
             };
             catch_panic(|| scan.visit(&mut take))?;
             let Some((key, value)) = piece else {

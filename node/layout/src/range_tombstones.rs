@@ -42,6 +42,30 @@ pub fn read_all(
     Ok(ranges)
 }
 
+/// The stored ranges that overlap a slice, and some that lie near it; `None` if that takes more than
+/// `chunks_max` chunks. A slice of one row takes at most two.
+pub fn read_overlapping(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    slice: &Slice,
+    chunks_max: usize,
+) -> Result<Option<RangeTombstones>, StorageError> {
+    let (first, _) = prefix.chunks();
+    let behind = prefix.chunks_behind(&slice.end);
+    let mut before = reader.scan(first, behind, Direction::Reverse)?;
+    let mut ranges = RangeTombstones::new();
+    for _ in 0..chunks_max {
+        let Some((key, chunk)) = before.next()? else {
+            return Ok(Some(ranges));
+        };
+        add_chunk(&chunk, &mut ranges)?;
+        if start_of(prefix, &key)?.as_slice() <= slice.start.as_bytes() {
+            return Ok(Some(ranges));
+        }
+    }
+    Ok(None)
+}
+
 /// The deletion of a stored range at one position.
 pub fn stored_deletion(
     reader: &Reader,

@@ -14,18 +14,22 @@
 //! * A response depends on the highest position of the partitions that were looked at in memtables; what the engine has
 //!   is durable.
 //!
-//! A read of single rows of a few partitions copies nothing and is done in its turn (single).
+//! A read of single rows of a few partitions copies nothing and is done in its turn (single). So is one row or
+//! a short slice of one partition, which needs no reconciler either (direct).
 
 mod bare_row;
 mod cached_rows;
 mod copy;
 mod cursor;
+mod direct;
+mod direct_slice;
 mod raw_rows;
 mod row;
 mod row_lookups;
 mod scan;
 mod single;
 mod source;
+mod versions;
 
 use cql_mutation::ReadResult;
 pub(crate) use node_index::candidates::{Candidate, Candidates, CandidatesEnd, RowKeys};
@@ -35,6 +39,7 @@ pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
 pub(crate) use cached_rows::CacheAccess;
 pub(crate) use copy::{Copied, CopyBudget, copy, copy_candidates};
+pub(crate) use direct::DirectSources;
 pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use row::{LocatedRow, read_row};
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};

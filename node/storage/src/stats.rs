@@ -19,6 +19,8 @@ counters! {
         reads: Counter = "messina_reads_total",
         /// Single-row reads completed inline, without yielding.
         inline_reads: Counter = "messina_reads_at_once_total",
+        /// Reads of one row or one short slice, completed inline without copying their rows first.
+        direct_reads: Counter = "messina_reads_direct_total",
         /// Single-row reads that found their flushed row in the row cache.
         row_cache_hits: Counter = "messina_row_cache_hits_total",
         /// Single-row reads that found their flushed row in the engine instead.

@@ -17,6 +17,7 @@ mod read_threads;
 mod reading;
 mod reads;
 mod shard;
+mod slice_backoff;
 mod unflushed_sizes;
 
 pub use migration::UnflushedRows;
@@ -51,6 +52,7 @@ use crate::replay::Replayed;
 use crate::row_cache::AdmissionSampler;
 use crate::stats::{LogCounters, ShardCounters};
 use shard::{Sealed, Shard};
+use slice_backoff::SliceBackoff;
 
 /// The time that is kept for a last sync when a flush has used up the deadline.
 const LAST_SYNC: Duration = Duration::from_secs(1);
@@ -138,6 +140,8 @@ impl ShardStore {
             sealed_bytes: Cell::new(sealed_bytes),
             reported_bytes: Cell::new(0),
             cache_sampler: AdmissionSampler::default(),
+            slice_backoff: SliceBackoff::new(),
+            key_buffer: Cell::default(),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),
             must_sync: RefCell::default(),

@@ -9,7 +9,7 @@ use super::{
     ColumnSet, Comparison, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, Nearest,
     PageLimit, Position,
 };
-use crate::clustering::Slices;
+use crate::clustering::{Slice, Slices};
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_signed, put_varint};
 use crate::digest::digest_128;
 
@@ -147,6 +147,38 @@ impl ReadCommand {
             .as_ref()
             .and_then(|rows| rows.get(key))
             .unwrap_or(&self.slices)
+    }
+
+    /// The partition and the slice of a command that asks for the rows of one slice, without a filter
+    /// and without static columns. A [`DirectRead`](super::DirectRead) serves such a command.
+    #[must_use]
+    #[inline]
+    pub fn only_slice(&self) -> Option<(&PartitionKey, &Slice)> {
+        let Partitions::Keys(keys) = &self.partitions else {
+            return None;
+        };
+        let ([key], [slice]) = (&keys[..], self.slices.as_slice()) else {
+            return None;
+        };
+        // A client may send the paging state of another statement.
+        let continues = |position: &Position| {
+            let fits = |left: Option<u64>, limit: Option<u64>| {
+                left.is_some() == limit.is_some() && left != Some(0)
+            };
+            position.key == *key
+                && position.clustering.is_some()
+                && fits(position.remaining_rows, self.row_limit)
+                && fits(position.remaining_in_partition, self.per_partition_limit)
+        };
+        let is_served = !self.wants_statics()
+            && self.filter.is_empty()
+            && self.rows.is_none()
+            && self.nearest.is_none()
+            && self.page.rows > 0
+            && self.row_limit != Some(0)
+            && self.per_partition_limit != Some(0)
+            && self.resume.as_deref().is_none_or(continues);
+        is_served.then_some((key, slice))
     }
 
     /// How many rows may still be answered, over all pages.

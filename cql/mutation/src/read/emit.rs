@@ -5,7 +5,7 @@ use cql_types::{Seconds, WriteTime};
 
 use super::ColumnSet;
 use crate::large::cells;
-use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter};
+use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter, WantedCells};
 use crate::view::liveness;
 
 /// The columns, time and filter through which a reader looks at rows.
@@ -87,7 +87,8 @@ pub(super) fn write_visible(
     out: &mut Vec<u8>,
 ) -> RowVisibility {
     let is_wanted = |number| view.wanted.contains(number);
-    let mut write_plain = || match row.plain_prefix(is_wanted) {
+    let prefix = || WantedCells::of(row, view.now, is_wanted)?.prefix(row);
+    let mut write_plain = || match prefix() {
         Some(prefix) => {
             out.extend_from_slice(prefix);
             true
@@ -247,7 +248,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::row::{Liveness, RowBuilder};
+    use crate::row::{ColumnRef, Liveness, RowBuilder};
 
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
@@ -279,9 +280,58 @@ mod tests {
             let (mut plain, mut by_cell) = (Vec::new(), Vec::new());
             prop_assert!(row.as_ref().write_plain(|number| view.wanted.contains(number), &mut plain));
             prop_assert!(write_cell_by_cell(row.as_ref(), &view, &mut by_cell).live);
-            let prefix = row.as_ref().plain_prefix(|number| view.wanted.contains(number));
-            prop_assert!(prefix.is_none_or(|prefix| prefix == plain));
             prop_assert_eq!(plain, by_cell);
+        }
+
+        #[test]
+        fn the_wanted_cells_of_a_plain_row_are_those_that_a_reader_sees(
+            cells in proptest::collection::vec((1_u16..8, 0_usize..300, any::<bool>()), 0..8),
+            (has_marker, ttl, now) in (any::<bool>(), 0_u32..3, 0_i64..3),
+            longer_lived in 0_usize..30,
+        ) {
+            let (mut row, mut wanted, mut number) = (RowBuilder::new(), ColumnSet::new(), 0_u16);
+            if has_marker {
+                row.liveness(Liveness::expiring(WriteTime(5), ttl, Seconds(ttl.into())));
+            }
+            for (at, (step, bytes, is_wanted)) in cells.iter().enumerate() {
+                number += step;
+                let (ttl, value) = (ttl + u32::from(at == longer_lived), vec![7; *bytes]);
+                let cell = CellRef::expiring(WriteTime(5), ttl, Seconds(ttl.into()), &value);
+                row.cell(ColumnNumber(number - 1), cell);
+                if *is_wanted {
+                    wanted.insert(ColumnNumber(number - 1));
+                }
+            }
+            let row = row.finish();
+            let view = RowFilterView {
+                now: Seconds(now),
+                known: &(0..80).map(ColumnNumber).collect(),
+                wanted: &wanted,
+                wants_all: false,
+                void: &[],
+                bound: None,
+                needs_liveness: false,
+            };
+            let found = WantedCells::of(row.as_ref(), view.now, |number| wanted.contains(number));
+            let is_live = ttl == 0 || i64::from(ttl) > now;
+            if has_marker && longer_lived >= cells.len() {
+                prop_assert_eq!(found.is_some(), is_live);
+            }
+            if let Some(found) = found {
+                let mut by_cell = Vec::new();
+                let seen = write_cell_by_cell(row.as_ref(), &view, &mut by_cell);
+                prop_assert_eq!(seen, RowVisibility { live: true, tombstones: 0 });
+                prop_assert_eq!(found.bytes, by_cell.len());
+                prop_assert!(found.prefix(row.as_ref()).is_none_or(|prefix| prefix == by_cell));
+                let mut values = found.row.values();
+                for number in (0..60).chain((0..60).rev()).map(ColumnNumber) {
+                    let expected = match row.as_ref().cell(number) {
+                        Some(ColumnRef::Simple(cell)) => cell.live_value(view.now),
+                        Some(ColumnRef::Complex(_)) | None => None,
+                    };
+                    prop_assert_eq!(values.find(number), expected);
+                }
+            }
         }
     }
 }

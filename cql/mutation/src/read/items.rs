@@ -1,9 +1,6 @@
 //! Makes an answer of rows of other answers.
 
-use cql_types::length_u32;
-
-use super::result::{ITEM_PARTITION, ITEM_ROW, ITEM_STATIC_ONLY, ReadResult, ResultRow};
-use crate::codec::put_bytes;
+use super::result::{ITEM_STATIC_ONLY, ReadResult, ResultRow, put_partition, put_row};
 
 /// Rows of an answer in the making.
 #[derive(Default)]
@@ -19,20 +16,15 @@ impl<'a> Items<'a> {
         self.rows += 1;
         if self.partition != Some(row.partition.key) {
             self.partition = Some(row.partition.key);
-            items.push(ITEM_PARTITION);
-            items.extend_from_slice(&row.partition.token.0.to_le_bytes());
-            put_bytes(items, row.partition.key);
             let static_row = row.partition.static_row;
-            put_bytes(items, static_row.map_or(&[][..], |row| row.as_bytes()));
+            let static_row = static_row.map_or(&[][..], |row| row.as_bytes());
+            put_partition(items, row.partition.token, row.partition.key, static_row);
         }
         let Some((clustering, cells)) = row.clustering.zip(row.row) else {
             items.push(ITEM_STATIC_ONLY);
             return;
         };
-        items.push(ITEM_ROW);
-        put_bytes(items, clustering);
-        items.extend_from_slice(&length_u32(cells.as_bytes().len()).to_le_bytes());
-        items.extend_from_slice(cells.as_bytes());
+        put_row(items, clustering, cells.as_bytes());
     }
 
     pub(super) fn finish(self) -> ReadResult {

@@ -4,10 +4,9 @@ use std::borrow::Cow;
 
 use cql_types::{PartitionKey, Token};
 
-use super::result::ITEM_PARTITION;
+use super::result::put_partition;
 use super::{Order, Position, ReadCommand};
 use crate::clustering::{ClusteringKey, Slice, Slices};
-use crate::codec::put_bytes;
 use crate::header::RangeChunks;
 use crate::range::RangeTombstoneRuns;
 use crate::row::{Deletion, RowRef};
@@ -54,10 +53,7 @@ impl PartitionState<'_> {
     pub(super) fn announce(&mut self, out: &mut Vec<u8>) {
         if !self.announced {
             self.announced = true;
-            out.push(ITEM_PARTITION);
-            out.extend_from_slice(&self.token.0.to_le_bytes());
-            put_bytes(out, self.key.as_bytes());
-            put_bytes(out, &self.static_row);
+            put_partition(out, self.token, self.key.as_bytes(), &self.static_row);
         }
     }
 

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
-use cql_types::length_u32;
+use cql_types::{Seconds, length_u32};
 
-use super::result::ITEM_ROW;
+use super::result::{ITEM_ROW, put_row};
 use super::{ColumnSet, Order, RowSource};
 use crate::clustering::Slice;
 use crate::codec::put_bytes;
-use crate::row::RowRef;
+use crate::row::{RowRef, WantedCells};
 
 /// Bytes of a row that are as much work as another row.
 const BYTES_OF_WORK: usize = 4096;
@@ -23,6 +23,7 @@ pub(super) struct PlainSlice<'a> {
     pub(super) slice: &'a Slice,
     pub(super) order: Order,
     pub(super) wanted: &'a ColumnSet,
+    pub(super) now: Seconds,
     /// The row that reaches this work, or this length of the answer, is the last.
     pub(super) work_max: u64,
     pub(super) bytes_max: u64,
@@ -72,16 +73,12 @@ impl PlainSlice<'_> {
     /// Returns where the key ends in `out`; `None`, and nothing is written, if the row is not plain.
     #[inline(always)]
     fn write(&self, key: &[u8], row: RowRef<'_>, out: &mut Vec<u8>) -> Option<usize> {
-        let prefix = row.plain_prefix(|number| self.wanted.contains(number));
-        let (Some(prefix), Ok(key_length @ ..0x80)) = (prefix, u8::try_from(key.len())) else {
+        let cells = WantedCells::of(row, self.now, |number| self.wanted.contains(number));
+        let Some(prefix) = cells.and_then(|cells| cells.prefix(row)) else {
             return self.write_by_column(key, row, out);
         };
-        out.extend_from_slice(&[ITEM_ROW, key_length]);
-        out.extend_from_slice(key);
-        let key_end = out.len();
-        out.extend_from_slice(&length_u32(prefix.len()).to_le_bytes());
-        out.extend_from_slice(prefix);
-        Some(key_end)
+        put_row(out, key, prefix);
+        Some(out.len() - prefix.len() - size_of::<u32>())
     }
 
     #[inline(never)]

@@ -39,7 +39,7 @@ use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
 use crate::header::RangeChunks;
 use crate::large::{PART_BYTES, RowPart, RowParts, head_of, merge_heads};
-use crate::merge::merge;
+use crate::merge::{merge, replaces};
 use crate::range::RangeTombstoneRuns;
 use crate::row::{Deletion, RowBuf, RowRef};
 use retain::RetainedRows;
@@ -587,7 +587,7 @@ impl<'c> Reconciler<'c> {
             };
             if merged.is_empty() {
                 merged.extend_from_slice(row.as_bytes());
-            } else {
+            } else if !replaces(RowRef::trusted(&merged), row) {
                 self.spare.clear();
                 merge(RowRef::trusted(&merged), row, &mut self.spare);
                 std::mem::swap(&mut merged, &mut self.spare);
@@ -841,6 +841,7 @@ impl<'c> Reconciler<'c> {
             slice,
             order: self.command.order,
             wanted: &self.wanted,
+            now: self.command.now,
             work_max: (self.rows_left.min(current.rows_left))
                 .min(page.rows.saturating_sub(self.rows))
                 .min(page.visits.saturating_sub(self.stats.visits()))

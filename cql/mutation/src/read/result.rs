@@ -12,10 +12,10 @@
 //! A row that would be empty, because it exists by other columns, has the first live cell of them without its value.
 
 use bytes::Bytes;
-use cql_types::{PartitionKey, Token, length_usize};
+use cql_types::{PartitionKey, Token, length_u32, length_usize};
 
 use super::Position;
-use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
+use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
 use crate::digest::digest_128;
 use crate::row::RowRef;
 
@@ -308,6 +308,36 @@ impl<'a> Iterator for ResultRows<'a> {
             }
         }
     }
+}
+
+/// Appends the item that comes before the rows of a partition.
+#[inline]
+pub(super) fn put_partition(out: &mut Vec<u8>, token: Token, key: &[u8], static_row: &[u8]) {
+    out.push(ITEM_PARTITION);
+    out.extend_from_slice(&token.0.to_le_bytes());
+    put_bytes(out, key);
+    put_bytes(out, static_row);
+}
+
+/// How many bytes [`put_partition`] appends without a static row.
+#[inline]
+pub(super) fn partition_item_len(key: &[u8]) -> usize {
+    1 + size_of::<i64>() + bytes_len(key) + 1
+}
+
+/// Appends the item of a row.
+#[inline(always)]
+pub(super) fn put_row(out: &mut Vec<u8>, key: &[u8], row: &[u8]) {
+    out.push(ITEM_ROW);
+    put_bytes(out, key);
+    out.extend_from_slice(&length_u32(row.len()).to_le_bytes());
+    out.extend_from_slice(row);
+}
+
+/// How many bytes [`put_row`] appends.
+#[inline]
+pub(super) fn row_item_len(key: &[u8], row_bytes: usize) -> usize {
+    1 + bytes_len(key) + size_of::<u32>() + row_bytes
 }
 
 /// Checks items of a peer; answers the number of rows.

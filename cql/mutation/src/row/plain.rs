@@ -11,10 +11,10 @@ use super::write::{HEADER_BYTES, put_head};
 use crate::codec::Reader;
 
 impl<'a> RowRef<'a> {
-    /// Gives each column's value to `visit`, with the bytes behind it, as long as all is short and of the marker's write time.
+    /// Gives each column's value to `visit`, as long as all is short and of the marker's write time.
     /// Returns whether that was the whole row.
     #[inline(always)]
-    fn visit_plain(self, mut visit: impl FnMut(ColumnNumber, &'a [u8], usize)) -> bool {
+    pub fn plain_values(self, mut visit: impl FnMut(ColumnNumber, &'a [u8])) -> bool {
         let Some(([ROW_FORMAT, FLAG_MARKER, ..], mut rest)) =
             self.as_bytes().split_first_chunk::<HEADER_BYTES>()
         else {
@@ -23,15 +23,9 @@ impl<'a> RowRef<'a> {
         let mut next_number = 0;
         while let Some((number, [_length, value @ ..], after)) = split_plain(rest, next_number) {
             (rest, next_number) = (after, u32::from(number) + 1);
-            visit(ColumnNumber(number), value, rest.len());
+            visit(ColumnNumber(number), value);
         }
         rest.is_empty()
-    }
-
-    /// Gives the values of the usual row to `visit`. After `false`, it has seen only some, and [`RowRef::cells`] has all.
-    #[inline(always)]
-    pub fn plain_values(self, mut visit: impl FnMut(ColumnNumber, &'a [u8])) -> bool {
-        self.visit_plain(|number, value, _| visit(number, value))
     }
 
     /// The one write time of the usual row, and a bit for each of its columns; `None` also if they do not fit.
@@ -52,21 +46,6 @@ impl<'a> RowRef<'a> {
             next_number += 1;
         }
         (rest.is_empty() && next_number <= 64).then(|| (narrow_base(base), columns))
-    }
-
-    /// What [`RowRef::write_plain`] appends, if that is the beginning of the usual row.
-    #[inline(always)]
-    pub(crate) fn plain_prefix(self, is_wanted: impl Fn(ColumnNumber) -> bool) -> Option<&'a [u8]> {
-        let bytes = self.as_bytes();
-        let (mut end, mut has_skipped, mut has_gap) = (HEADER_BYTES, false, false);
-        let is_plain = self.visit_plain(|number, _, rest| {
-            if is_wanted(number) {
-                (end, has_gap) = (bytes.len() - rest, has_skipped);
-            } else {
-                has_skipped = true;
-            }
-        });
-        bytes.get(..end).filter(|_| is_plain && !has_gap)
     }
 
     /// Appends the row with only the wanted columns, if it has a marker and nothing in it is deleted, expiring or a collection.

@@ -1,5 +1,7 @@
 //! Single rows of the engine, through the row cache.
 
+use std::ops::Deref;
+
 use cql_mutation::{Deletion, RowRef, Shadowed, shadow};
 use cql_schema::Table;
 
@@ -27,7 +29,7 @@ pub(super) fn stored_row(
     (prefix, clustering): (&PartitionPrefix, &[u8]),
     deletion: Option<Deletion>,
     access: Option<CacheAccess<'_>>,
-    reader: &Reader,
+    reader: &dyn Deref<Target = Reader>,
 ) -> Result<StoredRow, StorageError> {
     let key = prefix.row(clustering);
     if let Some(access) = access
@@ -36,6 +38,7 @@ pub(super) fn stored_row(
         access.counters.row_cache_hits.add(1);
         return Ok(StoredRow::Cached(entry));
     }
+    let reader: &Reader = reader;
     let header = match clustering {
         [] => reader.get(&prefix.header())?,
         _ => None,

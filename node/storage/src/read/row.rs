@@ -59,7 +59,7 @@ pub(crate) fn read_row(
     }
     // The only row of a partition is cached together with its header.
     if clustering.is_empty() {
-        stored = stored_row(table, (&prefix, clustering), None, cache, reader)?;
+        stored = stored_row(table, (&prefix, clustering), None, cache, &reader)?;
         if let Some(header) = stored.header() {
             add_header(header, &mut head)?;
         }
@@ -67,7 +67,7 @@ pub(crate) fn read_row(
         if let Some(header) = reader.get(&prefix.header())? {
             add_header(&header, &mut head)?;
         }
-        stored = stored_row(table, (&prefix, clustering), head.deletion, cache, reader)?;
+        stored = stored_row(table, (&prefix, clustering), head.deletion, cache, &reader)?;
     }
     if let Some(row) = stored.row() {
         rows.push(RowRef::trusted(row));

@@ -5,13 +5,14 @@ use std::borrow::Cow;
 
 use cql_mutation::{
     Deletion, Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks,
-    RangeTombstone, ReadCommand, Reconciler, RowRef, Slice, merge,
+    RangeTombstone, ReadCommand, Reconciler, RowRef, Slice,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 use smallvec::SmallVec;
 
 use super::cached_rows::{CacheAccess, stored_row};
+use super::versions::VersionMerge;
 use super::{ReadOutput, space_of};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
@@ -73,7 +74,7 @@ pub(crate) fn read_single_rows(
         reconciler: Reconciler::new(command, table),
         order: command.order,
         depends_on: LogPosition::NONE,
-        scratch: [Vec::new(), Vec::new()],
+        merge: VersionMerge::default(),
     };
     for key in keys {
         let slices = command.slices_of(key).as_slice();
@@ -99,7 +100,7 @@ struct SingleRows<'a> {
     reconciler: Reconciler<'a>,
     order: Order,
     depends_on: LogPosition,
-    scratch: [Vec<u8>; 2],
+    merge: VersionMerge,
 }
 
 impl<'a> SingleRows<'a> {
@@ -197,7 +198,7 @@ impl<'a> SingleRows<'a> {
             (prefix, clustering),
             deletion,
             self.cache,
-            &self.reader,
+            &&self.reader,
         )
     }
 
@@ -228,27 +229,7 @@ impl<'a> SingleRows<'a> {
         let Some(first) = versions.next() else {
             return Ok(Some(Progress::Budget));
         };
-        if first.is_head() {
-            return Ok(None);
-        }
-        let Some(second) = versions.next() else {
-            return Ok(Some(self.reconciler.offer(clustering, first)));
-        };
-        if second.is_head() {
-            return Ok(None);
-        }
-        let [merged, spare] = &mut self.scratch;
-        merged.clear();
-        merge(first, second, merged);
-        for version in versions {
-            if version.is_head() {
-                return Ok(None);
-            }
-            spare.clear();
-            merge(RowRef::trusted(merged), version, spare);
-            std::mem::swap(merged, spare);
-        }
-        let row = RowRef::trusted(merged);
-        Ok(Some(self.reconciler.offer(clustering, row)))
+        let row = self.merge.merge(first, versions);
+        Ok((!row.is_head()).then(|| self.reconciler.offer(clustering, row)))
     }
 }

@@ -4,19 +4,21 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{ReadCommand, Reconciler, ReplicaRows};
+use cql_mutation::{DirectRead, ReadCommand, Reconciler, ReplicaRows};
 use cql_schema::Table;
 
 use super::read_threads::on_thread;
 use super::shard::Shard;
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
+use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
 use crate::read::{
-    self, CacheAccess, Candidates, Copied, CopyBudget, MergeScan, ReadOutput, ScanOutput, ScanPoll,
+    self, CacheAccess, Candidates, Copied, CopyBudget, DirectSources, MergeScan, ReadOutput,
+    ScanOutput, ScanPoll,
 };
-use crate::space::SpaceRange;
+use crate::space::{SpaceRange, space_of};
 use crate::yield_now::yield_now;
 
 /// One round of a read: it copies from memtables once, and merges that with one snapshot.
@@ -121,19 +123,74 @@ impl Shard {
         bypass_cache: bool,
         read: impl FnOnce(&[&Memtable], Reader, Option<CacheAccess<'_>>) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        let access = CacheAccess {
+        let access = self.cache_access();
+        self.with_memtables(
+            self.bypasses_block_cache(table, bypass_cache),
+            |memtables, reader| {
+                read(
+                    memtables,
+                    reader,
+                    self.uses_row_cache(bypass_cache).then_some(access),
+                )
+            },
+        )
+    }
+
+    /// Runs a direct read in this turn; `None` if it is declined. It fails if it would block.
+    #[inline]
+    pub(super) fn feed_direct(
+        &self,
+        read: &mut DirectRead<'_>,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<LogPosition>, StorageError> {
+        let (command, (token, key)) = (read.command(), read.partition());
+        let Some(space) = space_of(owned_ranges, token) else {
+            return Err(StorageError::TokenNotOwned { token });
+        };
+        let bypass_cache = match read.single_row() {
+            Some(_) => self.bypasses_block_cache(read.table(), command.bypass_cache),
+            None => command.bypass_cache,
+        };
+        let prefix = PartitionPrefix::in_buffer(space, token, key, self.key_buffer.take());
+        let access = self.cache_access();
+        let fed = self.with_lazy_snapshot(bypass_cache, |memtables, reader| {
+            let sources = DirectSources {
+                space,
+                prefix: &prefix,
+                memtables,
+                reader,
+                // A later snapshot may see the first flush into a lost range. The epoch is older than
+                // that install, so the cache takes none of its rows.
+                cache: self.uses_row_cache(command.bypass_cache).then_some(access),
+            };
+            sources.feed(read)
+        });
+        self.key_buffer.set(prefix.into_buffer());
+        fed.map(|depends_on| (!read.is_declined()).then_some(depends_on))
+    }
+
+    /// A read takes it before its snapshot.
+    #[inline]
+    fn cache_access(&self) -> CacheAccess<'_> {
+        CacheAccess {
             cache: &self.node.row_cache,
             epoch: self.node.row_cache.epoch(),
             sampler: &self.cache_sampler,
             counters: &self.counters,
-        };
-        let bypasses_blocks = bypass_cache
-            || self.cache_sampler.bypasses_block_cache(table) && !self.node.spaces.has_had_losses();
-        self.with_memtables(bypasses_blocks, |memtables, reader| {
-            // Only the snapshot knows which rows a damaged block has made incomplete.
-            let uses_cache = !bypass_cache && !self.node.spaces.has_had_losses();
-            read(memtables, reader, uses_cache.then_some(access))
-        })
+        }
+    }
+
+    /// Only the snapshot knows which rows a damaged block has made incomplete.
+    #[inline]
+    fn uses_row_cache(&self, bypass_cache: bool) -> bool {
+        !bypass_cache && !self.node.spaces.has_had_losses()
+    }
+
+    /// Whether a read of single rows leaves the block cache alone.
+    #[inline]
+    fn bypasses_block_cache(&self, table: &Table, bypass_cache: bool) -> bool {
+        bypass_cache
+            || self.cache_sampler.bypasses_block_cache(table) && !self.node.spaces.has_had_losses()
     }
 
     /// `needs_disk` says that an earlier part of the read did, and is set if this one does.

@@ -5,12 +5,15 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult};
+use cql_mutation::{
+    DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult,
+};
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token};
 
 use super::index_read::IndexRead;
 use super::reading::{Round, unless_blocking};
+use super::slice_backoff::Backoff;
 use super::{ShardStore, nearest};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
@@ -65,7 +68,7 @@ impl TombstoneMode for LiveRows {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<Option<ReadOutput>, StorageError> {
-        unless_blocking(store.try_read_now(table, command, None, owned_ranges))
+        unless_blocking(store.try_read_inline(table, command, None, owned_ranges))
     }
 
     #[inline]
@@ -113,7 +116,8 @@ impl TombstoneMode for WithTombstones {
 }
 
 impl ShardStore {
-    /// The point read: reads a few single rows without waiting. `None` if the command asks for more, or needs the disk.
+    /// The point read: reads a few single rows, or the live rows of a short slice, without waiting. `None` if the command
+    /// asks for more, or needs the disk.
     ///
     /// `owned_ranges` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
     ///
@@ -275,6 +279,72 @@ impl ShardStore {
             shard.activity.cancel(Operation::Read, &mut timer);
         }
         found.map_err(|error| error.in_table(table))
+    }
+
+    /// As [`ShardStore::try_read_now`]. With fast paths it also serves a short slice of one partition.
+    ///
+    /// # Errors
+    /// As [`ShardStore::try_read_now`].
+    #[inline]
+    pub fn try_read_inline(
+        &self,
+        table: &Table,
+        command: &ReadCommand,
+        first_token: Option<Token>,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
+        if self.shard.node.env.fast_paths.is_enabled()
+            && let Some(read) = DirectRead::new(command, table, first_token)
+        {
+            return self.read_into_result(read, owned_ranges);
+        }
+        self.try_read_now(table, command, first_token, owned_ranges)
+    }
+
+    /// Runs a direct read in this turn, and returns the position that its rows depend on. `None` if
+    /// it is left to [`ShardStore::read`]: it is too long, or recent slices like it were declined.
+    ///
+    /// # Errors
+    /// As [`ShardStore::try_read_now`].
+    pub fn read_direct(
+        &self,
+        read: &mut DirectRead<'_>,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<LogPosition>, StorageError> {
+        let (shard, table) = (&self.shard, read.table());
+        let is_slice = read.single_row().is_none();
+        let backoff = is_slice.then(|| shard.slice_backoff.of(table.id, read.rows_wanted()));
+        if backoff.is_some_and(Backoff::skips) {
+            return Ok(None);
+        }
+        let mut timer = shard.activity.begin(table.id, Operation::Read);
+        let fed = shard.feed_direct(read, owned_ranges);
+        if let Some(backoff) = backoff {
+            backoff.note(matches!(fed, Ok(Some(_))));
+        }
+        let Ok(Some(depends_on)) = fed else {
+            shard.activity.cancel(Operation::Read, &mut timer);
+            return fed.map_err(|error| error.in_table(table));
+        };
+        shard.counters.reads.add(1);
+        shard.counters.inline_reads.add(u64::from(!is_slice));
+        shard.counters.direct_reads.add(1);
+        shard.counters.rows_visited.add(read.stats().rows_scanned);
+        shard.requests.count_read(table, read.command());
+        Ok(Some(depends_on))
+    }
+
+    #[inline]
+    fn read_into_result(
+        &self,
+        mut read: DirectRead<'_>,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
+        let depends_on = self.read_direct(&mut read, owned_ranges)?;
+        Ok(depends_on.map(|depends_on| ReadOutput {
+            result: read.finish(),
+            depends_on,
+        }))
     }
 
     async fn read_live_rows(

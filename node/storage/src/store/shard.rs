@@ -1,8 +1,9 @@
 //! A store's state, and the operations that run within one turn of its shard.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, LazyCell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::ops::Deref;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
@@ -14,6 +15,7 @@ use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
+use super::slice_backoff::SliceBackoff;
 use crate::backpressure::{Admission, MemtableBudget, ShardBacklog};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogId, LogPosition, SharedLog, SyncMode, Waiters};
@@ -57,6 +59,9 @@ pub(super) struct Shard {
     /// The bytes of its memtables, as the row cache knows them.
     pub(super) reported_bytes: Cell<u64>,
     pub(super) cache_sampler: AdmissionSampler,
+    pub(super) slice_backoff: SliceBackoff,
+    /// Spares each direct read the allocation of its partition's prefix.
+    pub(super) key_buffer: Cell<Vec<u8>>,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.
     pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
     /// Everything up to here is in the engine.
@@ -335,6 +340,28 @@ impl Shard {
         let attached = self.attached_memtables();
         let snapshot = request_reader(&*self.node.engine, &self.node.spaces, options);
         self.with_memtables_beside(attached, snapshot, flushed_position, body)
+    }
+
+    /// As [`Self::with_memtables`], but it may take the snapshot only once `body` uses it.
+    #[inline]
+    pub(super) fn with_lazy_snapshot<T>(
+        &self,
+        bypass_cache: bool,
+        body: impl FnOnce(&[&Memtable], &dyn Deref<Target = Reader>) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
+        // Whether a memtable that is being flushed may be read depends on the snapshot.
+        if !self.sealed.borrow().is_empty() || !self.attached.borrow().is_empty() {
+            return self
+                .with_memtables(bypass_cache, |memtables, reader| body(memtables, &&reader));
+        }
+        let options = ReadOptions {
+            nonblocking: true,
+            bypass_cache,
+        };
+        let reader =
+            LazyCell::new(|| request_reader(&*self.node.engine, &self.node.spaces, options));
+        let active = self.active.borrow();
+        body(&[&*active], &reader)
     }
 
     /// As [`Self::with_memtables`], beside a snapshot since which no memtable has left the shard.
