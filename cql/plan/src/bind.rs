@@ -22,7 +22,7 @@ mod write;
 pub use applied::{APPLIED, FailureResult, FailureRows};
 pub use conditional::{BoundConditional, ConditionalBinder};
 pub use describe::DescribedObject;
-pub use project::{Groups, RowContext};
+pub use project::{Groups, PlainRows, RowContext};
 pub use read::Paging;
 pub use read_before_write::{ListUpdates, ReadBeforeWrite, Writes};
 pub use row_sink::RowSink;

@@ -21,7 +21,7 @@ mod plan;
 
 pub use bind::{
     APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
-    Groups, ListUpdates, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
+    Groups, ListUpdates, Paging, PlainRows, ReadBeforeWrite, RowContext, RowSink, Writes,
 };
 pub use compile::{BatchContents, PlanSummary, prepare, prepare_parameterized};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};

@@ -16,7 +16,7 @@ pub use write::{BatchPlan, WritePlan};
 
 pub(crate) use condition::{ConditionTerm, ConditionTest, Conditions};
 pub(crate) use key_values::{TupleSet, TupleTerm, ValueSet};
-pub(crate) use projection::{Aggregated, Grouping, Item, PLAIN_COLUMNS_MAX, Source};
+pub(crate) use projection::{Aggregated, Grouping, Item, PLAIN_CLUSTERING_MAX, PlainItem, Source};
 pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, Like, PrefixPart, RangeBound, RangeOp,
     Restrictions, TOKEN_NAME, TermsTest, TokenBound, TokenTerm,

@@ -53,7 +53,7 @@ pub use response::{
     Extensions, Failures, FrameTooLarge, FrameWriter, Head, LWT_MARK, OwnedColumn, OwnedMetadata,
     OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata,
     RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, Supported,
-    TopologyChange, WriteType,
+    TopologyChange, WriteType, put_cell,
 };
 pub use segment::{SegmentWriter, Segments};
 pub use version::Version;

@@ -17,4 +17,4 @@ pub use event::{
     Event, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
 };
 pub use metadata::{ColumnSpec, ColumnsMetadata, Described, LWT_MARK, Prepared, RowsMetadata};
-pub use rows::RowsWriter;
+pub use rows::{RowsWriter, put_cell};

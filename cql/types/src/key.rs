@@ -31,12 +31,14 @@ mod encode;
 mod integer;
 mod marks;
 mod number;
+mod number_clustering;
 
 pub use decode::{
     ClusteringDecoder, decode_clustering, decode_partition_key, decode_partition_key_into,
     decode_value, split_partition_key,
 };
 pub use encode::{encode_clustering, encode_clustering_prefix, encode_partition_key, encode_value};
+pub use number_clustering::NumberClustering;
 
 use std::borrow::Cow;
 

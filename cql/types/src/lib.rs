@@ -66,16 +66,16 @@ pub use id::{
 };
 pub use identifier::quoted;
 pub use key::{
-    BoundKind, ClusteringDecoder, bound_bytes, canonical, decode_bound, decode_clustering,
-    decode_partition_key, decode_partition_key_into, decode_value, encode_clustering,
-    encode_clustering_prefix, encode_partition_key, encode_value, is_exact, is_lossless,
-    split_partition_key,
+    BoundKind, ClusteringDecoder, NumberClustering, bound_bytes, canonical, decode_bound,
+    decode_clustering, decode_partition_key, decode_partition_key_into, decode_value,
+    encode_clustering, encode_clustering_prefix, encode_partition_key, encode_value, is_exact,
+    is_lossless, split_partition_key,
 };
 pub use length::{length_u32, length_usize};
 pub use literal::{parse_scalar, parse_scalar_into, to_literal};
 pub use location::{ShardId, Space};
 pub use normalize::normalize;
-pub use partition_key::{Components, KeyError, MAX_KEY_BYTES, PartitionKey};
+pub use partition_key::{Components, KeyError, MAX_KEY_BYTES, PartitionKey, key_component};
 pub use partitioner::Partitioner;
 pub use text::to_text;
 pub use time::{Seconds, WriteTime};

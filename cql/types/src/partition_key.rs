@@ -204,6 +204,7 @@ enum Rest<'a> {
 impl<'a> Iterator for Components<'a> {
     type Item = &'a [u8];
 
+    #[inline]
     fn next(&mut self) -> Option<&'a [u8]> {
         match &mut self.0 {
             Rest::Single(component) => component.take(),
@@ -216,7 +217,15 @@ impl<'a> Iterator for Components<'a> {
     }
 }
 
+/// A component of a serialized key that has several; `None` if the key ends before it.
+#[must_use]
+#[inline]
+pub fn key_component(key: &[u8], index: usize) -> Option<&[u8]> {
+    Components(Rest::Several(key)).nth(index)
+}
+
 /// One component of a key with several, and what follows it.
+#[inline]
 fn split_component(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<2>()?;
     let (component, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))?;

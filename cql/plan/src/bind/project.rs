@@ -11,6 +11,7 @@ mod row;
 
 pub(super) use groups::GroupLimits;
 pub use groups::Groups;
+pub use plain::PlainRows;
 
 use cql_mutation::{ReadResult, ResultRow};
 use cql_schema::Table;
@@ -20,7 +21,6 @@ use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, KeyLimits, OwnedValues};
 use crate::plan::Projection;
-use plain::PlainRows;
 use row::{RowCells, View};
 
 /// The inputs for computing result cells, other than the rows: the node's clock and randomness, and the values that the
@@ -104,10 +104,19 @@ impl Projection {
         sink: &mut S,
     ) -> Result<(), PlanError> {
         let mut rows = result.iter();
-        let other = match PlainRows::of(self, table, ctx.ctx.now) {
-            Some(mut plain) => plain.write(&mut rows, sink),
-            None => rows.next(),
-        };
+        let mut other = rows.next();
+        if let Some(mut plain) = PlainRows::of(self, table, ctx.ctx.now) {
+            // A partition that stands alone has neither clustering nor row.
+            while let Some(ResultRow {
+                partition,
+                clustering: Some(clustering),
+                row: Some(row),
+            }) = other
+            {
+                plain.write(partition.key, clustering, row, sink);
+                other = rows.next();
+            }
+        }
         let Some(other) = other else { return Ok(()) };
         let mut cells = RowCells::new(self);
         let mut view = View::new(self, table, ctx, &mut cells);

@@ -10,8 +10,12 @@ use cql_types::{CqlType, is_lossless};
 
 use crate::expr::{Aggregate, ELEMENT, Term, masked};
 
-/// The most regular columns of a plain projection, and the most clustering columns.
-pub(crate) const PLAIN_COLUMNS_MAX: usize = 16;
+/// The most clustering columns of a plain projection.
+pub(crate) const PLAIN_CLUSTERING_MAX: usize = 8;
+
+/// A plain projection walks a row again for each column that does not follow the one before it. It
+/// passes at most about so many cells that way.
+const PLAIN_STEPS_MAX: usize = 256;
 
 /// How rows become result rows.
 #[derive(Debug)]
@@ -29,8 +33,8 @@ pub struct Projection {
     pub(crate) reads_clustering: bool,
     /// Whether the client binds values in it.
     pub(crate) has_marker: bool,
-    /// Whether it computes nothing, and shows no static column.
-    pub(crate) is_plain: bool,
+    /// The items again, if it computes nothing and shows no static column.
+    pub(crate) plain_items: Option<Vec<PlainItem>>,
     pub(crate) repeats: u64,
 }
 
@@ -53,6 +57,14 @@ pub(crate) struct Item {
     pub(crate) term: Term<Source>,
     pub(crate) name: Arc<str>,
     pub(crate) ty: CqlType,
+}
+
+/// A column of the result that shows a column of the table.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PlainItem {
+    Partition(usize),
+    Clustering(usize),
+    Cell { column: ColumnNumber, slot: usize },
 }
 
 #[derive(Debug)]
@@ -123,7 +135,7 @@ impl Projection {
             reads_partition: false,
             reads_clustering: false,
             has_marker: false,
-            is_plain: false,
+            plain_items: None,
             repeats: 1,
         }
     }
@@ -136,7 +148,7 @@ impl Projection {
             .chain(self.grouping.iter().flat_map(|by| &by.function))
             .any(Term::has_marker);
         self.has_marker = has_marker;
-        self.is_plain = self.shows_only_columns();
+        self.plain_items = self.find_plain_items();
         let work: usize = self.terms().map(Term::size).sum();
         let beside_key = work.saturating_sub(KEY_COLUMNS);
         self.repeats = (beside_key / self.slots.len().max(1)).max(1) as u64;
@@ -150,15 +162,24 @@ impl Projection {
         self.items = items;
     }
 
-    fn shows_only_columns(&self) -> bool {
-        let is_column = |term: &Term<Source>| match term {
-            Term::Column(Source::Cell(_) | Source::Partition(_)) => true,
-            Term::Column(Source::Clustering(index)) => *index < PLAIN_COLUMNS_MAX,
-            _ => false,
-        };
-        self.slots.len() <= PLAIN_COLUMNS_MAX
-            && self.slots.iter().all(|slot| !slot.is_static)
-            && self.items.iter().all(|item| is_column(&item.term))
+    fn find_plain_items(&self) -> Option<Vec<PlainItem>> {
+        let (mut before, mut steps) = (None::<ColumnNumber>, 0);
+        let items = self.items.iter().map(|item| match item.term {
+            Term::Column(Source::Partition(index)) => Some(PlainItem::Partition(index)),
+            Term::Column(Source::Clustering(index)) if index < PLAIN_CLUSTERING_MAX => {
+                Some(PlainItem::Clustering(index))
+            }
+            Term::Column(Source::Cell(slot)) => {
+                let column = self.slots.get(slot).filter(|slot| !slot.is_static)?.number;
+                if before.is_none_or(|before| column <= before) {
+                    steps += self.slots.len();
+                }
+                before = Some(column);
+                (steps <= PLAIN_STEPS_MAX).then_some(PlainItem::Cell { column, slot })
+            }
+            _ => None,
+        });
+        items.collect()
     }
 
     fn pin(&mut self, term: &mut Term<Source>, ty: &CqlType) {
@@ -203,6 +224,7 @@ impl Projection {
 
     /// How often the result looks at what was read, about: once if it shows columns. It tells how long rows take.
     #[must_use]
+    #[inline]
     pub fn repeats(&self) -> u64 {
         self.repeats
     }

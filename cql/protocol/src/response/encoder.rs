@@ -297,7 +297,7 @@ impl Encoder {
         metadata: &RowsMetadata<'_>,
     ) -> RowsWriter<'o> {
         let mut frame = self.frame(out, head.into(), Opcode::Result);
-        frame.body().put_u32(ROWS);
+        frame.body().extend_from_slice(&ROWS.to_be_bytes());
         metadata.write(frame.body(), self.version);
         RowsWriter::new(frame)
     }
@@ -333,7 +333,7 @@ impl Encoder {
 
 fn put_header(out: &mut BytesMut, version: u8, flags: u8, stream: i16, opcode: Opcode) {
     let [s0, s1] = stream.to_be_bytes();
-    out.put_slice(&[version | RESPONSE, flags, s0, s1, opcode.code(), 0, 0, 0, 0]);
+    out.extend_from_slice(&[version | RESPONSE, flags, s0, s1, opcode.code(), 0, 0, 0, 0]);
 }
 
 /// As many warnings as fit.
@@ -370,6 +370,7 @@ impl FrameWriter<'_> {
 
     /// Bytes of the frame so far.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.out.len() - self.start
     }
@@ -378,6 +379,14 @@ impl FrameWriter<'_> {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    /// Moves the `bytes` bytes that precede the frame in its buffer to the end of its body.
+    #[inline]
+    pub(crate) fn append_preceding(&mut self, bytes: usize) {
+        assert!(bytes <= self.start, "{bytes} bytes do not precede a frame");
+        self.start -= bytes;
+        self.out.split_at_mut(self.start).1.rotate_left(bytes);
     }
 
     /// Whether the body has room for so many bytes. If not, they are to be left out, and the frame cannot be finished.

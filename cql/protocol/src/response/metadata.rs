@@ -144,8 +144,8 @@ impl RowsMetadata<'_> {
         if self.paging_state.is_some() {
             flags |= HAS_MORE_PAGES;
         }
-        out.put_u32(flags);
-        out.put_u32(self.columns.count);
+        let flags_and_count = (u64::from(flags) << 32) | u64::from(self.columns.count);
+        out.extend_from_slice(&flags_and_count.to_be_bytes());
         if let Some(state) = self.paging_state {
             write::bytes(out, state);
         }

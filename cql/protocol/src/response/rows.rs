@@ -1,12 +1,31 @@
 //! Rows, written cell by cell into the output buffer.
 
-use bytes::BufMut;
+use bytes::BytesMut;
 
 use crate::response::encoder::{FrameTooLarge, FrameWriter};
 use crate::write;
 
 /// A cell of at most so many bytes is short.
 const SHORT: usize = 64;
+
+/// Appends a cell, or one without a value, outside of a frame; see [`RowsWriter::adopt`].
+#[inline(always)]
+pub fn put_cell(out: &mut BytesMut, value: Option<&[u8]>) {
+    let Some(value) = value else {
+        return out.extend_from_slice(&(-1_i32).to_be_bytes());
+    };
+    // Numbers and timestamps are copied with their length, and without a call.
+    if let Ok(number) = <[u8; 8]>::try_from(value) {
+        let mut cell = [0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0];
+        cell.split_at_mut(4).1.copy_from_slice(&number);
+        out.extend_from_slice(&cell);
+    } else if let Ok(number) = <[u8; 4]>::try_from(value) {
+        let cell = (4_u64 << 32) | u64::from(u32::from_be_bytes(number));
+        out.extend_from_slice(&cell.to_be_bytes());
+    } else {
+        write::bytes(out, value);
+    }
+}
 
 /// A result of rows in the making.
 ///
@@ -21,9 +40,10 @@ pub struct RowsWriter<'a> {
 
 impl<'a> RowsWriter<'a> {
     /// Follows the metadata.
+    #[inline]
     pub(crate) fn new(mut frame: FrameWriter<'a>) -> Self {
         let count_at = frame.body().len();
-        frame.body().put_u32(0);
+        frame.body().extend_from_slice(&[0; 4]);
         Self {
             frame,
             count_at,
@@ -34,31 +54,16 @@ impl<'a> RowsWriter<'a> {
     /// A cell. One that the frame has no room for is left out, and then the answer cannot be finished.
     #[inline(always)]
     pub fn cell(&mut self, value: &[u8]) {
-        // Numbers and timestamps are copied with their length, and without a call.
-        if let [a, b, c, d, e, f, g, h] = *value {
-            self.frame
-                .body()
-                .extend_from_slice(&[0, 0, 0, 8, a, b, c, d, e, f, g, h]);
-        } else if let [a, b, c, d] = *value {
-            self.frame
-                .body()
-                .extend_from_slice(&[0, 0, 0, 4, a, b, c, d]);
-        } else {
-            self.any_cell(value);
-        }
-    }
-
-    fn any_cell(&mut self, value: &[u8]) {
         // As many short ones as a statement can name do no harm, and they are the usual ones.
         if value.len() <= SHORT || self.frame.fits(4 + value.len()) {
-            write::bytes(self.frame.body(), value);
+            put_cell(self.frame.body(), Some(value));
         }
     }
 
     /// A cell without a value.
     #[inline]
     pub fn null(&mut self) {
-        self.frame.body().put_i32(-1);
+        put_cell(self.frame.body(), None);
     }
 
     /// A cell, or one without a value.
@@ -74,6 +79,18 @@ impl<'a> RowsWriter<'a> {
     #[inline]
     pub fn end_row(&mut self) {
         self.rows += 1;
+    }
+
+    /// Takes in the `rows` rows that [`put_cell`] has written as the last `bytes` bytes before this
+    /// frame. A caller can thus write its rows before it knows the metadata.
+    ///
+    /// # Panics
+    /// The buffer has fewer bytes before the frame.
+    #[inline]
+    pub fn adopt(&mut self, bytes: usize, rows: u32) {
+        self.frame.append_preceding(bytes);
+        self.count_at -= bytes;
+        self.rows += rows;
     }
 
     /// Rows so far.

@@ -212,6 +212,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    #[inline]
     const fn new(input: &'a [u8]) -> Self {
         Self {
             input,

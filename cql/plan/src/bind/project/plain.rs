@@ -1,114 +1,198 @@
 //! The usual result, which shows columns as they are stored. Its rows need no evaluation of terms.
 
-use cql_mutation::{ColumnRef, ResultRow, ResultRows, RowRef};
-use cql_schema::Table;
-use cql_types::{ClusteringDecoder, Seconds};
+use cql_mutation::{Cells, ColumnRef, PlainRow, RowRef, assemble_collection};
+use cql_schema::{ColumnNumber, Table};
+use cql_types::{ClusteringDecoder, NumberClustering, Seconds, TupleIter, key_component};
 
 use crate::bind::row_sink::RowSink;
-use crate::expr::Term;
-use crate::plan::{PLAIN_COLUMNS_MAX, Projection, Source};
+use crate::plan::{PLAIN_CLUSTERING_MAX, PlainItem, Projection};
 
-/// Writes the rows of a plain projection.
-pub(super) struct PlainRows<'r> {
+/// Writes the rows of a projection that only shows key columns and regular columns.
+#[derive(Debug)]
+pub struct PlainRows<'r> {
     projection: &'r Projection,
+    items: &'r [PlainItem],
     table: &'r Table,
     now: Seconds,
-    /// The clustering values of a row, back to back.
+    has_composite_key: bool,
+    /// How to decode a clustering that is shown and is one number.
+    number: Option<NumberClustering>,
+    /// Any other clustering: its values back to back, where each ends, and how many they are.
     clustering: Vec<u8>,
+    ends: [usize; PLAIN_CLUSTERING_MAX],
+    decoded: usize,
+    /// The value of a collection.
+    assembled: Vec<u8>,
 }
 
 impl<'r> PlainRows<'r> {
+    /// Returns `None` if the projection computes something, or shows a static column.
+    #[must_use]
     #[inline]
-    pub(super) fn of(projection: &'r Projection, table: &'r Table, now: Seconds) -> Option<Self> {
-        let splits_key = projection.reads_partition && table.partition_key().len() > 1;
-        (projection.is_plain && !splits_key).then(|| Self {
+    pub fn of(projection: &'r Projection, table: &'r Table, now: Seconds) -> Option<Self> {
+        let items = projection.plain_items.as_deref()?;
+        let number = NumberClustering::of(table.clustering_types());
+        Some(Self {
             projection,
+            items,
             table,
             now,
+            has_composite_key: table.partition_key().len() > 1,
+            number: number.filter(|_| projection.reads_clustering),
             clustering: Vec::new(),
+            ends: [0; PLAIN_CLUSTERING_MAX],
+            decoded: 0,
+            assembled: Vec::new(),
         })
     }
 
-    /// Stops at a row with a collection, or with a clustering that its key cannot give back, and returns it.
-    #[inline]
-    pub(super) fn write<'a>(
+    /// Writes a plain row, given the keys of its partition and of its clustering.
+    #[inline(always)]
+    pub fn write_plain(
         &mut self,
-        rows: &mut ResultRows<'a>,
+        partition: &[u8],
+        clustering: &[u8],
+        row: PlainRow<'_>,
         sink: &mut impl RowSink,
-    ) -> Option<ResultRow<'a>> {
-        let mut values = [None; PLAIN_COLUMNS_MAX];
-        let values = values
-            .get_mut(..self.projection.slots.len())
-            .unwrap_or_default();
-        // Where each clustering value begins, and the last one ends.
-        let mut bounds = [0; PLAIN_COLUMNS_MAX + 1];
-        for row in rows {
-            let (Some(key), Some(cells)) = (row.clustering, row.row) else {
-                return Some(row);
-            };
-            if !(self.find_values(cells, values) && self.decode_clustering(key, &mut bounds)) {
-                return Some(row);
-            }
-            sink.begin_row();
-            for item in &self.projection.items {
-                sink.cell(match item.term {
-                    Term::Column(Source::Cell(slot)) => values.get(slot).copied().flatten(),
-                    Term::Column(Source::Clustering(index)) => match bounds.get(index..) {
-                        Some([start, end, ..]) => self.clustering.get(*start..*end),
-                        _ => None,
-                    },
-                    Term::Column(Source::Partition(_)) => Some(row.partition.key),
-                    _ => unreachable!("a plain projection computes something"),
-                });
+    ) {
+        let number = self.number.and_then(|number| number.decode(clustering));
+        if number.is_none() && self.projection.reads_clustering {
+            self.decode_clustering(clustering, None);
+        }
+        let mut values = row.values();
+        sink.begin_row();
+        for item in self.items {
+            match (*item, number) {
+                (PlainItem::Cell { column, .. }, _) => sink.cell(values.find(column)),
+                (PlainItem::Clustering(_), Some(number)) => sink.cell(Some(&number.to_be_bytes())),
+                (PlainItem::Clustering(index), None) => sink.cell(self.clustering_value(index)),
+                (PlainItem::Partition(index), _) => sink.cell(self.key_value(partition, index)),
             }
         }
-        None
     }
 
-    #[inline(always)]
-    fn find_values<'a>(&self, row: RowRef<'a>, values: &mut [Option<&'a [u8]>]) -> bool {
-        values.fill(None);
-        let is_usual = row.plain_values(|number, value| {
-            let slot = self.projection.slot_of.get(usize::from(number.0));
-            if let Some(slot) = slot.and_then(|slot| values.get_mut(usize::from(*slot))) {
-                *slot = Some(value);
-            }
-        });
-        is_usual || self.find_values_by_cell(row, values)
+    /// As [`PlainRows::write_plain`], for any row of a result.
+    #[inline]
+    pub fn write(
+        &mut self,
+        partition: &[u8],
+        clustering: &[u8],
+        row: RowRef<'_>,
+        sink: &mut impl RowSink,
+    ) {
+        match PlainRow::of(row, self.now) {
+            Some(plain) => self.write_plain(partition, clustering, plain, sink),
+            None => self.write_by_cell(partition, clustering, row, sink),
+        }
     }
 
     #[inline(never)]
-    fn find_values_by_cell<'a>(&self, row: RowRef<'a>, values: &mut [Option<&'a [u8]>]) -> bool {
-        for (number, column) in row.cells() {
-            let slot = self.projection.slot_of.get(usize::from(number.0));
-            match (
-                slot.and_then(|slot| values.get_mut(usize::from(*slot))),
-                column,
-            ) {
-                (Some(value), ColumnRef::Simple(cell)) => *value = cell.live_value(self.now),
-                (Some(_), ColumnRef::Complex(_)) => return false,
-                (None, _) => {}
-            }
+    fn write_by_cell(
+        &mut self,
+        partition: &[u8],
+        clustering: &[u8],
+        row: RowRef<'_>,
+        sink: &mut impl RowSink,
+    ) {
+        if self.projection.reads_clustering {
+            let written = row.written_clustering().map(|written| written.bytes);
+            self.decode_clustering(clustering, written);
         }
-        !self.projection.reads_clustering || row.written_clustering().is_none()
+        let mut columns = Columns::of(row);
+        sink.begin_row();
+        for item in self.items {
+            sink.cell(match *item {
+                PlainItem::Cell { column, slot } => match columns.find(column) {
+                    Some(ColumnRef::Simple(cell)) => cell.live_value(self.now),
+                    Some(ColumnRef::Complex(complex)) => {
+                        let (slot, out) = (self.projection.slots.get(slot), &mut self.assembled);
+                        out.clear();
+                        let now = self.now;
+                        let has_value = slot
+                            .is_some_and(|slot| assemble_collection(&slot.ty, &complex, now, out));
+                        has_value.then_some(self.assembled.as_slice())
+                    }
+                    None => None,
+                },
+                PlainItem::Clustering(index) => self.clustering_value(index),
+                PlainItem::Partition(index) => self.key_value(partition, index),
+            });
+        }
     }
 
-    #[inline(always)]
-    fn decode_clustering(
-        &mut self,
-        key: &[u8],
-        bounds: &mut [usize; PLAIN_COLUMNS_MAX + 1],
-    ) -> bool {
-        if !self.projection.reads_clustering {
-            return true;
+    /// `written` is the clustering as the client wrote it, if its key cannot give it back.
+    #[inline(never)]
+    fn decode_clustering(&mut self, key: &[u8], written: Option<&[u8]>) {
+        self.clustering.clear();
+        self.decoded = 0;
+        if let Some(written) = written {
+            for (end, value) in self.ends.iter_mut().zip(TupleIter::trusted(written)) {
+                self.clustering.extend_from_slice(value.unwrap_or_default());
+                (*end, self.decoded) = (self.clustering.len(), self.decoded + 1);
+            }
+            return;
         }
         let types = self.table.clustering_types();
         let mut decoder = ClusteringDecoder::new(types, key);
-        self.clustering.clear();
-        bounds.iter_mut().skip(1).take(types.len()).all(|end| {
-            let is_decoded = matches!(decoder.next_into(&mut self.clustering), Ok(true));
-            *end = self.clustering.len();
-            is_decoded
-        })
+        for end in self.ends.iter_mut().take(types.len()) {
+            if !matches!(decoder.next_into(&mut self.clustering), Ok(true)) {
+                return;
+            }
+            (*end, self.decoded) = (self.clustering.len(), self.decoded + 1);
+        }
+    }
+
+    #[inline]
+    fn clustering_value(&self, index: usize) -> Option<&[u8]> {
+        let ends = self.ends.get(..self.decoded)?;
+        let start = match index.checked_sub(1) {
+            None => 0,
+            Some(before) => *ends.get(before)?,
+        };
+        self.clustering.get(start..*ends.get(index)?)
+    }
+
+    #[inline]
+    fn key_value<'k>(&self, partition: &'k [u8], index: usize) -> Option<&'k [u8]> {
+        if self.has_composite_key {
+            key_component(partition, index)
+        } else {
+            Some(partition)
+        }
+    }
+}
+
+/// Finds the columns of any row. Ascending numbers cost one walk in all.
+struct Columns<'a> {
+    row: RowRef<'a>,
+    rest: Cells<'a>,
+    /// The first column whose number is not below `sought`.
+    next: Option<(ColumnNumber, ColumnRef<'a>)>,
+    sought: ColumnNumber,
+}
+
+impl<'a> Columns<'a> {
+    #[inline]
+    fn of(row: RowRef<'a>) -> Self {
+        let mut rest = row.cells();
+        Self {
+            row,
+            next: rest.next(),
+            rest,
+            sought: ColumnNumber(0),
+        }
+    }
+
+    #[inline]
+    fn find(&mut self, number: ColumnNumber) -> Option<ColumnRef<'a>> {
+        if number < self.sought {
+            *self = Self::of(self.row);
+        }
+        self.sought = number;
+        while self.next.is_some_and(|(found, _)| found < number) {
+            self.next = self.rest.next();
+        }
+        let (found, column) = self.next?;
+        (found == number).then_some(column)
     }
 }
