@@ -26,6 +26,12 @@ use crate::verb::{Class, Verb};
 /// Requests that are read, and responses that are collected, in one poll.
 const REQUESTS_PER_POLL: usize = 64;
 
+/// A poll reads no more requests after this long, since a handler may read a whole slice inline.
+const POLL_TIME_MAX: Duration = Duration::from_micros(500);
+
+/// Requests between two clock checks.
+const REQUESTS_PER_CLOCK_CHECK: usize = 8;
+
 /// Why the handshake of an inbound connection failed.
 #[derive(Debug, thiserror::Error)]
 enum AcceptError {
@@ -221,9 +227,11 @@ impl InboundConnection<'_> {
         now: Duration,
         context: &mut Context<'_>,
     ) -> Result<(), ConnectionError> {
-        for _ in 0..REQUESTS_PER_POLL {
+        for number in 1..=REQUESTS_PER_POLL {
+            let is_late = number.is_multiple_of(REQUESTS_PER_CLOCK_CHECK)
+                && self.endpoint.now().saturating_sub(now) > POLL_TIME_MAX;
             // A peer that does not read its responses is not read from either.
-            if !self.server.can_accept() {
+            if is_late || !self.server.can_accept() {
                 break;
             }
             if self.has_input

@@ -7,9 +7,10 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_types::ShardId;
-use node_env::{Deadline, TaskGroup};
+use node_env::{Deadline, Stopwatch, TaskGroup};
 use node_storage::{LogError, LogPosition};
 use tokio::task::yield_now;
 
@@ -24,6 +25,12 @@ use crate::update::Update;
 
 /// Requests that are taken up in one poll: some tenths of a millisecond.
 const REQUESTS_PER_POLL: usize = 64;
+
+/// A poll also ends after this long, since a slice takes many times as long as a point read.
+const POLL_TIME_MAX: Duration = Duration::from_micros(500);
+
+/// Requests between two clock checks.
+const REQUESTS_PER_CLOCK_CHECK: usize = 8;
 
 struct ShardServer {
     replica: Rc<Replica>,
@@ -92,9 +99,7 @@ pub async fn serve_shards(
                 if count == 0 {
                     return;
                 }
-                for incoming in batch.drain(..) {
-                    server.dispatch(incoming);
-                }
+                server.dispatch_all(&mut batch).await;
                 if !queue.0.is_empty() {
                     yield_now().await;
                 }
@@ -104,6 +109,18 @@ pub async fn serve_shards(
 }
 
 impl ShardServer {
+    async fn dispatch_all(&mut self, batch: &mut Vec<Incoming>) {
+        let mut poll = (batch.len() > REQUESTS_PER_CLOCK_CHECK).then(Stopwatch::start);
+        for (done, incoming) in batch.drain(..).enumerate() {
+            let checks_clock = done > 0 && done.is_multiple_of(REQUESTS_PER_CLOCK_CHECK);
+            if checks_clock && poll.is_some_and(|poll| poll.elapsed() > POLL_TIME_MAX) {
+                yield_now().await;
+                poll = Some(Stopwatch::start());
+            }
+            self.dispatch(incoming);
+        }
+    }
+
     fn dispatch(&mut self, incoming: Incoming) {
         match incoming {
             Incoming::Request(envelope) => {
