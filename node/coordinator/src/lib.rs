@@ -74,8 +74,10 @@ pub use node_replica::{
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;
-pub use plan::{CasPath, GlobalIndex, ReadPath, Replicas, WriteKind, WritePath, plan_list_write};
-pub use read::{PendingRead, ReadCompletion, ReadOutcome};
+pub use plan::{
+    CasPath, GlobalIndex, InlineRows, ReadPath, Replicas, WriteKind, WritePath, plan_list_write,
+};
+pub use read::{DirectOutcome, PendingRead, ReadCompletion, ReadOutcome};
 pub use read_barrier::ReadBarrier;
 pub use recall::{Recall, measure_recall};
 pub use schema_agreement::SchemaAgreement;

@@ -14,7 +14,7 @@ mod view_keys;
 mod write;
 
 pub(crate) use planner::Planner;
-pub use read::{GlobalIndex, ReadPath, Replicas};
+pub use read::{GlobalIndex, InlineRows, ReadPath, Replicas};
 pub(crate) use read::{may_have_paxos_state, plan_global_index, plan_read};
 pub(crate) use view_keys::{SHORT_WRITE_BYTES, check_view_keys};
 pub use write::{CasPath, WriteKind, WritePath, plan_list_write};

@@ -37,7 +37,7 @@ pub(crate) use dropped_index::DroppedIndexGuard;
 pub(crate) use executor::ReplicatedReader;
 pub(crate) use global_index::IndexLookup;
 pub(crate) use in_flight::InFlightReads;
-pub use outcome::{PendingRead, ReadCompletion, ReadOutcome};
+pub use outcome::{DirectOutcome, PendingRead, ReadCompletion, ReadOutcome};
 pub(crate) use paged::{PagedRead, PagedReader, RowSource};
 pub(crate) use read_repair::REPAIR_BYTES;
 pub(crate) use speculation::Speculation;

@@ -21,6 +21,7 @@ mod conditional;
 mod ddl;
 mod ddl_log;
 mod describe;
+mod direct_rows;
 mod execution;
 mod executor;
 mod explain;

@@ -21,6 +21,9 @@ pub enum Fallback {
     /// The rows need a memory permit.
     #[error("a row is too long")]
     LongRow,
+    /// A slice exceeds the work or the bytes of one poll, or is skipped since similar ones failed.
+    #[error("the slice is too long, or similar ones have just fallen back")]
+    LongSlice,
     /// The general read reports the error, or tries another replica.
     #[error("the read has failed on this replica")]
     ReadFailed,

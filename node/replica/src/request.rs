@@ -21,7 +21,7 @@ pub enum ReplicaRequest {
     Read(Box<Read>),
     /// A vector search. Unlike a page it may take long, so it ends at the deadline.
     Search(Box<Read>, Deadline),
-    /// A read, if it takes a few look-ups.
+    /// A read, if it takes a few look-ups or is a short slice.
     ReadNow(Box<PointRead>),
     /// Read what is there, dead or alive, to compare it with what other nodes have. Completes as a read.
     ReadMutations(Box<Read>),
@@ -49,7 +49,7 @@ pub struct Read {
     pub moves: u64,
 }
 
-/// A read of a few single rows, with the route that was planned for it.
+/// A read of a few single rows or of a short slice, with the route that was planned for it.
 #[derive(Debug)]
 pub struct PointRead {
     /// What to read.

@@ -18,7 +18,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cql_mutation::ReadResult;
+use cql_mutation::{ReadResult, ReadStats, WrittenRows};
 use cql_types::{ShardId, TableId};
 use node_env::{Deadline, Stopwatch};
 use serde::{Deserialize, Serialize};
@@ -133,7 +133,20 @@ impl Tracer {
     #[inline]
     pub fn note_read(&self, shard: ShardId, read: &ReadResult) {
         if let Some(trace) = self.current() {
-            trace.note_read(shard, read);
+            trace.note_read(
+                shard,
+                read.row_count(),
+                read.byte_count() as u64,
+                &read.stats,
+            );
+        }
+    }
+
+    /// As [`Tracer::note_read`], for rows that went straight into a response.
+    #[inline]
+    pub fn note_written(&self, shard: ShardId, written: &WrittenRows) {
+        if let Some(trace) = self.current() {
+            trace.note_read(shard, written.rows, written.bytes, &written.stats);
         }
     }
 }
@@ -196,12 +209,12 @@ impl Trace {
     }
 
     #[cold]
-    fn note_read(&self, shard: ShardId, read: &ReadResult) {
+    fn note_read(&self, shard: ShardId, rows: u64, bytes: u64, stats: &ReadStats) {
         let counts = Counts {
-            scanned: read.stats.rows_scanned,
-            rows: read.row_count(),
-            bytes: read.byte_count() as u64,
-            tombstones: read.stats.tombstones,
+            scanned: stats.rows_scanned,
+            rows,
+            bytes,
+            tombstones: stats.tombstones,
         };
         self.note_with(format!("Read {counts} on shard {shard}"), counts);
     }

@@ -122,12 +122,15 @@ fn explain_traces_and_counters_agree_on_one_node() {
         let inline = |what| format!("an inline {what} on shard {owner}");
         let sent = |what| format!("a {what} sent to shard {owner}");
         let paged = "a paged read from the nearest replica".to_owned();
+        let filtered = format!("{SLICE} AND v = 'a' ALLOW FILTERING");
         for (shard, statement, path, work) in [
             (owner, INSERT, inline("write"), [0, 0, 1]),
             (other, INSERT, sent("write"), [0, 0, 1]),
             (owner, POINT_READ, inline("read"), [0, 1, 0]),
             (other, POINT_READ, sent("point read"), [0, 1, 0]),
-            (other, SLICE, paged, [1, 1, 0]),
+            (owner, SLICE, inline("slice read"), [0, 1, 0]),
+            (other, SLICE, sent("slice read"), [0, 1, 0]),
+            (other, filtered.as_str(), paged, [1, 1, 0]),
         ] {
             let events = check(&members, shard, One, statement, &path, Some(work)).await;
             let is_read = |event: &String| {

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{Partitions, ReadCommand};
+use cql_mutation::{DirectRead, LiveRowSink, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId, Token};
 use node_env::Deadline;
@@ -18,7 +18,8 @@ use super::Coordinator;
 use crate::options::RequestOptions;
 use crate::plan::{ReadPath, Replicas, plan_read};
 use crate::read::{
-    IndexLookup, PagedRead, PendingRead, ReadOutcome, RowSource, batchlog_v1, fragments,
+    DirectOutcome, IndexLookup, PagedRead, PendingRead, ReadOutcome, RowSource, batchlog_v1,
+    fragments,
 };
 
 impl Coordinator {
@@ -37,7 +38,7 @@ impl Coordinator {
         plan_read(self.planner(state), table, command, level)
     }
 
-    /// Reads a page, wherever the partitions are; inline if this shard can do it by a few lookups.
+    /// Reads a page, wherever the partitions are; inline if this shard can do it in one poll.
     ///
     /// A page with a limit of rows may end earlier when half of its time is over, even without a
     /// row. Without such a limit nobody could resume it, so the response is whole.
@@ -55,6 +56,47 @@ impl Coordinator {
         self.local.tracer().note_table(table.id);
         let path = self.plan_read(state, table, command, options.level)?;
         self.execute_read(state, path, table, command, options)
+    }
+
+    /// As [`Coordinator::read`], but an inline read of one row or one slice gives its rows to `sink`.
+    ///
+    /// # Errors
+    /// As [`Coordinator::read`]. What the sink has taken must then be dropped.
+    pub fn read_into(
+        &self,
+        state: &Rc<ShardView>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+        sink: &mut dyn LiveRowSink,
+    ) -> Result<DirectOutcome, ReadError> {
+        self.local.tracer().note_table(table.id);
+        let path = self.plan_read(state, table, command, options.level)?;
+        if let ReadPath::Inline {
+            shard,
+            token,
+            route,
+            ..
+        } = &path
+            && let Some(read) = &mut DirectRead::new(command, table, Some(*token))
+        {
+            self.local.note_path(&path);
+            read.write_to(sink);
+            return match self.local.replica().read_direct(state, route, read) {
+                Ok(depends_on) => {
+                    let written = read.finish_written();
+                    self.local.tracer().note_written(*shard, &written);
+                    check_tombstones(&written.stats, &command.page)?;
+                    Ok(DirectOutcome::Written(written, depends_on))
+                }
+                Err(error) => {
+                    let page = self.leave_inline(error, state, table, command, options)?;
+                    Ok(DirectOutcome::Other(ReadOutcome::Pending(page)))
+                }
+            };
+        }
+        self.execute_read(state, path, table, command, options)
+            .map(DirectOutcome::Other)
     }
 
     /// Reads a page of `table`, the mutation fragments of `base`, from this node alone.
@@ -199,6 +241,7 @@ impl Coordinator {
                 shard,
                 token,
                 route,
+                ..
             } => {
                 match self
                     .local
@@ -210,17 +253,10 @@ impl Coordinator {
                         check_tombstones(&found.result.stats, &command.page)?;
                         return Ok(ReadOutcome::Local(found.result, found.depends_on));
                     }
-                    Err(PointError::Declined(why)) => {
-                        let replicas = Replicas::of(table, options.level);
-                        self.local.note_fallback(ReadPath::Paged(replicas), why);
-                        paged(RowSource::Partitions, replicas)
-                    }
-                    Err(PointError::Failed(error)) => {
-                        return Err(ReadError::from_fetch(error, &command.page));
-                    }
+                    Err(error) => self.leave_inline(error, state, table, command, options)?,
                 }
             }
-            ReadPath::OtherShard { shard, token } => {
+            ReadPath::OtherShard { shard, token, .. } => {
                 return Ok(self.send_read(state, shard, token, table, command, context()));
             }
             ReadPath::RowAndDigest(token) | ReadPath::OtherRowAndDigest(token) => {
@@ -255,6 +291,27 @@ impl Coordinator {
             )),
         };
         Ok(ReadOutcome::Pending(page))
+    }
+
+    /// Begins the general read of what an inline read has declined, or returns the error of that.
+    #[cold]
+    fn leave_inline(
+        &self,
+        error: PointError,
+        state: &Rc<ShardView>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> Result<PendingRead, ReadError> {
+        match error {
+            PointError::Declined(why) => {
+                let (source, replicas) =
+                    (RowSource::Partitions, Replicas::of(table, options.level));
+                self.local.note_fallback(ReadPath::Paged(replicas), why);
+                Ok(self.read_paged(state, table, command, source, replicas, options))
+            }
+            PointError::Failed(error) => Err(ReadError::from_fetch(error, &command.page)),
+        }
     }
 
     #[inline(never)]

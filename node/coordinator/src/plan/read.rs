@@ -30,8 +30,10 @@ pub enum ReadPath<'p> {
     VectorSearch(Replicas),
     /// The partitions are read at SERIAL or LOCAL_SERIAL.
     Paxos,
-    /// A fast path: this shard reads a few single rows in the current poll.
+    /// A fast path: this shard reads a few single rows or a short slice in the current poll.
     Inline {
+        /// Which of the two it reads.
+        rows: InlineRows,
         /// This shard.
         shard: ShardId,
         /// The token of the first partition.
@@ -39,8 +41,10 @@ pub enum ReadPath<'p> {
         /// The route to the table.
         route: Rc<Route>,
     },
-    /// A fast path: another shard of this node reads a few single rows in one poll.
+    /// A fast path: another shard of this node reads a few single rows or a short slice in one poll.
     OtherShard {
+        /// Which of the two it reads.
+        rows: InlineRows,
         /// The shard that owns the rows.
         shard: ShardId,
         /// The token of the first partition.
@@ -58,6 +62,15 @@ pub enum ReadPath<'p> {
     GlobalIndex(GlobalIndex<'p>, Replicas),
     /// The general path: memory is reserved, and the page is read part by part.
     Paged(Replicas),
+}
+
+/// What a shard reads in one poll.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InlineRows {
+    /// A few single rows.
+    Single,
+    /// A page of one slice. Only its execution finds out whether it is short enough.
+    Slice,
 }
 
 /// Which replicas serve each partition of a read.
@@ -124,7 +137,7 @@ pub(crate) fn plan_read<'p>(
     check_level(state, &route, table, level)?;
     let replicas = Replicas::of(table, level);
     if planner.uses_fast_paths
-        && let Some([key, others @ ..]) = keys_of_single_rows(command)
+        && let Some((rows, [key, others @ ..])) = inline_rows(command)
     {
         let owner = |token| match replicas {
             // A replica here is the nearest one.
@@ -137,15 +150,19 @@ pub(crate) fn plan_read<'p>(
         if let Some(shard) = sole {
             return Ok(if shard == planner.shard {
                 ReadPath::Inline {
+                    rows,
                     shard,
                     token,
                     route,
                 }
             } else {
-                ReadPath::OtherShard { shard, token }
+                ReadPath::OtherShard { rows, shard, token }
             });
         }
-        if others.is_empty() && command.slices_of(key).as_slice().len() == 1 {
+        if rows == InlineRows::Single
+            && others.is_empty()
+            && command.slices_of(key).as_slice().len() == 1
+        {
             return Ok(plan_row(planner, &route, command, token, replicas, level));
         }
     }
@@ -156,6 +173,16 @@ pub(crate) fn plan_read<'p>(
         Some(index) => ReadPath::GlobalIndex(index, replicas),
         None => ReadPath::Paged(replicas),
     })
+}
+
+/// The rows and partitions of a command that one shard may be able to read in one poll.
+#[inline]
+fn inline_rows(command: &ReadCommand) -> Option<(InlineRows, &[PartitionKey])> {
+    if let Some(keys) = keys_of_single_rows(command) {
+        return Some((InlineRows::Single, keys));
+    }
+    let (key, _) = command.only_slice()?;
+    Some((InlineRows::Slice, std::slice::from_ref(key)))
 }
 
 /// The global index of a read; `None` unless it starts from one that is built.
@@ -275,8 +302,14 @@ impl fmt::Display for ReadPath<'_> {
             Self::MutationFragments(_) => f.write_str("a read of this node's mutation fragments"),
             Self::VectorSearch(replicas) => write!(f, "a vector search on {replicas}"),
             Self::Paxos => f.write_str("a read by Paxos"),
-            Self::Inline { shard, .. } => write!(f, "an inline read on shard {shard}"),
-            Self::OtherShard { shard, .. } => write!(f, "a point read sent to shard {shard}"),
+            Self::Inline { rows, shard, .. } => match rows {
+                InlineRows::Single => write!(f, "an inline read on shard {shard}"),
+                InlineRows::Slice => write!(f, "an inline slice read on shard {shard}"),
+            },
+            Self::OtherShard { rows, shard, .. } => match rows {
+                InlineRows::Single => write!(f, "a point read sent to shard {shard}"),
+                InlineRows::Slice => write!(f, "a slice read sent to shard {shard}"),
+            },
             Self::RowAndDigest(_) => {
                 f.write_str("an inline read with one digest from another replica")
             }

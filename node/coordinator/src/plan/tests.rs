@@ -221,8 +221,23 @@ fn point_reads_have_a_fast_and_a_general_path(
 }
 
 #[rstest]
+#[case("one", "0*", Quorum, "an inline slice read on shard 0", SEVERAL)]
+#[case("one", "1*", One, "a slice read sent to shard 1", NEAREST)]
+#[case("three", "0*", One, "an inline slice read on shard 0", NEAREST)]
+fn slices_of_one_replica_have_a_fast_and_a_general_path(
+    #[case] table: &str,
+    #[case] rows: &str,
+    #[case] level: Consistency,
+    #[case] fast: &str,
+    #[case] general: &str,
+) {
+    assert_eq!(read(table, rows, level), [fast, general]);
+}
+
+#[rstest]
 #[case("one", "01", One, NEAREST)]
-#[case("one", "1*", One, NEAREST)]
+#[case("one", "11*", One, NEAREST)]
+#[case("three", "0*", Quorum, SEVERAL)]
 #[case("three", "00", Quorum, SEVERAL)]
 #[case("three", "0", Serial, "a read by Paxos")]
 #[case("three", "scan", Serial, SEVERAL)]

@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use cql_mutation::ReadResult;
+use cql_mutation::{ReadResult, WrittenRows};
 use node_replica::{Completion, LogPosition, ReadError, ReadPage, RequestId};
 
 /// A read in flight.
@@ -21,4 +21,12 @@ pub enum ReadOutcome {
     InFlight(ReadCompletion),
     /// In flight.
     Pending(PendingRead),
+}
+
+/// The outcome of a read that was given a sink for its rows.
+pub enum DirectOutcome {
+    /// The sink has the page, which may be sent when this position of the shard's log is durable.
+    Written(WrittenRows, LogPosition),
+    /// The read has taken another path. What the sink has taken must be dropped.
+    Other(ReadOutcome),
 }

@@ -214,7 +214,7 @@ impl ConditionalReply {
         };
         let mut writer = responder.encoder.rows(out, head, &metadata);
         match rows {
-            Some(rows) => rows.write(&mut Sink::new(&mut writer, columns.count() as usize)),
+            Some(rows) => rows.write(&mut Sink(&mut writer)),
             None => {
                 writer.cell(&[matches!(result, ConditionalResult::Applied { .. }).into()]);
                 writer.end_row();

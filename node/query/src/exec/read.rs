@@ -8,9 +8,10 @@ use cql_plan::PlanError;
 use cql_protocol::{ErrorBody, RateLimitedOperation};
 use cql_schema::Table;
 use cql_types::Consistency;
-use node_coordinator::{Coordinator, ReadError, ReadOutcome, ReadPage, ShardView};
+use node_coordinator::{Coordinator, DirectOutcome, ReadError, ReadOutcome, ReadPage, ShardView};
 
 use crate::exec::aggregate::Aggregation;
+use crate::exec::direct_rows::DirectRows;
 use crate::exec::execution::Execution;
 use crate::exec::full_page::FullPage;
 use crate::exec::offload::OffloadQueue;
@@ -115,9 +116,46 @@ pub(super) fn fetch(
         );
         return Ok(Outcome::later(responder, pages.respond(state, groups)));
     }
+    let start = out.len();
+    let read = match read_into(coordinator, &state, command, &reply, out) {
+        Ok(DirectOutcome::Written(written, position)) => {
+            recorder.read(written.rows, &written.stats);
+            reply.frame_written(&written, start, out);
+            return Ok(Outcome::Ready(SyncWait::read(
+                position,
+                reply.options.level,
+            )));
+        }
+        Ok(DirectOutcome::Other(outcome)) => Ok(outcome),
+        Err(error) => Err(error),
+    };
+    out.truncate(start);
     reply.full_page = FullPage::of(command);
-    let read = reply.read(coordinator, &state, command);
     reply_with(read, reply, offload, recorder, out)
+}
+
+/// Begins the read. Its rows go straight to `out` if its projection and its path allow it.
+#[inline]
+fn read_into(
+    coordinator: &Coordinator,
+    state: &Rc<ShardView>,
+    command: &ReadCommand,
+    reply: &RowsReply,
+    out: &mut BytesMut,
+) -> Result<DirectOutcome, ReadError> {
+    if let Partitions::Keys(keys) = &command.partitions
+        && let [key] = &keys[..]
+        && let Some(projection) = reply.plain_rows(command.now)
+    {
+        let (table, mut rows) = (
+            reply.select.plan.table(),
+            DirectRows::new(projection, key, out),
+        );
+        return coordinator.read_into(state, table, command, reply.options, &mut rows);
+    }
+    reply
+        .read(coordinator, state, command)
+        .map(DirectOutcome::Other)
 }
 
 #[cold]

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use cql_mutation::{
     CrossPartitionMerge, CrossPartitionOrder, Position, ReadCommand, ReadResult, ReadStats,
+    WrittenRows,
 };
-use cql_plan::{Groups, PlanError, RowContext, RowSink};
+use cql_plan::{Groups, PlainRows, PlanError, RowContext, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
-use cql_types::length_usize;
+use cql_types::{Seconds, length_u32, length_usize};
 use node_coordinator::{
     Coordinator, PART_BYTES_MAX, ReadError, ReadOutcome, ReadPage, RequestOptions, ShardView,
 };
@@ -136,6 +137,38 @@ impl RowsReply {
             None => coordinator.read(state, plan.table(), command, options),
             Some(base) => coordinator.read_fragments(state, base, plan.table(), command, options),
         }
+    }
+
+    /// The projection for rows that go straight into the response; `None` if they need more than that.
+    #[inline]
+    pub(super) fn plain_rows(&self, now: Seconds) -> Option<PlainRows<'_>> {
+        let plan = &self.select.plan;
+        // A statement that repeats its columns can make a long response of one row.
+        let repeats_columns = plan.projection().repeats() > 1;
+        if repeats_columns || self.across.is_some() || plan.fragments_of().is_some() {
+            return None;
+        }
+        PlainRows::of(plan.projection(), plan.table(), now)
+    }
+
+    /// Makes a response of the rows that a direct read has written to `out`, from `start` on.
+    #[inline]
+    pub(super) fn frame_written(&self, written: &WrittenRows, start: usize, out: &mut BytesMut) {
+        let summary = Summary {
+            rows: written.rows,
+            bytes: written.bytes,
+            stats: written.stats,
+            more: written.more.as_deref(),
+        };
+        let bytes = out.len() - start;
+        let framed = self.begin(&summary, out).and_then(|mut writer| {
+            writer.adopt(bytes, length_u32(length_usize(written.rows)));
+            finish(writer)
+        });
+        if framed.is_err() {
+            out.truncate(start);
+        }
+        self.check_written(framed, out);
     }
 
     /// Bounds the response: what was read is bounded, but a statement can name a large value many times.
@@ -284,7 +317,7 @@ impl RowsReply {
             },
             out,
         )?;
-        groups.write(&mut Sink::new(&mut writer, plan.projection().width()));
+        groups.write(&mut Sink(&mut writer));
         finish(writer)
     }
 
@@ -339,7 +372,7 @@ impl RowsReply {
         writer: &mut RowsWriter<'_>,
     ) -> Result<(), ErrorBody> {
         let plan = &self.select.plan;
-        let mut sink = Sink::new(writer, plan.projection().width());
+        let mut sink = Sink(writer);
         let filled = plan
             .projection()
             .rows(plan.table(), result, &self.context, &mut sink);
@@ -396,34 +429,18 @@ pub(super) fn finish(writer: RowsWriter<'_>) -> Result<(), ErrorBody> {
 }
 
 /// Writes cells into a frame and counts rows.
-pub(super) struct Sink<'w, 'o> {
-    writer: &'w mut RowsWriter<'o>,
-    width: usize,
-    left: usize,
-}
-
-impl<'w, 'o> Sink<'w, 'o> {
-    pub(super) fn new(writer: &'w mut RowsWriter<'o>, width: usize) -> Self {
-        Self {
-            writer,
-            width,
-            left: 0,
-        }
-    }
-}
+pub(super) struct Sink<'w, 'o>(pub(super) &'w mut RowsWriter<'o>);
 
 impl RowSink for Sink<'_, '_> {
+    /// A row that fails takes the whole frame with it, so it can be counted before its cells.
+    #[inline(always)]
     fn begin_row(&mut self) {
-        self.left = self.width;
+        self.0.end_row();
     }
 
     #[inline(always)]
     fn cell(&mut self, value: Option<&[u8]>) {
-        self.writer.cell_or_null(value);
-        self.left -= 1;
-        if self.left == 0 {
-            self.writer.end_row();
-        }
+        self.0.cell_or_null(value);
     }
 }
 

@@ -3,10 +3,15 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult};
+use cql_mutation::{
+    DirectRead, PartitionUpdate, ReadCommand, ReadResult, ReplicaRows, RowRead, RowResult,
+};
 use cql_schema::Table;
 use cql_types::Token;
-use node_storage::{LiveRows, LogPosition, ReadOutput, SpaceRange, StorageError, WithTombstones};
+use node_storage::{
+    LiveRows, LogPosition, ReadOutput, SpaceRange, StorageError, WithTombstones,
+    keys_of_single_rows,
+};
 
 use super::Replica;
 use crate::error::FetchError;
@@ -15,7 +20,7 @@ use crate::request::Read;
 use crate::view::{Route, ShardView};
 
 impl Replica {
-    /// Serves a read of a few single rows inline; `None` if it asks for more or must wait for its tablets.
+    /// Serves a read of a few single rows or of a short slice inline; `None` if it asks for more or must wait for its tablets.
     ///
     /// `moves` are those of the tablets by which this shard was found.
     ///
@@ -40,8 +45,8 @@ impl Replica {
             .read_now(table, command, route.ranges(), LiveRows)?)
     }
 
-    /// Serves a [point read](crate::keys_of_single_rows) that this shard has routed to itself in
-    /// the state `planned`. `token` is that of the first partition.
+    /// Serves a [point read](crate::keys_of_single_rows) or a short slice that this shard has routed
+    /// to itself in the state `planned`. `token` is that of the first partition.
     ///
     /// # Errors
     /// [`PointError`] says whether the general read can serve it.
@@ -61,6 +66,32 @@ impl Replica {
         }
     }
 
+    /// As [`Replica::read_inline`], for a read whose rows go to its sink. Returns the position of the
+    /// log that they depend on.
+    ///
+    /// # Errors
+    /// As [`Replica::read_inline`].
+    #[inline]
+    pub fn read_direct(
+        &self,
+        planned: &ShardView,
+        route: &Route,
+        read: &mut DirectRead<'_>,
+    ) -> Result<LogPosition, PointError> {
+        let (table, command) = (read.table(), read.command());
+        let newest;
+        let route = if std::ptr::eq(&*self.state(), planned) {
+            route
+        } else {
+            newest = self.newest_route(table, planned.tablets.moves())?;
+            &*newest
+        };
+        self.read_if_served(route, table, || {
+            self.store.read_direct(read, route.ranges())
+        })
+        .map_err(|error| name_long_slice(error, command))
+    }
+
     /// As [`Replica::read_inline`], for a read that was routed after so many `moves` of tablets.
     pub(super) fn read_point(
         &self,
@@ -69,14 +100,18 @@ impl Replica {
         token: Token,
         moves: u64,
     ) -> Result<ReadOutput, PointError> {
+        let route = self.newest_route(table, moves)?;
+        self.read_routed(&route, table, command, token)
+    }
+
+    /// The route in the newest state, unless tablets have moved since a read was routed.
+    fn newest_route(&self, table: &Table, moves: u64) -> Result<Rc<Route>, PointError> {
         let state = self.state();
         if state.tablets.moves() != moves {
             return Err(PointError::Declined(Fallback::TabletMoved));
         }
-        match state.route(table.id) {
-            Some(route) => self.read_routed(&route, table, command, token),
-            None => Err(PointError::Failed(FetchError::NoTable(table.id))),
-        }
+        let route = state.route(table.id);
+        route.ok_or(PointError::Failed(FetchError::NoTable(table.id)))
     }
 
     /// `route` is of the newest state, and leads to this shard.
@@ -89,8 +124,9 @@ impl Replica {
     ) -> Result<ReadOutput, PointError> {
         self.read_if_served(route, table, || {
             self.store
-                .try_read_now(table, command, Some(token), route.ranges())
+                .try_read_inline(table, command, Some(token), route.ranges())
         })
+        .map_err(|error| name_long_slice(error, command))
     }
 
     /// Reads one row into `out`, and returns the position of the log that it depends on. `route` is
@@ -265,5 +301,16 @@ impl Replica {
         let durable = self.store.durable(depends_on).await;
         durable.map_err(FetchError::Log)?;
         Ok(rows)
+    }
+}
+
+/// Storage declines a slice as it does a long row, but a trace should tell them apart.
+#[cold]
+fn name_long_slice(error: PointError, command: &ReadCommand) -> PointError {
+    match error {
+        PointError::Declined(Fallback::LongRow) if keys_of_single_rows(command).is_none() => {
+            PointError::Declined(Fallback::LongSlice)
+        }
+        PointError::Declined(_) | PointError::Failed(_) => error,
     }
 }
