@@ -229,12 +229,6 @@ impl Projection {
         self.repeats
     }
 
-    /// How many cells a result row has.
-    #[must_use]
-    pub fn width(&self) -> usize {
-        self.items.len()
-    }
-
     /// The static and regular columns that the result needs, and of collections only the elements if it shows no more.
     pub(crate) fn columns(&self) -> ColumnSet {
         let mut columns = ColumnSet::new();
