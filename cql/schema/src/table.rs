@@ -367,7 +367,6 @@ impl Table {
     /// Its materialized views and the tables of its global indexes.
     #[must_use]
     #[inline]
-    #[inline]
     pub fn views(&self) -> &[TableId] {
         &self.dependents.views
     }
