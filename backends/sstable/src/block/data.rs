@@ -329,6 +329,18 @@ pub(crate) struct DataCursor {
     key: Vec<u8>,
     kind: Kind,
     value: Range<usize>,
+    /// The entries that a step backward has passed on its way from a restart point, and their keys.
+    /// The next steps backward take them, so that a reverse scan decodes each entry once.
+    passed: Vec<PassedEntry>,
+    passed_keys: Vec<u8>,
+}
+
+/// An entry that was decoded. Its key reaches from `key_start` to that of the next one.
+struct PassedEntry {
+    offset: usize,
+    key_start: usize,
+    kind: Kind,
+    value: Range<usize>,
 }
 
 impl DataCursor {
@@ -336,6 +348,7 @@ impl DataCursor {
     pub(crate) fn load(&mut self, block: Bytes) -> Result<(), Malformed> {
         self.entries_end = DataBlock::parse(&block)?.entries.len();
         self.block = block;
+        self.forget_passed();
         self.restart_at(0)
     }
 
@@ -362,19 +375,32 @@ impl DataCursor {
         Ok(true)
     }
 
-    /// Visits the following entries of the block while they have values and share more than `common`
-    /// leading bytes with the key before. It stays on the last one that it has visited.
+    /// Visits the following entries of the block while they have values and are below `limit`, as the
+    /// current key must be. It stays on the last one that it has visited.
+    ///
+    /// It compares few keys: one that repeats the first byte in which its predecessor is below the
+    /// limit is below it too.
     #[inline]
-    pub(crate) fn visit_sharing(
+    pub(crate) fn visit_below(
         &mut self,
-        common: usize,
+        limit: Option<&[u8]>,
         visitor: &mut Visitor<'_>,
     ) -> Result<ControlFlow<()>, Malformed> {
         let entries = self.block.get(..self.entries_end).ok_or(Malformed)?;
+        let mut decisive = limit.map_or(0, |limit| common_prefix(&self.key, limit) + 1);
         while self.value.end < entries.len() {
             let entry = DataBlock::entry_at(entries, self.value.end)?;
-            if entry.shared <= common || !matches!(entry.kind, Kind::PUT | Kind::OPERAND) {
+            if !matches!(entry.kind, Kind::PUT | Kind::OPERAND) {
                 break;
+            }
+            if entry.shared < decisive {
+                let rest = limit.and_then(|limit| limit.get(entry.shared..));
+                let rest = rest.unwrap_or_default();
+                let common = common_prefix(entry.suffix, rest);
+                if entry.suffix.get(common) >= rest.get(common) {
+                    break;
+                }
+                decisive = entry.shared + common + 1;
             }
             entry.complete(&mut self.key)?;
             let value = entries.get(entry.value.clone()).ok_or(Malformed)?;
@@ -386,18 +412,19 @@ impl DataCursor {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// How many leading bytes the next key of the block shares with this one; 0 if there is none.
-    #[inline]
-    pub(crate) fn next_shares(&self) -> usize {
-        let rest = self.block.get(self.value.end..self.entries_end);
-        take_length(&mut rest.unwrap_or_default()).unwrap_or(0)
-    }
-
     pub(crate) fn prev(&mut self) -> Result<bool, Malformed> {
-        if self.offset == 0 {
+        let offset = self.offset;
+        if offset == 0 {
             return Ok(false);
         }
-        self.seek_to_entry_before(self.offset)?;
+        let Some(before) = self.passed.pop_if(|entry| entry.value.end == offset) else {
+            return self.seek_to_entry_before(offset).map(|()| true);
+        };
+        self.key.clear();
+        self.key
+            .extend_from_slice(self.passed_keys.split_at(before.key_start).1);
+        self.passed_keys.truncate(before.key_start);
+        (self.offset, self.kind, self.value) = (before.offset, before.kind, before.value);
         Ok(true)
     }
 
@@ -406,8 +433,20 @@ impl DataCursor {
     }
 
     fn seek_to_entry_before(&mut self, end: usize) -> Result<(), Malformed> {
+        self.forget_passed();
         self.restart_at(DataBlock::parse(&self.block)?.restart(|offset| offset < end))?;
         while self.value.end < end {
+            // Only a malformed block has more entries between two restart points.
+            if self.passed.len() == RESTART_INTERVAL {
+                self.forget_passed();
+            }
+            self.passed.push(PassedEntry {
+                offset: self.offset,
+                key_start: self.passed_keys.len(),
+                kind: self.kind,
+                value: self.value.clone(),
+            });
+            self.passed_keys.extend_from_slice(&self.key);
             self.read_at(self.value.end)?;
         }
         if self.value.end == end {
@@ -415,6 +454,11 @@ impl DataCursor {
         } else {
             Err(Malformed)
         }
+    }
+
+    fn forget_passed(&mut self) {
+        self.passed.clear();
+        self.passed_keys.clear();
     }
 
     /// Goes to the first key at or above `key`, or else to the last.
@@ -459,10 +503,24 @@ impl DataCursor {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use proptest::prelude::*;
     use proptest::test_runner::RngSeed;
 
     use super::*;
+
+    /// A cursor on the first entry of a block in which each key is its own value.
+    fn cursor_on(keys: &BTreeSet<Vec<u8>>) -> DataCursor {
+        let (mut builder, mut last) = (DataBuilder::default(), &[][..]);
+        for key in keys {
+            builder.add(key, common_prefix(last, key), Kind::PUT, key);
+            last = key.as_slice();
+        }
+        let mut cursor = DataCursor::default();
+        cursor.load(builder.finish(Vec::new()).into()).unwrap();
+        cursor
+    }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
@@ -488,6 +546,47 @@ mod tests {
             let block = builder.finish(Vec::new());
             let expected = is_valid.then(|| (keys[0].clone(), last));
             prop_assert_eq!(DataBlock::parse(&block).unwrap().check().ok(), expected);
+        }
+
+        #[test]
+        fn a_visit_reaches_exactly_the_keys_below_its_limit(
+            sorted in prop::collection::btree_set(prop::collection::vec(0..3_u8, 1..6), 1..60),
+            limit in prop::option::of(prop::collection::vec(0..3_u8, 1..6)),
+        ) {
+            let is_below = |key: &&Vec<u8>| limit.as_ref().is_none_or(|limit| *key < limit);
+            let expected = Vec::from_iter(sorted.iter().filter(is_below).cloned());
+            let mut cursor = cursor_on(&sorted);
+            if !expected.is_empty() {
+                let mut visited = vec![cursor.key().to_vec()];
+                let flow = cursor.visit_below(limit.as_deref(), &mut |key, _| {
+                    visited.push(key.to_vec());
+                    ControlFlow::Continue(())
+                });
+                prop_assert_eq!(flow, Ok(ControlFlow::Continue(())));
+                prop_assert_eq!(cursor.key(), expected.last().unwrap().as_slice());
+                prop_assert_eq!(visited, expected);
+            }
+        }
+
+        #[test]
+        fn steps_in_both_directions_find_the_neighbouring_entries(
+            sorted in prop::collection::btree_set(prop::collection::vec(0..3_u8, 1..6), 1..60),
+            steps in prop::collection::vec(0..4_u8, 0..200),
+        ) {
+            let (keys, mut cursor) = (Vec::from_iter(&sorted), cursor_on(&sorted));
+            cursor.seek_to_last().unwrap();
+            let mut at = keys.len() - 1;
+            for step in steps {
+                if step == 0 {
+                    prop_assert_eq!(cursor.next(), Ok(at + 1 < keys.len()));
+                    at = (at + 1).min(keys.len() - 1);
+                } else {
+                    prop_assert_eq!(cursor.prev(), Ok(at > 0));
+                    at = at.saturating_sub(1);
+                }
+                let key = keys[at].as_slice();
+                prop_assert_eq!((cursor.key(), cursor.value()), (key, key));
+            }
         }
     }
 }

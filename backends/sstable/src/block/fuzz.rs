@@ -75,7 +75,8 @@ fn data(bytes: &[u8], key: &[u8]) -> Result<(), Malformed> {
     cursor.seek(key)?;
     let mut visitor = |_: &[u8], _: &[u8]| ControlFlow::Continue(());
     while cursor.next()? {
-        let _ = cursor.visit_sharing(cursor.next_shares() / 2, &mut visitor)?;
+        let limit = [cursor.key(), key].concat();
+        let _ = cursor.visit_below(Some(limit.as_slice()), &mut visitor)?;
     }
     cursor.seek_to_last()?;
     while cursor.prev()? {

@@ -8,7 +8,7 @@ use backend::{Bytes, Direction, Error, ReadOptions, Visitor};
 
 use crate::block::data::{DataCursor, Kind};
 use crate::block::frame::Part;
-use crate::block::input::{Malformed, common_prefix};
+use crate::block::input::Malformed;
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::indexes::Access;
 use crate::table::position::Position;
@@ -138,25 +138,18 @@ impl Cursor {
 
     /// Visits following entries that are below all `limits`, as the current key must be. It may stop
     /// early, and stays on the last one that it has visited.
-    ///
-    /// It compares no keys: one that repeats the first byte in which its predecessor is below a limit
-    /// is below it too.
     #[inline]
     pub(crate) fn visit_below(
         &mut self,
         limits: [Option<&[u8]>; 2],
         visitor: &mut Visitor<'_>,
     ) -> Result<ControlFlow<()>, Error> {
-        let (key, shared) = (self.entries.key(), self.entries.next_shares());
-        let mut common = 0;
-        for limit in limits.into_iter().flatten() {
-            debug_assert!(key < limit, "the cursor has passed a limit");
-            common = common.max(common_prefix(key, limit));
-        }
-        if shared <= common {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let visited = self.entries.visit_sharing(common, visitor);
+        let limit = limits.into_iter().flatten().min();
+        debug_assert!(
+            limit.is_none_or(|limit| self.entries.key() < limit),
+            "the cursor has passed a limit"
+        );
+        let visited = self.entries.visit_below(limit, visitor);
         visited.map_err(|Malformed| self.malformed(self.position.as_ref()))
     }
 
