@@ -333,21 +333,36 @@ impl<'a> Reader<'a> {
     }
 
     fn unescape(&mut self, out: &mut Vec<u8>) -> Result<(), KeyError> {
+        // A scan does this for each partition key, so it keeps its place out of `self` meanwhile.
+        let (invert, mut rest) = (self.invert, self.input);
         loop {
-            let end = ESCAPE ^ self.invert;
-            let plain = self.input.iter().position(|byte| *byte == end);
-            self.copy(plain.ok_or(malformed("unterminated value"))?, out)?;
-            self.next()?;
-            while self.peek() == Some(ZERO_MORE) {
-                self.next()?;
+            let plain = rest.iter().position(|byte| byte ^ invert == ESCAPE);
+            let Some((plain, [_escape, after @ ..])) = plain.map(|plain| rest.split_at(plain))
+            else {
+                return Err(malformed("unterminated value"));
+            };
+            if invert == 0 {
+                out.extend_from_slice(plain);
+            } else {
+                out.extend(plain.iter().map(|byte| byte ^ invert));
+            }
+            rest = after;
+            while let [byte, after @ ..] = rest
+                && byte ^ invert == ZERO_MORE
+            {
                 out.push(0);
+                rest = after;
             }
-            if self.peek() != Some(ZERO_LAST) {
-                return Ok(());
+            match rest {
+                [byte, after @ ..] if byte ^ invert == ZERO_LAST => {
+                    out.push(0);
+                    rest = after;
+                }
+                _ => break,
             }
-            self.next()?;
-            out.push(0);
         }
+        self.input = rest;
+        Ok(())
     }
 
     #[inline]
