@@ -11,6 +11,9 @@ use crate::node::InProcess;
 /// Bytes of each of the five columns.
 const COLUMN_BYTES: usize = 34;
 
+/// The first of the partitions whose rows have a TTL.
+const EXPIRING: u64 = 1 << 32;
+
 const READ: &str = "SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = ?";
 
 /// A kind of request, in the order in which they run.
@@ -41,6 +44,10 @@ pub(crate) enum Case {
     Count,
     /// SELECT of a wide partition in the engine.
     EngineSlice,
+    /// A paged SELECT of such a partition from a bound on, with a LIMIT of 80.
+    LimitedSlice,
+    /// `EngineSlice` against the clustering order.
+    ReversedSlice,
     /// INSERT over half of the rows of wide partitions in the engine.
     PointsAgain,
     /// SELECT of a wide partition that is in the engine, and half of it in the memtable, too.
@@ -51,11 +58,14 @@ pub(crate) enum Case {
     LwtUpdate,
     /// Increments of counters in the memtable.
     Counter,
+    /// `Points` and `Slice` in other partitions, whose rows have a TTL.
+    ExpiringPoints,
+    ExpiringSlice,
 }
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
@@ -69,11 +79,15 @@ impl Case {
         Self::Scan,
         Self::Count,
         Self::EngineSlice,
+        Self::LimitedSlice,
+        Self::ReversedSlice,
         Self::PointsAgain,
         Self::MergedSlice,
         Self::LwtInsert,
         Self::LwtUpdate,
         Self::Counter,
+        Self::ExpiringPoints,
+        Self::ExpiringSlice,
     ];
 
     /// Its name in arguments and in the table.
@@ -92,11 +106,15 @@ impl Case {
             Self::Scan => "scan",
             Self::Count => "count",
             Self::EngineSlice => "engine-slice",
+            Self::LimitedSlice => "limited-slice",
+            Self::ReversedSlice => "reversed-slice",
             Self::PointsAgain => "points-again",
             Self::MergedSlice => "merged-slice",
             Self::LwtInsert => "lwt-insert",
             Self::LwtUpdate => "lwt-update",
             Self::Counter => "counter",
+            Self::ExpiringPoints => "expiring-points",
+            Self::ExpiringSlice => "expiring-slice",
         }
     }
 
@@ -104,7 +122,11 @@ impl Case {
     pub(crate) fn fills(self) -> bool {
         matches!(
             self,
-            Self::Insert | Self::Points | Self::PointsAgain | Self::LwtInsert
+            Self::Insert
+                | Self::Points
+                | Self::PointsAgain
+                | Self::LwtInsert
+                | Self::ExpiringPoints
         )
     }
 
@@ -119,7 +141,10 @@ pub(crate) struct Statements {
     insert: Vec<u8>,
     read: Vec<u8>,
     point: Vec<u8>,
+    expiring_point: Vec<u8>,
     slice: Vec<u8>,
+    limited_slice: Vec<u8>,
+    reversed_slice: Vec<u8>,
     lwt_insert: Vec<u8>,
     lwt_update: Vec<u8>,
     counter: Vec<u8>,
@@ -152,6 +177,9 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)";
         let point = "INSERT INTO bench.series (id, at, value, note) VALUES (?, ?, ?, ?)";
         let slice = "SELECT at, value FROM bench.series WHERE id = ?";
+        let expiring_point = format!("{point} USING TTL 86400");
+        let limited_slice = format!("{slice} AND at <= ? LIMIT 80");
+        let reversed_slice = format!("{slice} ORDER BY at ASC");
         let lwt_insert = "INSERT INTO bench.conditional (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?) IF NOT EXISTS";
         let lwt_update = "UPDATE bench.conditional SET c1 = ? WHERE key = ? IF c0 = ?";
         let counter = "UPDATE bench.counters SET n = n + 1 WHERE key = ?";
@@ -163,7 +191,10 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             insert: client.prepare(insert).await?.id,
             read: client.prepare(READ).await?.id,
             point: client.prepare(point).await?.id,
+            expiring_point: client.prepare(&expiring_point).await?.id,
             slice: client.prepare(slice).await?.id,
+            limited_slice: client.prepare(&limited_slice).await?.id,
+            reversed_slice: client.prepare(&reversed_slice).await?.id,
         })
     })
 }
@@ -203,10 +234,16 @@ impl Frames {
             | Case::LwtInsert
             | Case::LwtUpdate
             | Case::Counter
+            | Case::ExpiringPoints
             | Case::EngineRead => rows,
             Case::Scan | Case::Count => 4,
             Case::PointsAgain => rows / 2,
-            Case::Slice | Case::EngineSlice | Case::MergedSlice => rows / points,
+            Case::Slice
+            | Case::EngineSlice
+            | Case::LimitedSlice
+            | Case::ReversedSlice
+            | Case::MergedSlice
+            | Case::ExpiringSlice => rows / points,
         };
         let numbers: Vec<u64> = (0..count).collect();
         let windows = numbers
@@ -250,7 +287,16 @@ fn request(
     number: u64,
     points: u64,
 ) {
-    let id = number.to_be_bytes();
+    let level = statements.level;
+    let point = |out: &mut BytesMut, row: u64, first_partition: u64, statement: &[u8]| {
+        let partition = (first_partition + row / points).to_be_bytes();
+        let (at, value) = ((row % points).to_be_bytes(), number.to_be_bytes());
+        let values: [&[u8]; 4] = [&partition, &at, &value, b"reading"];
+        execute_at(out, stream, level, statement, &values);
+    };
+    let slice = |out: &mut BytesMut, statement: &[u8], partition: u64| {
+        execute_at(out, stream, level, statement, &[&partition.to_be_bytes()]);
+    };
     match case {
         Case::Options => ENCODER.options(out, stream),
         Case::LwtUpdate => {
@@ -259,21 +305,9 @@ fn request(
                 &row_key(number),
                 &column_bytes(number, 1),
             ];
-            execute_at(
-                out,
-                stream,
-                statements.level,
-                &statements.lwt_update,
-                &values,
-            );
+            execute_at(out, stream, level, &statements.lwt_update, &values);
         }
-        Case::Counter => execute_at(
-            out,
-            stream,
-            statements.level,
-            &statements.counter,
-            &[&row_key(number)],
-        ),
+        Case::Counter => execute_at(out, stream, level, &statements.counter, &[&row_key(number)]),
         Case::Insert | Case::Overwrite | Case::LwtInsert => {
             let key = row_key(number);
             let seed = if case == Case::Overwrite { 2 } else { 1 };
@@ -287,29 +321,23 @@ fn request(
             } else {
                 &statements.insert
             };
-            execute_at(out, stream, statements.level, insert, &values);
+            execute_at(out, stream, level, insert, &values);
         }
         Case::Read | Case::EngineRead => {
-            execute_at(
-                out,
-                stream,
-                statements.level,
-                &statements.read,
-                &[&row_key(number)],
-            );
+            execute_at(out, stream, level, &statements.read, &[&row_key(number)]);
         }
-        Case::UnpreparedRead => query(out, stream, statements.level, READ, &[&row_key(number)]),
+        Case::UnpreparedRead => query(out, stream, level, READ, &[&row_key(number)]),
         Case::Scan => query(
             out,
             stream,
-            statements.level,
+            level,
             "SELECT * FROM bench.standard LIMIT 1000",
             &[],
         ),
         Case::Count => query(
             out,
             stream,
-            statements.level,
+            level,
             "SELECT count(*) FROM bench.standard",
             &[],
         ),
@@ -325,27 +353,31 @@ fn request(
                     "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES ({key}, {values})"
                 )
             };
-            query(out, stream, statements.level, &text, &[]);
+            query(out, stream, level, &text, &[]);
         }
-        Case::Points | Case::PointsAgain => {
-            let number = match case {
-                Case::PointsAgain => number * 2,
-                _ => number,
-            };
-            let partition = (number / points).to_be_bytes();
-            let at = (number % points).to_be_bytes();
-            execute_at(
-                out,
-                stream,
-                statements.level,
-                &statements.point,
-                &[&partition, &at, &id, b"reading"],
-            );
-        }
+        Case::Points => point(out, number, 0, &statements.point),
+        Case::PointsAgain => point(out, number * 2, 0, &statements.point),
+        Case::ExpiringPoints => point(out, number, EXPIRING, &statements.expiring_point),
         Case::Slice | Case::EngineSlice | Case::MergedSlice => {
-            execute_at(out, stream, statements.level, &statements.slice, &[&id])
+            slice(out, &statements.slice, number)
         }
+        Case::ReversedSlice => slice(out, &statements.reversed_slice, number),
+        Case::ExpiringSlice => slice(out, &statements.slice, EXPIRING + number),
+        Case::LimitedSlice => limited_slice(out, stream, statements, [number, points * 9 / 10]),
     }
+}
+
+/// The slice of a partition from a bound on, paged as drivers do by default.
+fn limited_slice(out: &mut BytesMut, stream: i16, statements: &Statements, values: [u64; 2]) {
+    let values = values.map(u64::to_be_bytes);
+    let values = values.each_ref().map(|value| Bound::Value(&value[..]));
+    let parameters = OutgoingParameters {
+        values: OutgoingValues::Positional(&values),
+        skip_metadata: true,
+        page_size: Some(5_000),
+        ..OutgoingParameters::new(statements.level)
+    };
+    ENCODER.execute(out, stream, &statements.limited_slice, &parameters);
 }
 
 fn constant(blob: &[u8]) -> String {
