@@ -32,6 +32,7 @@ mod clock;
 mod cluster;
 mod coordinator;
 mod corruption;
+mod direct_reads;
 mod engine_faults;
 mod expiry;
 mod fairness;

@@ -128,3 +128,46 @@ impl<'a> RowsWriter<'a> {
         self.frame.finish()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ColumnsMetadata, Compression, Described, Encoder, RowsMetadata, Version};
+
+    #[test]
+    fn adopted_rows_give_the_frame_of_written_ones() {
+        let long = [7; 5_000];
+        let cells: [Option<&[u8]>; 5] = [
+            Some(b"8 bytes."),
+            Some(b"four"),
+            None,
+            Some(b""),
+            Some(&long),
+        ];
+        let metadata = RowsMetadata {
+            columns: &ColumnsMetadata::new(&[]),
+            described: Described::No,
+            paging_state: Some(b"state"),
+        };
+        for compression in [None, Some(Compression::Lz4)] {
+            let encoder = Encoder {
+                compression,
+                ..Encoder::new(Version::V4)
+            };
+            let earlier = BytesMut::from(&b"an earlier response"[..]);
+            let (mut written, mut adopted) = (earlier.clone(), earlier.clone());
+            let mut writer = encoder.rows(&mut written, 3_i16, &metadata);
+            for cell in cells {
+                writer.cell_or_null(cell);
+                writer.end_row();
+                put_cell(&mut adopted, cell);
+            }
+            writer.finish().unwrap();
+            let bytes = adopted.len() - earlier.len();
+            let mut writer = encoder.rows(&mut adopted, 3_i16, &metadata);
+            writer.adopt(bytes, 5);
+            writer.finish().unwrap();
+            assert_eq!(adopted, written);
+        }
+    }
+}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::time::Duration;
 
 use cql_mutation::{Order, PageLimit, Partitions, ReadCommand, Slice, Slices, Statics};
 use cql_types::{BoundKind, Seconds, Token};
@@ -311,6 +312,72 @@ fn many_keys_at_once_come_in_the_order_asked() {
     });
 }
 
+/// A random page of a random slice, for a direct read.
+fn random_slice(instance: &Instance, rng: &mut SeededRng, rows: u64) -> ReadCommand {
+    let keys = Partitions::Keys(vec![key(rng.below(3) as i32)]);
+    let (from, to) = (rng.below(rows) as i32, rng.between(rows / 2, rows) as i32);
+    let slice = match rng.below(4) {
+        0 => Slice::all(),
+        1 => Slice::row(&clustering(from)),
+        _ => Slice {
+            start: bound(from.min(to), BoundKind::StartInclusive),
+            end: bound(from.max(to), BoundKind::EndInclusive),
+        },
+    };
+    ReadCommand {
+        slices: Slices::new([slice]),
+        statics: Statics::Skip,
+        order: [Order::Forward, Order::Reverse][rng.index(2)],
+        row_limit: rng.one_in(3).then(|| 1 + rng.below(rows)),
+        per_partition_limit: rng.one_in(3).then(|| 1 + rng.below(rows)),
+        page: PageLimit {
+            rows: 1 + rng.below(rows),
+            ..PageLimit::NONE
+        },
+        ..ReadCommand::all_of(&instance.table, keys, Seconds(0))
+    }
+}
+
+#[test]
+fn a_direct_read_gives_the_result_and_the_counts_of_the_general_one() {
+    run(async {
+        for seed in 0..8 {
+            let mut world = World::new(seed);
+            world.memtable_bytes = 1 << 20;
+            let instance = world.boot(1).await.unwrap();
+            let (mut rng, rows) = (
+                world.rng.fork("direct reads"),
+                [16_i32, 200][seed as usize % 2],
+            );
+            fill(&instance, &mut rng, 3, rows).await;
+            // A compaction between two reads would change what they pass.
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            let (store, ranges) = (&instance.shards[0], instance.owned_ranges(0));
+            for _ in 0..100 {
+                let mut command = random_slice(&instance, &mut rng, rows as u64);
+                loop {
+                    let general = instance.read(0, &command).await.unwrap();
+                    let direct = store.try_read_inline(&instance.table, &command, None, &ranges);
+                    if let Some(direct) = direct.unwrap() {
+                        assert!(
+                            direct.result.iter().eq(general.result.iter()),
+                            "{command:?}"
+                        );
+                        assert_eq!(direct.result.more, general.result.more, "{command:?}");
+                        // The general read counts its partition in each round, of 16 rows at least.
+                        assert!(rows > 16 || direct == general, "{direct:?}, {general:?}");
+                    }
+                    command.resume = general.result.more;
+                    if command.resume.is_none() {
+                        break;
+                    }
+                }
+            }
+            assert!(store.counters().direct_reads.get() >= 50, "seed {seed}");
+        }
+    });
+}
+
 #[test]
 fn a_page_larger_than_a_turn_is_one_response() {
     run(async {
@@ -470,6 +537,7 @@ also_on_sstable!(
     slices_both_ways_in_pages_of_every_size,
     whole_tables_by_token_in_pages,
     many_keys_at_once_come_in_the_order_asked,
+    a_direct_read_gives_the_result_and_the_counts_of_the_general_one,
     a_page_larger_than_a_turn_is_one_response,
     rows_that_fill_a_turn_each_are_all_there,
     a_response_depends_on_what_its_partitions_had_last,
