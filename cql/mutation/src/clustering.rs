@@ -9,6 +9,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use cql_types::{BoundKind, bound_bytes};
 use smallvec::SmallVec;
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
@@ -48,6 +49,22 @@ impl ClusteringKey {
             }
             _ => Self(Repr::Heap(Box::from(encoded))),
         }
+    }
+
+    /// The position that [`bound_bytes`] gives. A short one takes no allocation.
+    #[must_use]
+    pub fn bound(prefix: &[u8], kind: BoundKind) -> Self {
+        if prefix.len() < INLINE_BYTES
+            && let Repr::Inline { len, mut bytes } = Self::new(prefix).0
+            && let Some(end) = bytes.get_mut(prefix.len())
+        {
+            *end = kind.byte();
+            return Self(Repr::Inline {
+                len: len + 1,
+                bytes,
+            });
+        }
+        bound_bytes(prefix, kind).into()
     }
 
     /// The encoded key.
@@ -320,6 +337,17 @@ mod tests {
         assert_eq!(ClusteringKey::from(b"abc".to_vec()), short);
         assert_eq!((short.heap_bytes(), long.heap_bytes()), (0, 40));
         assert_eq!(size_of::<ClusteringKey>(), 24);
+    }
+
+    #[test]
+    fn a_bound_is_the_same_whatever_its_home() {
+        for len in [0, 1, 21, 22, 23] {
+            for kind in [BoundKind::StartInclusive, BoundKind::EndInclusive] {
+                let prefix = vec![7; len];
+                let expected = bound_bytes(&prefix, kind);
+                assert_eq!(ClusteringKey::bound(&prefix, kind).as_bytes(), expected);
+            }
+        }
     }
 
     #[test]

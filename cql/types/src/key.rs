@@ -60,16 +60,25 @@ pub enum BoundKind {
     EndExclusive,
 }
 
+impl BoundKind {
+    /// The byte that makes a position of a prefix; see [`bound_bytes`].
+    #[must_use]
+    #[inline]
+    pub const fn byte(self) -> u8 {
+        match self {
+            Self::StartInclusive | Self::EndExclusive => BELOW,
+            Self::StartExclusive | Self::EndInclusive => ABOVE,
+        }
+    }
+}
+
 /// The position, as bytes to compare with encoded clusterings, before or after all keys that begin with a
 /// prefix made by [`encode_clustering_prefix`]. It equals no key. The empty prefix gives the ends of a partition.
 #[must_use]
 pub fn bound_bytes(prefix: &[u8], kind: BoundKind) -> Vec<u8> {
     let mut out = Vec::with_capacity(prefix.len() + 1);
     out.extend_from_slice(prefix);
-    out.push(match kind {
-        BoundKind::StartInclusive | BoundKind::EndExclusive => BELOW,
-        BoundKind::StartExclusive | BoundKind::EndInclusive => ABOVE,
-    });
+    out.push(kind.byte());
     out
 }
 

@@ -6,9 +6,7 @@
 
 use cql_mutation::{ClusteringKey, Slice, Slices};
 use cql_schema::{Column, Table};
-use cql_types::{
-    BoundKind, ComponentOrder, CqlType, bound_bytes, encode_clustering, encode_clustering_prefix,
-};
+use cql_types::{BoundKind, ComponentOrder, CqlType, encode_clustering, encode_clustering_prefix};
 
 use crate::bind::keys::{KeyValue, check_combinations, check_key_bytes, with_key};
 use crate::error::PlanError;
@@ -222,12 +220,12 @@ impl<'t> Encoded<'t> {
 
     /// The position before all keys with the prefix.
     fn before(&self) -> ClusteringKey {
-        bound_bytes(&self.bytes, BoundKind::StartInclusive).into()
+        ClusteringKey::bound(&self.bytes, BoundKind::StartInclusive)
     }
 
     /// The position behind all keys with the prefix.
     fn after(&self) -> ClusteringKey {
-        bound_bytes(&self.bytes, BoundKind::EndInclusive).into()
+        ClusteringKey::bound(&self.bytes, BoundKind::EndInclusive)
     }
 
     /// This prefix and one column more.
