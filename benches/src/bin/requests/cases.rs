@@ -36,6 +36,8 @@ pub(crate) enum Case {
     Points,
     /// SELECT of a wide partition in the memtable.
     Slice,
+    /// `EngineRead` with BYPASS CACHE, which reads a block from the page cache for each row.
+    UncachedRead,
     /// SELECT of one row in the engine.
     EngineRead,
     /// SELECT of 1,000 rows in the engine, each in a partition of its own.
@@ -65,7 +67,7 @@ pub(crate) enum Case {
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
@@ -75,6 +77,7 @@ impl Case {
         Self::UnpreparedRead,
         Self::Points,
         Self::Slice,
+        Self::UncachedRead,
         Self::EngineRead,
         Self::Scan,
         Self::Count,
@@ -102,6 +105,7 @@ impl Case {
             Self::UnpreparedRead => "unprepared-read",
             Self::Points => "points",
             Self::Slice => "slice",
+            Self::UncachedRead => "uncached-read",
             Self::EngineRead => "engine-read",
             Self::Scan => "scan",
             Self::Count => "count",
@@ -132,7 +136,10 @@ impl Case {
 
     /// Whether the memtable must be empty.
     pub(crate) fn is_after_flush(self) -> bool {
-        matches!(self, Self::EngineRead | Self::EngineSlice)
+        matches!(
+            self,
+            Self::UncachedRead | Self::EngineRead | Self::EngineSlice
+        )
     }
 }
 
@@ -140,6 +147,7 @@ impl Case {
 pub(crate) struct Statements {
     insert: Vec<u8>,
     read: Vec<u8>,
+    uncached_read: Vec<u8>,
     point: Vec<u8>,
     expiring_point: Vec<u8>,
     slice: Vec<u8>,
@@ -177,6 +185,7 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?)";
         let point = "INSERT INTO bench.series (id, at, value, note) VALUES (?, ?, ?, ?)";
         let slice = "SELECT at, value FROM bench.series WHERE id = ?";
+        let uncached_read = format!("{READ} BYPASS CACHE");
         let expiring_point = format!("{point} USING TTL 86400");
         let limited_slice = format!("{slice} AND at <= ? LIMIT 80");
         let reversed_slice = format!("{slice} ORDER BY at ASC");
@@ -190,6 +199,7 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             counter: client.prepare(counter).await?.id,
             insert: client.prepare(insert).await?.id,
             read: client.prepare(READ).await?.id,
+            uncached_read: client.prepare(&uncached_read).await?.id,
             point: client.prepare(point).await?.id,
             expiring_point: client.prepare(&expiring_point).await?.id,
             slice: client.prepare(slice).await?.id,
@@ -235,6 +245,7 @@ impl Frames {
             | Case::LwtUpdate
             | Case::Counter
             | Case::ExpiringPoints
+            | Case::UncachedRead
             | Case::EngineRead => rows,
             Case::Scan | Case::Count => 4,
             Case::PointsAgain => rows / 2,
@@ -325,6 +336,15 @@ fn request(
         }
         Case::Read | Case::EngineRead => {
             execute_at(out, stream, level, &statements.read, &[&row_key(number)]);
+        }
+        Case::UncachedRead => {
+            execute_at(
+                out,
+                stream,
+                level,
+                &statements.uncached_read,
+                &[&row_key(number)],
+            );
         }
         Case::UnpreparedRead => query(out, stream, level, READ, &[&row_key(number)]),
         Case::Scan => query(
