@@ -30,6 +30,7 @@ pub(crate) fn blocks(bytes: &[u8]) {
             0,
             index.find(key),
             index.find_last(key, false),
+            index.find_near(key, index.estimate(key, index.find(key), [&[], bytes])),
             ShortIndex::of(&index).find(key).unwrap_or(0),
             index.blocks() - 1,
         ] {

@@ -2,11 +2,17 @@
 //!
 //! The first block has no separator, since the level above has it. Records have a fixed width, so a search decodes nothing.
 
+use std::ops::Range;
+
 use crate::block::frame::Handle;
 use crate::block::input::{
     Malformed, common_prefix, front, put_length, put_varint, take, take_byte, take_length,
     take_varint,
 };
+
+/// A search tries this many blocks on each side of an estimate first. With hashed keys and tens of
+/// them in a block, the estimate is seldom further off.
+const ESTIMATE_ERROR_BLOCKS: usize = 8;
 
 /// The shortest separator between a key and the one before it.
 pub(crate) fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
@@ -82,6 +88,41 @@ impl IndexBuilder {
         self.separators.clear();
         self.blocks.clear();
     }
+}
+
+/// Where a key lies between two bounds, in units of 2^-16 of their distance.
+#[derive(Clone, Copy)]
+pub(crate) struct Fraction(u16);
+
+impl Fraction {
+    #[inline]
+    fn between(wanted: u64, low: u64, high: u64) -> Option<Self> {
+        let span = high.checked_sub(low)?;
+        // Short operands keep the product from overflowing, and make the division cheap.
+        let shift = 48_u32.saturating_sub(span.leading_zeros());
+        let part = wanted.checked_sub(low)?.min(span) >> shift;
+        u16::try_from((part << 16) / ((span >> shift) + 1))
+            .ok()
+            .map(Self)
+    }
+
+    /// This fraction of `count`, which is below `count` unless that is 0.
+    #[inline]
+    fn of(self, count: usize) -> usize {
+        count.saturating_mul(self.0.into()) >> 16
+    }
+}
+
+/// The last of `blocks` that `is_before`, or else the first, which is not asked.
+#[inline]
+fn last_among(blocks: Range<usize>, is_before: impl Fn(usize) -> bool) -> usize {
+    let (mut found, mut left) = (blocks.start, blocks.len());
+    while left > 1 {
+        let half = left / 2;
+        found = std::hint::select_unpredictable(is_before(found + half), found + half, found);
+        left -= half;
+    }
+    found
 }
 
 /// An index of at least one block. A malformed record gives a wrong answer, but no panic.
@@ -191,6 +232,40 @@ impl<'a> Index<'a> {
     /// The last block whose separator is below `key`, or equal to it if `is_inclusive`; else the first.
     #[inline]
     pub(crate) fn find_last(&self, key: &[u8], is_inclusive: bool) -> usize {
+        self.search(key, is_inclusive, None)
+    }
+
+    /// Estimates where `key` lies within `block`, as if keys were spread evenly, which tokens are.
+    /// `first` and `last` are the lowest and the highest key of all blocks.
+    #[inline]
+    pub(crate) fn estimate(
+        &self,
+        key: &[u8],
+        block: usize,
+        [first, last]: [&[u8]; 2],
+    ) -> Option<Fraction> {
+        let front_of = |key: &[u8]| key.strip_prefix(self.prefix).map(front);
+        let low = match block {
+            0 => front_of(first)?,
+            _ => front(self.suffix(block)),
+        };
+        let high = if block + 1 < self.blocks {
+            front(self.suffix(block + 1))
+        } else {
+            front_of(last)?
+        };
+        Fraction::between(front(key.get(self.prefix.len()..)?), low, high)
+    }
+
+    /// As [`Self::find`], with the [estimate](Self::estimate) of the level above. A binary search waits
+    /// for memory at most of its steps, and this about once. A wrong estimate costs two more steps.
+    #[inline]
+    pub(crate) fn find_near(&self, key: &[u8], estimate: Option<Fraction>) -> usize {
+        self.search(key, true, estimate)
+    }
+
+    #[inline]
+    fn search(&self, key: &[u8], is_inclusive: bool, estimate: Option<Fraction>) -> usize {
         let Some(rest) = key.strip_prefix(self.prefix) else {
             return if key < self.prefix {
                 0
@@ -199,7 +274,7 @@ impl<'a> Index<'a> {
             };
         };
         let wanted = front(rest);
-        self.last_where(|block| {
+        let is_before = |block: usize| {
             if let Some(front) = self.suffix_front(block).filter(|front| *front != wanted) {
                 return front < wanted;
             }
@@ -208,19 +283,31 @@ impl<'a> Index<'a> {
             let common = common_prefix(suffix, rest);
             let order = suffix.get(common).cmp(&rest.get(common));
             order.is_lt() || (is_inclusive && order.is_eq())
-        })
+        };
+        let mut blocks = 0..self.blocks;
+        if let Some(estimate) = estimate {
+            // Touching the suffixes now lets their cache miss overlap with that of the records.
+            let suffix = self.suffixes.get(estimate.of(self.suffixes.len()));
+            std::hint::black_box(suffix.copied());
+            let near = estimate.of(self.blocks);
+            let below = near.saturating_sub(ESTIMATE_ERROR_BLOCKS);
+            for block in [below, near + ESTIMATE_ERROR_BLOCKS] {
+                if blocks.start < block && block < blocks.end {
+                    if is_before(block) {
+                        blocks.start = block;
+                    } else {
+                        blocks.end = block;
+                    }
+                }
+            }
+        }
+        last_among(blocks, is_before)
     }
 
     /// The last block that `is_before`, or else the first, which is not asked.
     #[inline]
     pub(crate) fn last_where(&self, is_before: impl Fn(usize) -> bool) -> usize {
-        let (mut found, mut left) = (0, self.blocks);
-        while left > 1 {
-            let half = left / 2;
-            found = std::hint::select_unpredictable(is_before(found + half), found + half, found);
-            left -= half;
-        }
-        found
+        last_among(0..self.blocks, is_before)
     }
 }
 
@@ -313,13 +400,39 @@ mod tests {
         )
     }
 
+    #[test]
+    fn the_estimate_for_a_hashed_key_is_near_its_block() {
+        const BLOCK_KEYS: usize = 20;
+        const PARTITION_KEYS: usize = 500 * BLOCK_KEYS;
+        let key = |number: u32| {
+            let token = crate::block::filter::hash_key(&number.to_be_bytes());
+            [&[0, 0, 4, 1][..], &token.to_be_bytes()].concat()
+        };
+        let mut keys = Vec::from_iter((0..50_000).map(key));
+        keys.sort();
+        let (mut builder, mut bytes) = (IndexBuilder::default(), Vec::new());
+        for partition in keys.chunks(PARTITION_KEYS) {
+            builder.add(&partition[0], Handle::default());
+        }
+        builder.finish(&mut bytes);
+        let top = Index::parse(&bytes).unwrap();
+        let bounds = [keys[0].as_slice(), keys.last().unwrap().as_slice()];
+        let is_near = |(at, key): &(usize, &Vec<u8>)| {
+            let estimate = top.estimate(key, top.find(key), bounds).unwrap();
+            estimate.of(500).abs_diff(at % PARTITION_KEYS / BLOCK_KEYS) < ESTIMATE_ERROR_BLOCKS
+        };
+        let near = keys.iter().enumerate().filter(is_near).count();
+        assert!(near > 45_000, "{near}");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
         fn searches_agree_with_a_comparison_of_whole_keys(
-            separators in btree_set(keys(), 0..20),
+            separators in btree_set(keys(), 0..60),
             key in keys(),
+            estimate in any::<u16>(),
         ) {
             let (mut builder, mut bytes) = (IndexBuilder::default(), Vec::new());
             builder.add(&[], Handle::default());
@@ -331,6 +444,7 @@ mod tests {
             let index = Index::parse(&bytes).unwrap();
             let block = separators.iter().filter(|it| **it <= key).count();
             assert_eq!(index.find(&key), block);
+            assert_eq!(index.find_near(&key, Some(Fraction(estimate))), block);
             assert_eq!(index.find_last(&key, false), block - usize::from(separators.contains(&key)));
             assert!(ShortIndex::of(&index).find(&key).is_none_or(|found| found == block));
         }

@@ -105,11 +105,13 @@ impl Table {
     fn block_of(&self, key: &[u8], access: Access) -> Result<Handle, Error> {
         let top = self.indexes.top(&self.source, access)?;
         let partitions = TopIndex::parse_partitions(&top).expect("it was parsed when it was read");
-        let index =
-            self.indexes
-                .partition(&self.source, &partitions, partitions.find(key), access)?;
+        let (table, number) = (self.descriptor(), partitions.find(key));
+        let estimate = partitions.estimate(key, number, [&*table.first_key, &*table.last_key]);
+        let index = self
+            .indexes
+            .partition(&self.source, &partitions, number, access)?;
         let index = parse_index(&index);
-        Ok(index.handle(index.find(key)))
+        Ok(index.handle(index.find_near(key, estimate)))
     }
 
     /// A data block from the cache, or else from `read`. The lookup is counted for `key`.
