@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::cache::TableCache;
+use crate::cache::open_files::PinnedFile;
 
 /// A file of SSTables, which is opened on demand and closed when this is dropped.
 ///
@@ -15,6 +16,7 @@ pub(crate) struct TableFile {
     id: u64,
     number: u64,
     path: PathBuf,
+    pinned: PinnedFile,
 }
 
 impl TableFile {
@@ -24,6 +26,7 @@ impl TableFile {
             id: cache.new_id(),
             number,
             path,
+            pinned: PinnedFile::new(),
         })
     }
 
@@ -36,7 +39,14 @@ impl TableFile {
     }
 
     pub(super) fn read_at(&self, offset: u64, out: &mut [u8], nonblocking: bool) -> io::Result<()> {
-        let file = self.cache.files.get(self.id, &self.path, nonblocking)?;
+        let cached;
+        let file = if let Some(pinned) = self.pinned.get() {
+            pinned
+        } else {
+            cached = self.cache.files.get(self.id, &self.path, nonblocking)?;
+            self.cache.files.pin(self.id, &cached, &self.pinned);
+            &cached
+        };
         if nonblocking {
             file.read_cached_at(offset, out)
         } else {
@@ -47,6 +57,6 @@ impl TableFile {
 
 impl Drop for TableFile {
     fn drop(&mut self) {
-        self.cache.files.close(self.id);
+        self.cache.files.close(self.id, &mut self.pinned);
     }
 }

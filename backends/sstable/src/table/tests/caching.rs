@@ -8,7 +8,7 @@ use super::support::{
     BLOCKING, Disk, EXTRACTOR, PREFIX_BYTES, get, key, open, options, random_rows, scan, series,
     verify,
 };
-use crate::cache::open_files::OpenFiles;
+use crate::cache::open_files::{OpenFiles, PinnedFile};
 use crate::table::{Kind, Lookup, Table};
 
 const NONBLOCKING: ReadOptions = ReadOptions {
@@ -279,10 +279,22 @@ fn open_files_are_bounded_and_closed() {
     let disk = Disk::default();
     let files = OpenFiles::new(Arc::new(disk.clone()), 16);
     let open_files = || Arc::strong_count(&disk.0) - 2;
-    for id in 0..100 {
-        files.get(id, "file".as_ref(), false).unwrap();
-        assert!((1..=16).contains(&open_files()));
+    // The second round gets the pins that the first has returned.
+    for ids in [0..100_u64, 100..200] {
+        let mut slots = Vec::from_iter(ids.map(|id| (id, PinnedFile::new())));
+        for (id, slot) in &slots {
+            let file = files.get(*id, "file".as_ref(), false).unwrap();
+            // Two threads may try to pin the same file.
+            files.pin(*id, &file, slot);
+            files.pin(*id, &file, slot);
+            drop(file);
+            assert!((1..=16).contains(&open_files()));
+        }
+        let pinned = slots.iter().filter(|(_, slot)| slot.get().is_some());
+        assert_eq!(pinned.count(), 8);
+        for (id, slot) in &mut slots {
+            files.close(*id, slot);
+        }
+        assert_eq!(open_files(), 0);
     }
-    (0..100).for_each(|id| files.close(id));
-    assert_eq!(open_files(), 0);
 }
