@@ -15,26 +15,29 @@ use crate::view::{OnLoss, ThreadView, View};
 /// From this many keys on, a batch keeps a cursor in each run.
 const BATCH_KEYS_MIN: usize = 4;
 
-/// One thread's snapshots of the current version. The two usual ones cost no allocation.
+/// One thread's snapshots of the current version. The three usual ones cost no allocation.
 pub(crate) struct ThreadSnapshots {
     pub(crate) blocking: Arc<ViewSnapshot>,
     nonblocking: Arc<ViewSnapshot>,
+    /// It is nonblocking and bypasses the cache. It keeps blocks, so it has one reader at a time.
+    bypassing: Arc<ViewSnapshot>,
 }
 
 impl ThreadSnapshots {
     /// Without a view, the engine is closed.
     pub(crate) fn new(view: Option<View>) -> Self {
         let view = view.map(|view| Arc::new(ThreadView(view)));
-        let snapshot = |nonblocking| {
+        let snapshot = |nonblocking, bypass_cache| {
             let options = ReadOptions {
                 nonblocking,
-                bypass_cache: false,
+                bypass_cache,
             };
             ViewSnapshot::new(view.clone(), OnLoss::Fail, options)
         };
         Self {
-            blocking: snapshot(false),
-            nonblocking: snapshot(true),
+            blocking: snapshot(false, false),
+            nonblocking: snapshot(true, false),
+            bypassing: snapshot(true, true),
         }
     }
 
@@ -43,6 +46,12 @@ impl ThreadSnapshots {
         match (on_loss, options.bypass_cache, options.nonblocking) {
             (OnLoss::Fail, false, false) => Arc::clone(&self.blocking),
             (OnLoss::Fail, false, true) => Arc::clone(&self.nonblocking),
+            (OnLoss::Fail, true, true) if Arc::strong_count(&self.bypassing) == 1 => {
+                if let Some(recent) = &self.bypassing.recent {
+                    recent.clear();
+                }
+                Arc::clone(&self.bypassing)
+            }
             _ => ViewSnapshot::new(self.blocking.view.clone(), on_loss, options),
         }
     }

@@ -46,6 +46,12 @@ impl<'a> Lookup<'a> {
         }
     }
 
+    /// Whether the key is a partition header.
+    #[inline]
+    pub(super) fn is_header(&self) -> bool {
+        self.header.is_some()
+    }
+
     /// Whether the key is a partition header, and an SSTable has none that begins like it.
     #[inline]
     pub(super) fn is_absent_header(&self, table: &Descriptor) -> bool {

@@ -1,6 +1,7 @@
 //! Point reads of an SSTable, and estimates from its index.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend::ghost_cache::Miss;
 use backend::{Bytes, Error, ReadOptions};
@@ -8,14 +9,14 @@ use backend::{Bytes, Error, ReadOptions};
 use crate::block::data::{DataBlock, Kind};
 use crate::block::frame::{HEADER_BYTES, Handle, Part};
 use crate::block::index::TopIndex;
-use crate::block::input::compare;
+use crate::block::input::{Malformed, compare};
 use crate::cache::filter_memory::{Filters, Partitions, Rank};
 use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
 use crate::table::indexes::{Access, Indexes, parse_index, parse_top};
 use crate::table::lookup::Lookup;
-use crate::table::source::{Source, unless_damaged};
+use crate::table::source::{LENT_FRAME_BYTES_MAX, Source, unless_damaged};
 
 /// Reads one SSTable. Virtual SSTables share it, and apply their bounds themselves.
 ///
@@ -24,6 +25,14 @@ pub(crate) struct Table {
     pub(super) source: Source,
     pub(super) indexes: Indexes,
     filters: Arc<Filters>,
+    /// The [`offset_bit`] of each data block that was offered to the cache. If nearly all reads bypass
+    /// the cache, it spares them a lookup there, which takes a lock.
+    offered_blocks: AtomicU64,
+}
+
+#[inline]
+fn offset_bit(offset: u64) -> u64 {
+    1 << ((offset >> 12) % 64)
 }
 
 fn rank(source: &Source) -> Rank {
@@ -46,6 +55,7 @@ impl Table {
             source,
             indexes: Indexes::default(),
             filters,
+            offered_blocks: AtomicU64::new(0),
         })
     }
 
@@ -66,7 +76,7 @@ impl Table {
         self.source.damage()
     }
 
-    /// The entry of a key. It checks the bounds and the filter itself. The value shares its block.
+    /// The entry of a key. It checks the bounds and the filter itself. The value may share its block.
     pub(crate) fn get(
         &self,
         lookup: &Lookup<'_>,
@@ -86,9 +96,17 @@ impl Table {
             return Ok(None);
         }
         let handle = self.block_of(lookup.key, Access::caching(options.nonblocking))?;
-        let read = || self.source.read(Part::Data, handle, options.nonblocking);
-        let mut block =
-            self.cached_block(handle, lookup.key, Miss::Lookup, options, recent, read)?;
+        // Most snapshots read one block, so the first is not kept, unless rows follow in it.
+        let is_only_read = recent.is_some_and(RecentBlocks::note_read) && !lookup.is_header();
+        let mut block = if is_only_read && handle.length <= LENT_FRAME_BYTES_MAX {
+            match self.block_in_memory(handle, lookup.key, None) {
+                Some(block) => block,
+                None => return self.copy_entry(handle, lookup.key, options),
+            }
+        } else {
+            let read = || self.source.read(Part::Data, handle, options.nonblocking);
+            self.cached_block(handle, lookup.key, Miss::Lookup, options, recent, read)?
+        };
         let entry = DataBlock::parse(&block).and_then(|block| block.get(lookup.key));
         let entry = entry.map_err(|fault| self.source.fault(Part::Data, handle.offset, fault))?;
         let Some((kind, value)) = entry.map(|entry| (entry.kind, entry.value)) else {
@@ -98,6 +116,24 @@ impl Table {
         block.truncate(value.end);
         bytes::Buf::advance(&mut block, value.start);
         Ok(Some((kind, block)))
+    }
+
+    /// Reads the entry of a key from the file, and keeps nothing of its block.
+    fn copy_entry(
+        &self,
+        handle: Handle,
+        key: &[u8],
+        options: ReadOptions,
+    ) -> Result<Option<(Kind, Bytes)>, Error> {
+        self.source
+            .with_data_block(handle, options.nonblocking, |block| {
+                self.source.cache().lookups.count(key, false);
+                let Some(entry) = DataBlock::parse(block)?.get(key)? else {
+                    return Ok(None);
+                };
+                let value = block.get(entry.value).ok_or(Malformed)?;
+                Ok(Some((entry.kind, Bytes::copy_from_slice(value))))
+            })
     }
 
     /// The only data block that can have a key.
@@ -114,6 +150,33 @@ impl Table {
         Ok(index.handle(index.find_near(key, estimate)))
     }
 
+    /// A data block from `recent` or the cache. A hit is counted for `key`.
+    #[inline]
+    fn block_in_memory(
+        &self,
+        handle: Handle,
+        key: &[u8],
+        recent: Option<&RecentBlocks>,
+    ) -> Option<Bytes> {
+        // A rebuilt index has one empty block for a stretch of damage. A cached block at its offset has only some of its keys.
+        if handle.length <= HEADER_BYTES as u64 {
+            return None;
+        }
+        let (cache, id) = (self.source.cache(), self.source.id);
+        let block = match recent.and_then(|recent| recent.get(id, handle.offset)) {
+            Some(block) => block,
+            None if self.may_be_cached(handle) => cache.blocks.get(id, handle.offset)?,
+            None => return None,
+        };
+        cache.lookups.count(key, true);
+        Some(block)
+    }
+
+    #[inline]
+    fn may_be_cached(&self, handle: Handle) -> bool {
+        self.offered_blocks.load(Ordering::Relaxed) & offset_bit(handle.offset) != 0
+    }
+
     /// A data block from the cache, or else from `read`. The lookup is counted for `key`.
     #[inline]
     pub(super) fn cached_block(
@@ -125,21 +188,19 @@ impl Table {
         recent: Option<&RecentBlocks>,
         read: impl FnOnce() -> Result<Bytes, Error>,
     ) -> Result<Bytes, Error> {
-        let cache = self.source.cache();
-        // A rebuilt index has one empty block for a stretch of damage. A cached block at its offset has only some of its keys.
-        if handle.length > HEADER_BYTES as u64
-            && let Some(block) = recent
-                .and_then(|recent| recent.get(self.source.id, handle.offset))
-                .or_else(|| cache.blocks.get(self.source.id, handle.offset))
-        {
-            cache.lookups.count(key, true);
+        if let Some(block) = self.block_in_memory(handle, key, recent) {
             return Ok(block);
         }
-        let block = read()?;
+        let (cache, block) = (self.source.cache(), read()?);
         cache.lookups.count(key, false);
         if let Some(recent) = recent {
             recent.insert(self.source.id, handle.offset, &block);
         } else if !options.bypass_cache {
+            // All readers share this cache line, so it is written only when it changes.
+            if !self.may_be_cached(handle) {
+                self.offered_blocks
+                    .fetch_or(offset_bit(handle.offset), Ordering::Relaxed);
+            }
             cache
                 .blocks
                 .offer(self.source.id, handle.offset, &block, miss);

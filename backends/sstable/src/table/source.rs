@@ -1,12 +1,13 @@
 //! Reads the blocks of one SSTable from its file, and names what is damaged.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::io;
 use std::sync::{Arc, OnceLock};
 
 use backend::{Bytes, Error};
 
-use crate::block::data::replace_space;
+use crate::block::data::{replace_space, replace_space_in_place};
 use crate::block::dictionary::LoadedDictionary;
 use crate::block::filter::Filter;
 use crate::block::frame::{self, BLOCK_BYTES_MAX, Fault, HEADER_BYTES, Handle, Part, Seed};
@@ -15,6 +16,9 @@ use crate::block::input::Malformed;
 use crate::cache::TableCache;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
+
+/// The longest frame that [`Source::with_data_block`] is meant for. Each thread keeps a buffer for it.
+pub(super) const LENT_FRAME_BYTES_MAX: u64 = 32 << 10;
 
 /// The stored bytes of an SSTable.
 pub(super) struct Source {
@@ -151,6 +155,59 @@ impl Source {
         let mut frame = vec![0; self.checked_length(part, handle)?];
         self.read_bytes(part, handle.offset, &mut frame, nonblocking)?;
         self.decode(part, handle.offset, Cow::Owned(frame), nonblocking)
+    }
+
+    /// Lends a data block that nobody keeps to `visit`. It is read into this thread's buffer, which
+    /// is neither allocated nor zeroed again, and stays in the processor's cache.
+    pub(super) fn with_data_block<T>(
+        &self,
+        handle: Handle,
+        nonblocking: bool,
+        visit: impl FnOnce(&[u8]) -> Result<T, Malformed>,
+    ) -> Result<T, Error> {
+        thread_local! {
+            static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+        }
+        debug_assert!(
+            handle.length <= LENT_FRAME_BYTES_MAX,
+            "a long frame would stay in memory"
+        );
+        let length = self.checked_length(Part::Data, handle)?;
+        let mut buffer = BUFFER.take();
+        if buffer.len() < length {
+            buffer.resize(length, 0);
+        }
+        let frame = buffer.split_at_mut(length).0;
+        let visited = self
+            .read_data_into(frame, handle.offset, nonblocking)
+            .and_then(|block| {
+                visit(&block).map_err(|fault| self.fault(Part::Data, handle.offset, fault))
+            });
+        BUFFER.set(buffer);
+        visited
+    }
+
+    /// Fills `frame`, and returns its data block, which is borrowed if it needs no decoding.
+    fn read_data_into<'a>(
+        &self,
+        frame: &'a mut [u8],
+        offset: u64,
+        nonblocking: bool,
+    ) -> Result<Cow<'a, [u8]>, Error> {
+        self.read_bytes(Part::Data, offset, frame, nonblocking)?;
+        let dictionary = if frame::needs_dictionary(frame) {
+            self.dictionary(nonblocking)?
+        } else {
+            None
+        };
+        let seed = self.seed(offset);
+        let block = frame::decode_borrowed(frame, Part::Data, seed, dictionary.as_deref());
+        let mut block = block.map_err(|fault| self.fault(Part::Data, offset, fault))?;
+        if let Some(space) = self.descriptor.renamed_to() {
+            replace_space_in_place(block.to_mut(), space)
+                .map_err(|fault| self.fault(Part::Data, offset, fault))?;
+        }
+        Ok(block)
     }
 
     pub(super) fn decode(

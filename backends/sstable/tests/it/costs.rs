@@ -155,6 +155,34 @@ fn a_snapshot_that_bypasses_the_cache_decodes_a_block_once() {
 }
 
 #[test]
+fn a_snapshot_that_bypasses_the_cache_keeps_blocks_from_its_second_lookup_on() {
+    let database = Database::new();
+    let engine = database.open();
+    merge(&*engine, 0..10, b"a").unwrap();
+    let snapshot = |nonblocking| {
+        engine.snapshot_with(ReadOptions {
+            nonblocking,
+            bypass_cache: true,
+        })
+    };
+    // A nonblocking read opens no file.
+    assert_eq!(snapshot(false).get(&key(0)).unwrap().unwrap(), "a");
+    blocks_read(&*engine);
+    let misses = |lookups: u32| {
+        let snapshot = snapshot(true);
+        for number in 0..lookups {
+            assert_eq!(snapshot.get(&key(number)).unwrap().unwrap(), "a");
+        }
+        let lookups = engine.take_cache_lookups().unwrap();
+        lookups.iter().map(|(_, it)| it.misses).sum::<u64>()
+    };
+    assert_eq!([1, 5, 1].map(misses), [1, 2, 1]);
+    assert_eq!(engine.get(&key(0)).unwrap().unwrap(), "a");
+    blocks_read(&*engine);
+    assert_eq!([1, 5].map(misses), [0, 0]);
+}
+
+#[test]
 fn a_replaced_file_is_removed_by_the_next_writer_after_its_last_reader() {
     let database = Database::new();
     let engine = database.open();

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use backend::{CacheLookups, FilterMemory, PrefixExtractor, ReadOptions};
+use backend::{CacheLookups, Error, FilterMemory, PrefixExtractor, ReadOptions};
 
 use super::support::{
     BLOCKING, Disk, EXTRACTOR, PREFIX_BYTES, get, key, open, options, random_rows, scan, series,
     verify,
 };
 use crate::cache::open_files::{OpenFiles, PinnedFile};
+use crate::cache::recent_blocks::RecentBlocks;
 use crate::table::{Kind, Lookup, Table};
 
 const NONBLOCKING: ReadOptions = ReadOptions {
@@ -201,6 +202,37 @@ fn a_point_read_costs_one_block_and_is_counted() {
     let lookups = CacheLookups { hits: 2, misses: 3 };
     assert_eq!(cache.take_lookups(), [([0, 0, 4, 0], lookups)]);
     assert_eq!(cache.take_lookups(), []);
+}
+
+#[test]
+fn a_block_that_is_not_kept_is_decoded_renamed_and_checked() {
+    let bypass = ReadOptions {
+        bypass_cache: true,
+        ..BLOCKING
+    };
+    let get_once = |table: &Table, key: &[u8]| {
+        let (lookup, recent) = (Lookup::new(key, EXTRACTOR), RecentBlocks::default());
+        table.get_remembering(&lookup, bypass, Some(&recent))
+    };
+    // The blocks of the first are stored as they are, and those of the second compressed.
+    for rows in [random_rows(300), series(3, 400)] {
+        let disk = Disk::default();
+        let mut descriptor = disk.write(&rows, &options(|_| ()), false);
+        for is_renamed in [false, true] {
+            descriptor.is_renamed = is_renamed;
+            let table = disk.table(&descriptor);
+            let entry = |key: &[u8]| get_once(&table, key).unwrap().unwrap();
+            let entries = Vec::from_iter(rows.iter().map(|row| entry(&row.0)));
+            for ((kind, value), row) in entries.iter().zip(&rows) {
+                assert_eq!((*kind, &value[..]), (row.1, &row.2[..]));
+            }
+        }
+        disk.0.lock().bytes[100] ^= 1;
+        let table = disk.table(&descriptor);
+        let damaged = rows.iter().filter_map(|row| get_once(&table, &row.0).err());
+        let errors = Vec::from_iter(damaged);
+        assert!(matches!(errors[..], [Error::Corrupt { .. }, ..]));
+    }
 }
 
 #[test]
