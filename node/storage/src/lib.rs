@@ -56,6 +56,7 @@
 mod backpressure;
 mod batch;
 mod blocking_guard;
+mod cache_lines;
 mod cache_sizing;
 mod compaction;
 mod compaction_log;

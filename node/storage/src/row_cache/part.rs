@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use hashbrown::HashTable;
 
+use crate::cache_lines::touch;
+
 /// A longer row costs more to copy than to find.
 pub(super) const ENTRY_BYTES_MAX: usize = 8 << 10;
 
@@ -68,17 +70,11 @@ impl<'a> Record<'a> {
                 Ok(length) => length.to_le_bytes(),
                 Err(_) => unreachable!("an entry has at most {ENTRY_BYTES_MAX} bytes"),
             });
-        let (writer, hash) = (self.writer.to_le_bytes(), self.hash.to_le_bytes());
-        let fields: [&[u8]; 8] = [
-            &key,
-            &header,
-            &row,
-            &writer,
-            &hash,
-            self.key,
-            self.header,
-            self.row,
-        ];
+        let ([k0, k1], [h0, h1], [r0, r1]) = (key, header, row);
+        let [w0, w1, w2, w3] = self.writer.to_le_bytes();
+        let [a, b, c, d] = self.hash.to_le_bytes();
+        let prefix: [u8; PREFIX_BYTES] = [k0, k1, h0, h1, r0, r1, w0, w1, w2, w3, a, b, c, d];
+        let fields: [&[u8]; 4] = [&prefix, self.key, self.header, self.row];
         let is_written = fields.iter().all(|field| out.write_all(field).is_ok());
         assert!(is_written, "a record was written into too little space");
     }
@@ -261,13 +257,18 @@ impl Part {
             slot.place.store(place | REFERENCED, Relaxed);
         }
         let (index, offset) = self.log.locate(place & !REFERENCED);
-        let segment = Arc::clone(self.log.segments.get(index)?);
+        let segment = self.log.segments.get(index)?;
+        // The length of the record is not known before its first line has arrived.
+        std::hint::black_box(touch(segment.get(offset..)?));
+        let segment = Arc::clone(segment);
         Some(CachedRow { segment, offset })
     }
 
     /// As [`Part::get`], but it does not count as a read.
     pub(super) fn peek(&self, hash: u32) -> Option<Record<'_>> {
-        self.log.record(self.slot(hash)?.place())
+        let record = self.log.record(self.slot(hash)?.place())?;
+        std::hint::black_box(touch(record.row));
+        Some(record)
     }
 
     /// Adds or replaces an entry, and returns whether it did. It evicts at most one segment, which
