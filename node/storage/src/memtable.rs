@@ -18,6 +18,7 @@ mod row;
 mod rows;
 mod space_usage;
 mod token_map;
+mod token_order;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -290,7 +291,7 @@ impl Memtable {
     }
 
     /// The tokens of its partitions, ascending.
-    pub(crate) fn tokens(&self) -> impl ExactSizeIterator<Item = SpaceToken> {
+    pub(crate) fn tokens(&self) -> impl Iterator<Item = SpaceToken> {
         self.partitions.keys()
     }
 

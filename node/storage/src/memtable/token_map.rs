@@ -1,13 +1,11 @@
-//! A map by space and token: a hash index for single lookups, and a B-tree for ranges.
-//!
-//! A search of the B-tree waits for memory at each level; one of the hash index waits about twice.
+//! A map by space and token: a hash index for single lookups, and a [`TokenOrder`] for ranges.
 
-use std::collections::BTreeMap;
 use std::hash::BuildHasher as _;
 use std::ops::RangeBounds;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 
+use super::token_order::TokenOrder;
 use crate::layout::key::SpaceToken;
 
 /// The index is split, because a table that grows stops its shard while it moves its entries.
@@ -22,7 +20,8 @@ pub(super) struct TokenMap<T> {
     chunks: Vec<Vec<(SpaceToken, T)>>,
     /// The hash and the number of each value; empty until the first one comes.
     index: Vec<HashTable<(u32, u32)>>,
-    sorted: BTreeMap<SpaceToken, u32>,
+    sorted: TokenOrder,
+    len: usize,
     /// Seeded at random: clients can choose their tokens.
     hasher: DefaultHashBuilder,
 }
@@ -40,14 +39,15 @@ impl<T> TokenMap<T> {
         Self {
             chunks: Vec::new(),
             index: Vec::new(),
-            sorted: BTreeMap::new(),
+            sorted: TokenOrder::default(),
+            len: 0,
             hasher: DefaultHashBuilder::default(),
         }
     }
 
     #[inline]
     pub(super) fn len(&self) -> usize {
-        self.sorted.len()
+        self.len
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -99,11 +99,15 @@ impl<T> TokenMap<T> {
 
     /// Adds the value of a key that has none.
     pub(super) fn insert(&mut self, key: SpaceToken, value: T) -> &mut T {
-        let Ok(number) = u32::try_from(self.sorted.len()) else {
+        let Ok(number) = u32::try_from(self.len) else {
             unreachable!("a memtable is sealed long before it has 4 billion partitions")
         };
-        let older = self.sorted.insert(key, number);
-        assert!(older.is_none(), "{key:?} is in the memtable already");
+        assert!(
+            self.find(key).is_none(),
+            "{key:?} is in the memtable already"
+        );
+        self.sorted.insert(key, number);
+        self.len += 1;
         match self.chunks.last_mut() {
             Some(chunk) if chunk.len() < CHUNK => chunk.push((key, value)),
             _ => self.chunks.push(vec![(key, value)]),
@@ -116,8 +120,8 @@ impl<T> TokenMap<T> {
         self.value_mut(number)
     }
 
-    pub(super) fn keys(&self) -> impl ExactSizeIterator<Item = SpaceToken> {
-        self.sorted.keys().copied()
+    pub(super) fn keys(&self) -> impl Iterator<Item = SpaceToken> {
+        self.sorted.range(..).map(|(key, _)| key)
     }
 
     pub(super) fn into_values(self) -> impl Iterator<Item = T> {
@@ -129,7 +133,7 @@ impl<T> TokenMap<T> {
         keys: impl RangeBounds<SpaceToken>,
     ) -> impl DoubleEndedIterator<Item = (SpaceToken, &T)> {
         let numbers = self.sorted.range(keys);
-        numbers.map(|(key, number)| (*key, &self.entry(*number).1))
+        numbers.map(|(key, number)| (key, &self.entry(number).1))
     }
 }
 
