@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cql_mutation::{LongCell, Mutation, PartitionUpdate, RowMutation};
 use cql_types::{PartitionKey, Space, Token, WriteTime};
+use smallvec::SmallVec;
 
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
@@ -33,6 +34,7 @@ pub(crate) use row::{Row, large_row_bytes};
 use self::heavy_partitions::HeavyPartitions;
 use self::space_usage::{SpaceUsage, Usage};
 use self::token_map::TokenMap;
+use crate::cache_lines::touch;
 use crate::commitlog::{LogId, LogPosition};
 use crate::cpu_priority::{CpuPriority, TimeSlice, Urgency};
 use crate::error::StorageError;
@@ -41,6 +43,9 @@ use crate::index::memtable::{IndexedMemtable, MemtablePostings};
 use crate::layout::key::SpaceToken;
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
+
+/// A flush touches the rows of this many partitions before it reads any of them.
+const TOUCHED_PARTITIONS: usize = 8;
 
 /// The rows that one shard accepted since the last seal.
 #[derive(Debug)]
@@ -295,26 +300,35 @@ impl Memtable {
         self.partitions.keys()
     }
 
-    /// The partition after `from` (a position and a number within it), and how to ask for the one after it.
-    pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, SpaceToken, &Partition)> {
-        for (space_token, slot) in self.partitions.range(from.space_token..) {
-            let index = if space_token == from.space_token {
+    /// The partitions from a cursor on, each with the cursor behind it. Their rows lie all over the
+    /// heap, so it touches those of several partitions together, which lets their cache misses overlap.
+    pub(crate) fn partitions_from(
+        &self,
+        from: Cursor,
+    ) -> impl Iterator<Item = (Cursor, SpaceToken, &Partition)> {
+        let slots = self.partitions.range(from.space_token..);
+        let mut partitions = slots.flat_map(move |(space_token, slot)| {
+            let passed = if space_token == from.space_token {
                 from.index
             } else {
                 0
             };
-            if let Some(partition) = slot.as_slice().get(index) {
-                return Some((
-                    Cursor {
-                        space_token,
-                        index: index + 1,
-                    },
-                    space_token,
-                    partition,
-                ));
-            }
-        }
-        None
+            let numbered = slot.as_slice().iter().zip(1..).skip(passed);
+            numbered.map(move |(partition, index)| {
+                (Cursor { space_token, index }, space_token, partition)
+            })
+        });
+        let batches = std::iter::from_fn(move || {
+            let batch: SmallVec<[_; TOUCHED_PARTITIONS]> =
+                partitions.by_ref().take(TOUCHED_PARTITIONS).collect();
+            let rows = batch
+                .iter()
+                .filter_map(|(.., partition)| partition.only_row());
+            let touched = rows.fold(0_u8, |all, row| all | touch(row.as_ref().as_bytes()));
+            std::hint::black_box(touched);
+            (!batch.is_empty()).then_some(batch)
+        });
+        batches.flatten()
     }
 
     /// Drops it on a background thread, if nobody else holds it. That takes long, so it yields to shards on the same CPU.
@@ -548,6 +562,26 @@ mod tests {
             key,
             PartitionUpdate::of_row(clustering, row.finish()),
         )
+    }
+
+    #[test]
+    fn a_cursor_resumes_behind_its_partition_even_within_a_token() {
+        let mut memtable = Memtable::new(Arc::default(), PART_BYTES, Origin::Replay);
+        let keys = [1, 0, 2].map(|byte| PartitionKey::from_slice(&[byte]).unwrap());
+        for (token, key) in (0..20).zip(keys.iter().cycle()) {
+            let (token, update) = (Token(token / 2), PartitionUpdate::default());
+            memtable.apply(SPACE, token, key.clone(), update, LogPosition(1));
+        }
+        let from = |cursor| {
+            let partitions = memtable.partitions_from(cursor);
+            Vec::from_iter(partitions.map(|(next, token, one)| (next, (token, one.key()))))
+        };
+        let all = from(Cursor::START);
+        assert_eq!(all.len(), 20);
+        assert!(all.is_sorted_by(|one, other| one.1 < other.1));
+        for (at, (next, _)) in all.iter().enumerate() {
+            assert_eq!(from(*next), all[at + 1..]);
+        }
     }
 
     #[test]

@@ -138,8 +138,9 @@ impl MemtableFlush {
         let memtable = Arc::clone(&self.memtable);
         let mut step_budget = WorkBudget::STEP;
         let mut policy: Option<(Space, PurgePolicy)> = None;
+        let mut partitions = memtable.partitions_from(self.cursor);
         while !step_budget.is_spent() {
-            let Some((next, space_token, partition)) = memtable.next_from(self.cursor) else {
+            let Some((next, space_token, partition)) = partitions.next() else {
                 self.stage = Stage::Last;
                 break;
             };
@@ -167,7 +168,7 @@ impl MemtableFlush {
                 break;
             }
             match self.rows_of(context, space_token, partition, &policy, &mut step_budget)? {
-                RowsEnd::Step => {}
+                RowsEnd::Step => break,
                 RowsEnd::Partition => (self.cursor, self.flushed_to) = (next, None),
                 RowsEnd::Large => {
                     let after = self.flushed_to.take();

@@ -190,6 +190,15 @@ impl Partition {
         self.rows.between(start, end)
     }
 
+    /// The partition's row, if it has never had another.
+    #[inline]
+    pub(super) fn only_row(&self) -> Option<&Row> {
+        match &self.rows {
+            Rows::One(_, row) => Some(row),
+            Rows::Few(_) | Rows::Many(_) => None,
+        }
+    }
+
     /// At most `count` rows after `after`, which may be `None` for the first.
     pub(crate) fn rows_after(
         &self,
