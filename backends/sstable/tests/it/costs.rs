@@ -170,7 +170,8 @@ fn a_snapshot_that_bypasses_the_cache_keeps_blocks_from_its_second_lookup_on() {
     blocks_read(&*engine);
     let misses = |lookups: u32| {
         let snapshot = snapshot(true);
-        for number in 0..lookups {
+        // Key 0 has the form of a partition header, whose block is always kept.
+        for number in 1..=lookups {
             assert_eq!(snapshot.get(&key(number)).unwrap().unwrap(), "a");
         }
         let lookups = engine.take_cache_lookups().unwrap();

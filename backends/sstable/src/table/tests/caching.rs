@@ -214,25 +214,27 @@ fn a_block_that_is_not_kept_is_decoded_renamed_and_checked() {
         let (lookup, recent) = (Lookup::new(key, EXTRACTOR), RecentBlocks::default());
         table.get_remembering(&lookup, bypass, Some(&recent))
     };
+    let unfiltered = options(|it| it.filter_false_positive_rate = 1.0);
     // The blocks of the first are stored as they are, and those of the second compressed.
     for rows in [random_rows(300), series(3, 400)] {
         let disk = Disk::default();
-        let mut descriptor = disk.write(&rows, &options(|_| ()), false);
-        for is_renamed in [false, true] {
-            descriptor.is_renamed = is_renamed;
-            let table = disk.table(&descriptor);
-            let entry = |key: &[u8]| get_once(&table, key).unwrap().unwrap();
-            let entries = Vec::from_iter(rows.iter().map(|row| entry(&row.0)));
-            for ((kind, value), row) in entries.iter().zip(&rows) {
-                assert_eq!((*kind, &value[..]), (row.1, &row.2[..]));
-            }
-        }
-        disk.0.lock().bytes[100] ^= 1;
+        let mut descriptor = disk.write(&rows, &unfiltered, false);
         let table = disk.table(&descriptor);
-        let damaged = rows.iter().filter_map(|row| get_once(&table, &row.0).err());
-        let errors = Vec::from_iter(damaged);
-        assert!(matches!(errors[..], [Error::Corrupt { .. }, ..]));
+        // Each value must outlast the later reads into the same buffer.
+        let entries = Vec::from_iter(rows.iter().map(|row| get_once(&table, &row.0).unwrap()));
+        for (entry, row) in entries.into_iter().zip(&rows) {
+            assert_eq!(entry, Some((row.1, row.2.clone().into())));
+        }
+        let renamed = [&[0, 0, 3, 0][..], &rows[0].0[4..]].concat();
+        (descriptor.first_key, descriptor.is_renamed) = (renamed.clone().into(), true);
+        let entry = get_once(&disk.table(&descriptor), &renamed).unwrap();
+        assert_eq!(entry, Some((rows[0].1, rows[0].2.clone().into())));
     }
+    let (disk, rows) = (Disk::default(), random_rows(300));
+    let table = disk.table(&disk.write(&rows, &unfiltered, false));
+    disk.0.lock().bytes[100] ^= 1;
+    let damaged = get_once(&table, &rows[0].0);
+    assert!(matches!(damaged, Err(Error::Corrupt { .. })));
 }
 
 #[test]
