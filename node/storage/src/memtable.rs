@@ -301,7 +301,7 @@ impl Memtable {
     }
 
     /// The partitions from a cursor on, each with the cursor behind it. Their rows lie all over the
-    /// heap, so it touches those of several partitions together, which lets their cache misses overlap.
+    /// heap, so it touches several together, which lets their cache misses overlap.
     pub(crate) fn partitions_from(
         &self,
         from: Cursor,

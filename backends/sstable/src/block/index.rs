@@ -257,8 +257,8 @@ impl<'a> Index<'a> {
         Fraction::between(front(key.get(self.prefix.len()..)?), low, high)
     }
 
-    /// As [`Self::find`], with the [estimate](Self::estimate) of the level above. A binary search waits
-    /// for memory at most of its steps, and this about once. A wrong estimate costs two more steps.
+    /// As [`Self::find`], with the [estimate](Self::estimate) of the level above. A binary search
+    /// waits for memory at most of its steps, and this about once. A wrong estimate adds two steps.
     #[inline]
     pub(crate) fn find_near(&self, key: &[u8], estimate: Option<Fraction>) -> usize {
         self.search(key, true, estimate)

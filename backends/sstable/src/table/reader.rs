@@ -25,8 +25,8 @@ pub(crate) struct Table {
     pub(super) source: Source,
     pub(super) indexes: Indexes,
     filters: Arc<Filters>,
-    /// The [`offset_bit`] of each data block that was offered to the cache. If nearly all reads bypass
-    /// the cache, it spares them a lookup there, which takes a lock.
+    /// The [`offset_bit`] of each data block that was offered to the cache. If nearly all reads
+    /// bypass the cache, it spares them a lookup there, which takes a lock.
     offered_blocks: AtomicU64,
 }
 
@@ -76,7 +76,8 @@ impl Table {
         self.source.damage()
     }
 
-    /// The entry of a key. It checks the bounds and the filter itself. The value may share its block.
+    /// The entry of a key. It checks the bounds and the filter itself. The value may share
+    /// its block.
     pub(crate) fn get(
         &self,
         lookup: &Lookup<'_>,

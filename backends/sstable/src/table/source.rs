@@ -17,7 +17,7 @@ use crate::cache::TableCache;
 use crate::table::descriptor::Descriptor;
 use crate::table::file::TableFile;
 
-/// The longest frame that [`Source::with_data_block`] is meant for. Each thread keeps a buffer for it.
+/// The longest frame that [`Source::with_data_block`] takes. Each thread keeps a buffer for it.
 pub(super) const LENT_FRAME_BYTES_MAX: u64 = 32 << 10;
 
 /// The stored bytes of an SSTable.

@@ -1,7 +1,7 @@
-//! The order of a memtable's partitions: a B-tree of leaves, each of which is sorted only when it is read.
+//! The order of a memtable's partitions: a B-tree of leaves that are sorted only when they are read.
 //!
 //! An insert into a B-tree of all partitions waits for memory at each of its lower levels. One here
-//! searches a small tree and appends to a leaf, and the flush sorts each leaf in the processor's cache.
+//! searches a small tree and appends to a leaf, which a scan or the flush sorts later.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeBounds};
