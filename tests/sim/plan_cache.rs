@@ -99,3 +99,28 @@ fn an_error_after_a_hit_points_into_the_text_of_the_client() {
         });
     }
 }
+
+#[test]
+fn a_trace_says_whether_the_plan_came_from_the_cache() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        let node = machine.boot(1).await.unwrap();
+        let mut client = connect(&node).await;
+        for (key, is_hit) in [(1, false), (2, false), (3, true)] {
+            client.is_traced = true;
+            let select = format!("SELECT v FROM k.t WHERE p = {key}");
+            client.query(&select).await.unwrap();
+            client.is_traced = false;
+            let id = client.trace.unwrap();
+            let select =
+                format!("SELECT activity FROM system_traces.events WHERE session_id = {id}");
+            let events = client.query(&select).await.unwrap().cells();
+            let has = |activity: &str| {
+                let mut cells = events.iter().flatten().flatten();
+                cells.any(|cell| cell.starts_with(activity.as_bytes()))
+            };
+            assert_eq!(has("Found the plan in the plan cache"), is_hit);
+            assert_eq!(has("Parsing and planning the statement"), !is_hit);
+        }
+    });
+}

@@ -143,6 +143,7 @@ impl PlanCache {
     }
 
     /// Finds or makes the plan of a text. `has_values` says whether the client has bound any.
+    /// `note` gets the event for a trace, before a text is parsed.
     ///
     /// # Errors
     /// As [`Statement::plan`].
@@ -152,6 +153,7 @@ impl PlanCache {
         keyspace: Option<&str>,
         text: &str,
         has_values: bool,
+        note: impl FnOnce(&'static str),
     ) -> Result<Planned<'_>, ErrorBody> {
         let mut plans = self.plans.borrow_mut();
         if plans.schema != state.schema.version() {
@@ -168,6 +170,7 @@ impl PlanCache {
         match found {
             Ok(statement) => {
                 self.counters.plan_cache_hits.add(1);
+                note("Found the plan in the plan cache");
                 Ok(Planned {
                     statement,
                     literals: (!has_values).then(|| self.values.borrow()),
@@ -175,6 +178,7 @@ impl PlanCache {
             }
             Err(miss) => {
                 self.counters.plan_cache_misses.add(1);
+                note("Parsing and planning the statement");
                 let planned = Planned::exact(state, keyspace, text)?;
                 plans.store(miss, &planned.statement, state, keyspace);
                 Ok(planned)

@@ -180,7 +180,8 @@ impl BatchBinder {
                 let found = if self.bypasses_plans {
                     Planned::exact(state, keyspace, text)
                 } else {
-                    self.plans.plan(state, keyspace, text, has_values)
+                    // An event for each statement would crowd the others out of a trace.
+                    self.plans.plan(state, keyspace, text, has_values, |_| {})
                 };
                 planned = found
                     .inspect_err(|error| caller.audit_denial(text, error))

@@ -150,11 +150,11 @@ impl Executor {
                 .begin_unplanned(query.text, keyspace, &state.schema);
         };
         check_keyspace(&state, parameters.keyspace).inspect_err(rejected)?;
-        self.coordinator
-            .note(|| "Parsing and planning the statement".to_owned());
+        let has_values = !parameters.values.is_empty();
+        let note = |activity: &'static str| self.coordinator.note(|| activity.to_owned());
         let planned = self
             .plans
-            .plan(&state, keyspace, query.text, !parameters.values.is_empty())
+            .plan(&state, keyspace, query.text, has_values, note)
             .inspect_err(rejected)?;
         let (statement, caller) = (&*planned.statement, &session.caller);
         self.begin(statement, keyspace, &state);

@@ -88,7 +88,7 @@ impl Fixture {
     /// Looks a text up once, checks the result against its own plan, and returns whether it hit.
     fn look_up(&self, text: &str) -> bool {
         let (state, before) = (&self.state, self.hits());
-        let cached = self.cache.plan(state, Some("ks"), text, false);
+        let cached = self.cache.plan(state, Some("ks"), text, false, |_| {});
         let exact = Planned::exact(state, Some("ks"), text);
         assert_eq!(
             cached.map(|planned| bound(&planned)),
@@ -303,7 +303,7 @@ fn a_plan_serves_only_its_keyspace_and_schema(#[case] text: &str, #[case] has_va
     let columns = |fixture: &Fixture, keyspace: Option<&str>| {
         let planned = fixture
             .cache
-            .plan(&fixture.state, keyspace, text, has_values);
+            .plan(&fixture.state, keyspace, text, has_values, |_| {});
         let statement = planned.ok()?.statement;
         statement.kind.columns().map(|columns| *columns.id())
     };
