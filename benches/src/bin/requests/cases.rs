@@ -27,9 +27,11 @@ pub(crate) enum Case {
     Overwrite,
     /// SELECT of one row in the memtable.
     Read,
-    /// `Overwrite` and `Read` by statements with constants, each parsed and planned.
+    /// `Overwrite` and `Read` by statements with literals, whose plans are cached.
     TextOverwrite,
     TextRead,
+    /// `TextRead` with a shape for each row. The plan cache holds only some hundreds of plans.
+    UncachedRead,
     /// `Read` by a statement with a marker that is not prepared.
     UnpreparedRead,
     /// INSERT into wide partitions.
@@ -67,13 +69,14 @@ pub(crate) enum Case {
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 23] = [
+    pub(crate) const ALL: [Self; 24] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
         Self::Read,
         Self::TextOverwrite,
         Self::TextRead,
+        Self::UncachedRead,
         Self::UnpreparedRead,
         Self::Points,
         Self::Slice,
@@ -102,6 +105,7 @@ impl Case {
             Self::Read => "read",
             Self::TextOverwrite => "text-overwrite",
             Self::TextRead => "text-read",
+            Self::UncachedRead => "uncached-read",
             Self::UnpreparedRead => "unprepared-read",
             Self::Points => "points",
             Self::Slice => "slice",
@@ -240,6 +244,7 @@ impl Frames {
             | Case::Points
             | Case::TextOverwrite
             | Case::TextRead
+            | Case::UncachedRead
             | Case::UnpreparedRead
             | Case::LwtInsert
             | Case::LwtUpdate
@@ -361,20 +366,9 @@ fn request(
             "SELECT count(*) FROM bench.standard",
             &[],
         ),
-        Case::TextOverwrite | Case::TextRead => {
-            let key = constant(&row_key(number));
-            let text = if case == Case::TextRead {
-                format!("SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = {key}")
-            } else {
-                let values = [0, 1, 2, 3, 4]
-                    .map(|at| constant(&column_bytes(number + at, 2)))
-                    .join(", ");
-                format!(
-                    "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES ({key}, {values})"
-                )
-            };
-            query(out, stream, level, &text, &[]);
-        }
+        Case::TextOverwrite => query(out, stream, level, &text_overwrite(number), &[]),
+        Case::TextRead => query(out, stream, level, &text_read(number), &[]),
+        Case::UncachedRead => query(out, stream, level, &uncached_read(number), &[]),
         Case::Points => point(out, number, 0, &statements.point),
         Case::PointsAgain => point(out, number * 2, 0, &statements.point),
         Case::ExpiringPoints => point(out, number, EXPIRING, &statements.expiring_point),
@@ -398,6 +392,26 @@ fn limited_slice(out: &mut BytesMut, stream: i16, statements: &Statements, value
         ..OutgoingParameters::new(statements.level)
     };
     ENCODER.execute(out, stream, &statements.limited_slice, &parameters);
+}
+
+fn text_overwrite(number: u64) -> String {
+    let key = constant(&row_key(number));
+    let values = [0, 1, 2, 3, 4]
+        .map(|at| constant(&column_bytes(number + at, 2)))
+        .join(", ");
+    format!("INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES ({key}, {values})")
+}
+
+fn text_read(number: u64) -> String {
+    let key = constant(&row_key(number));
+    format!("SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = {key}")
+}
+
+/// White space spells the number. That makes another shape, but no other statement for the
+/// statistics, so only the miss adds to the cost of [`text_read`].
+fn uncached_read(number: u64) -> String {
+    let blanks = format!("{number:b}").replace('0', " ").replace('1', "\t");
+    format!("{}{blanks}", text_read(number))
 }
 
 fn constant(blob: &[u8]) -> String {
