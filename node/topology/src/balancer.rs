@@ -114,8 +114,9 @@ pub fn plan_alignment(input: &BalancerInput<'_>) -> Vec<Action> {
     let (state, topology) = (input.state, &*input.state.topology);
     let is_aligned = |tablet: &Tablet| misaligned_pairs(topology, &tablet.replicas) == 0;
     let mut maps = state.user_tablets();
+    // A truncation waits until the newest version of the topology is drained, and a move makes one.
     if topology.is_balancing_disabled
-        || state.tablets.has_transitions()
+        || state.has_topology_work()
         || maps.all(|(_, map)| map.tablets().iter().all(is_aligned))
     {
         return Vec::new();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::{HostId, ShardId, TableId, Token, WriteTime};
+use cql_types::{HostId, ShardId, TableId, Token, Uuid, WriteTime};
 use node_cluster::{LoadProfile, Measure, RangeLoad, RepairTimes, Tablet, TabletReplica};
 use node_env::{Rng as _, SeededRng};
 use system_tables::types::NodeRequest;
@@ -263,6 +263,16 @@ fn a_cluster_with_independent_shards_converges_unless_balancing_is_off() {
         let aligned = aligned_percent(&model);
         assert!(aligned >= 80, "{bytes}: {aligned}");
     }
+}
+
+#[test]
+fn alignment_rests_while_a_truncation_waits_for_its_barrier() {
+    let mut model = cluster(&[8; 6]);
+    let id = model.table("k", "t", 0);
+    scramble(&mut model, id, &mut SeededRng::new(1));
+    assert!(!model.plan_alignment().actions.is_empty());
+    model.topology().requests.insert(Uuid::nil());
+    assert_eq!(model.plan_alignment().actions, []);
 }
 
 #[test]
