@@ -219,8 +219,15 @@ async fn balance_once(
     plan.actions.retain(|action| !rollbacks.delays(action));
     merges.limit(&mut plan.actions, &node.published.load());
     let begun = Begun::by(&plan.actions);
-    // Other work begins the pause anew. These moves do not count as begun, so they hasten no plan.
-    if (may_align || !is_settled) && alignment_pace.admit(!alignment.is_empty()) {
+    if !is_settled {
+        // Other work begins the pause anew.
+        alignment_pace.admit(false);
+    } else if !may_align {
+        alignment_pace.postpone();
+    } else if alignment.is_empty() {
+        alignment_pace.begin_rest(node.published.load().tablets.count());
+    } else if alignment_pace.admit(true) {
+        // These moves do not count as begun, so they hasten no plan.
         plan.actions = alignment;
     }
     let committed = async {
