@@ -6,6 +6,7 @@
 //! Each member has either taken its step or is named with the reason. One that fails keeps no other from its step.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cql_types::HostId;
 use node_api::{
@@ -14,6 +15,7 @@ use node_api::{
 use node_cluster::ClusterFeature;
 use node_snapshot::{
     Message, Names, QueuedStep, Request, SnapshotStep, Step, StepError, TableUsage, Take,
+    watch_moves,
 };
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
@@ -143,15 +145,14 @@ impl AllNodes {
                 ),
             });
         }
-        let before = self.node.published.load();
-        let (version, was_moving) = (before.topology.version, before.tablets.has_transitions());
-        drop(before);
-        self.ask_all::<()>(SnapshotStep::Take(take)).await?;
+        let published = Arc::clone(&self.node.published);
+        let taking = self.ask_all::<()>(SnapshotStep::Take(take));
+        let (taken, has_moved) = watch_moves(&published, taking).await;
+        taken?;
         self.check_complete(
             &format!("snapshot `{tag}` was taken"),
             &format!("The others keep it. Run `nodetool snapshot -t {tag}` on those nodes later, or clear it and take another."),
         )?;
-        let has_moved = was_moving || self.node.published.load().topology.version != version;
         Ok(ClusterSnapshotChange {
             tags: vec![tag],
             nodes: self.hosts.len(),

@@ -59,6 +59,7 @@ pub use format::{FormatError, Id, decode_document, encode_document};
 pub use journal::{Journal, Loss, LossKind, Phase, RestoreRecord, Statement};
 pub use manifest::{Content, Manifest};
 pub use node_cluster::RestoreMarker;
+pub use placement::watch_moves;
 pub use progress::{BackupReport, BackupState, RangeProgress};
 pub use restore_activity::{RESTORE_HEARTBEAT_INTERVAL, RestoreActivity};
 pub use router::route;
