@@ -163,7 +163,8 @@ impl StoredRanges {
             if order == Order::Forward && &chunk_start[..] >= end {
                 break;
             }
-            if ranges.len() >= LEAST && ranges.heap_bytes() > bytes {
+            // Most ranges of the first chunk may lie outside of the slice.
+            if ranges.within(slice).nth(LEAST - 1).is_some() && ranges.heap_bytes() > bytes {
                 is_whole = false;
                 break;
             }
@@ -176,7 +177,9 @@ impl StoredRanges {
         if is_whole || found.end.is_some() {
             return Ok(found);
         }
-        Ok(FirstRanges::of(&ranges, slice, order, 0))
+        let found = FirstRanges::of(&ranges, slice, order, 0);
+        assert!(found.end.is_some(), "range tombstones were left unread");
+        Ok(found)
     }
 
     fn find(&mut self, position: &[u8]) -> Result<(), StorageError> {
@@ -192,5 +195,58 @@ impl StoredRanges {
         self.chunk = chunk;
         self.known = start..end;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use backend::{Factory as _, KeepAll, OpenOptions};
+    use backend_memory::{MemoryDisk, MemoryFactory};
+    use cql_mutation::{ClusteringKey, RangeTombstone};
+    use cql_types::{PartitionKey, Seconds, Space, Token, WriteTime};
+
+    use super::*;
+
+    #[test]
+    fn the_first_ranges_of_a_slice_do_not_depend_on_where_chunks_end() {
+        const RANGES: u8 = 30;
+        let all = RangeTombstones::from_iter((0..RANGES).map(|at| RangeTombstone {
+            start: ClusteringKey::new(&[at, 2]),
+            end: ClusteringKey::new(&[at, 3]),
+            deletion: Deletion {
+                timestamp: WriteTime(1),
+                deleted_at: Seconds(1),
+            },
+        }));
+        let factory = MemoryFactory::new(MemoryDisk::new());
+        let engine = factory
+            .open(&OpenOptions::new("/engine"), Arc::new(KeepAll))
+            .unwrap();
+        let key = PartitionKey::from_components(&[&[0, 0, 0, 1]]).unwrap();
+        let prefix = PartitionPrefix::new(Space(1025), Token(0), &key);
+        let (chunks, mut ingest) = (all.to_chunks(60), engine.ingest().unwrap());
+        assert!((3..10).contains(&chunks.len()), "{} chunks", chunks.len());
+        for (start, chunk) in chunks {
+            ingest.put(&prefix.chunk(&start), &chunk).unwrap();
+        }
+        ingest.finish().unwrap();
+        let stored = StoredRanges::new(Reader::new(&*engine), prefix);
+        for (from, to) in (1..=RANGES).flat_map(|to| (0..to).map(move |from| (from, to))) {
+            let slice = Slice {
+                start: ClusteringKey::new(&[from, 1]),
+                end: ClusteringKey::new(&[to, 1]),
+            };
+            for order in [Order::Forward, Order::Reverse] {
+                for bytes in [0, usize::MAX] {
+                    assert_eq!(
+                        stored.first(&slice, order, bytes).unwrap(),
+                        FirstRanges::of(&all, &slice, order, bytes),
+                        "{from}..{to}, {order:?}, {bytes} bytes"
+                    );
+                }
+            }
+        }
     }
 }
