@@ -3,12 +3,17 @@
 use std::time::Duration;
 
 use backend_memory::EngineKind;
-use cql_protocol::{Consistency, ErrorCode, OutgoingParameters};
+use bytes::BytesMut;
+use cql_protocol::{
+    Consistency, ErrorCode, FrameDecoder, Limits, OutgoingParameters, Peer, RequestEncoder,
+    Response, ResultBody, Version,
+};
 use cql_types::length_usize;
-use messina_tests::client::QueryResponse;
+use messina_tests::client::{QueryResponse, one};
 use node_env::{FastPaths, Rng as _, SeededRng};
 use node_storage::PART_BYTES;
 use rstest::rstest;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
 
 use crate::machine::{Client, Machine, Node, run};
@@ -374,6 +379,66 @@ fn short_slices_are_direct_and_long_ones_fall_back() {
                 assert_eq!(done, (direct, general), "{select}, flushed: {is_flushed}");
             }
             node.shards[0].replica.store().flush().await.unwrap();
+        }
+        drop(client);
+        node.stop().await;
+    });
+}
+
+/// Sends so many slices of one row to a shard at once, and returns how many were read directly.
+async fn pipeline_slices(node: &Node, shard: usize, slices: i16) -> u64 {
+    let encoder = RequestEncoder {
+        version: Version::V4,
+        compression: None,
+    };
+    let mut requests = BytesMut::new();
+    encoder.startup(&mut requests, 0, &[("CQL_VERSION", "3.0.0")]);
+    for stream in 1..=slices {
+        encoder.query(
+            &mut requests,
+            stream,
+            "SELECT c FROM k.t WHERE p = 1",
+            &one(),
+        );
+    }
+    let (before, mut connection) = (direct_reads(node), node.pipe(shard, 1 << 20));
+    connection.write_all(&requests).await.unwrap();
+    let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
+    let (mut responses, mut left) = (BytesMut::new(), slices);
+    while left > 0 {
+        let Some(frame) = decoder.decode(&mut responses).unwrap() else {
+            assert!(connection.read_buf(&mut responses).await.unwrap() > 0);
+            continue;
+        };
+        match Response::decode(&frame).unwrap().1 {
+            Response::Result(ResultBody::Rows(rows)) if rows.count == 1 => left -= 1,
+            Response::Ready => {}
+            other => panic!("{other:?}"),
+        }
+    }
+    direct_reads(node) - before
+}
+
+#[test]
+fn slices_for_another_shard_fall_back_when_their_memory_is_used_up() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        // An eighth of it has room for 16 slices.
+        machine.options.coordinator.read_bytes = 8 << 20;
+        let node = machine.boot(2).await.unwrap();
+        let mut client = node.connect(0).await.unwrap();
+        let table = "CREATE TABLE k.t (p int, c int, PRIMARY KEY (p, c))";
+        for statement in [KEYSPACE, table, "INSERT INTO k.t (p, c) VALUES (1, 1)"] {
+            client.query(statement).await.unwrap();
+        }
+        // The second round needs the memory of the first.
+        for _ in 0..2 {
+            let mut direct = [
+                pipeline_slices(&node, 0, 40).await,
+                pipeline_slices(&node, 1, 40).await,
+            ];
+            direct.sort_unstable();
+            assert_eq!(direct, [16, 40]);
         }
         drop(client);
         node.stop().await;

@@ -57,6 +57,10 @@ const VIRTUAL_PART: u64 = 16;
 /// Reads for coordinators get this much on top of it: a quarter.
 const REPLICA_PART: u64 = 4;
 
+/// Slices that are sent to other shards get an eighth on top of it. In one budget with the paged
+/// reads, those that have fallen back would take it all, and keep all later ones falling back.
+const SLICE_PART: u64 = 8;
+
 /// What a coordinator is made of.
 pub struct CoordinatorParts {
     /// The replica of its shard.
@@ -221,6 +225,7 @@ impl Coordinator {
                 clock: Arc::clone(&clock),
                 leader,
             },
+            slice_memory: ReadMemory::new(read_bytes / SLICE_PART, large.clone()),
             memory: ReadMemory::new(read_bytes - virtual_bytes, large),
             options: options.clone(),
         });

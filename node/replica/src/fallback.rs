@@ -24,6 +24,9 @@ pub enum Fallback {
     /// A slice exceeds the work or the bytes of one poll, or is skipped since similar ones failed.
     #[error("the slice is too long, or similar ones have just fallen back")]
     LongSlice,
+    /// The slices that this shard has sent to others have taken all of their memory.
+    #[error("too many slices are in flight to other shards")]
+    TooManySlices,
     /// The general read reports the error, or tries another replica.
     #[error("the read has failed on this replica")]
     ReadFailed,

@@ -200,6 +200,22 @@ impl ReadMemory {
         })
     }
 
+    /// A permit for a response of so many bytes, if they are free now.
+    #[must_use]
+    pub fn try_acquire(&self, response_bytes: u64) -> Option<ReadPermit> {
+        let units = u32::try_from(response_bytes.div_ceil(UNIT)).ok()?;
+        let reserved = Arc::clone(&self.budget)
+            .try_acquire_many_owned(units)
+            .ok()?;
+        let free = self.budget.available_permits();
+        self.min_free.set(self.min_free.get().min(free));
+        Some(ReadPermit {
+            reserved,
+            large: None,
+            response_bytes,
+        })
+    }
+
     /// The most bytes that a single row may have in any response.
     #[must_use]
     pub fn largest_row_bytes(&self) -> u64 {

@@ -10,6 +10,7 @@ use node_env::Deadline;
 use crate::error::{ApplyError, FetchError, WriteError};
 use crate::fallback::PointError;
 use crate::fencing::Origin;
+use crate::read_memory::ReadPermit;
 use crate::update::{Update, Updated};
 
 /// A request to a replica.
@@ -58,6 +59,8 @@ pub struct PointRead {
     pub shard: ShardId,
     /// The token of the first partition.
     pub token: Token,
+    /// The memory for the result of a slice. It comes back with the result, however long that waits.
+    pub permit: Option<ReadPermit>,
 }
 
 /// The response of a replica.

@@ -22,9 +22,6 @@ use crate::row::{Deletion, PlainRow, RowRef, WantedCells};
 /// The most work of a read. A plain row counts one, any other two, and each 4 KiB of it one more.
 const WORK_MAX: u64 = 512;
 
-/// No row follows once the result or the sink has so many bytes. A direct read reserves no memory.
-const BYTES_MAX: u64 = 64 << 10;
-
 /// The result of a slice has room for so many rows like its first one, before it has to grow.
 const ROWS_EXPECTED: u64 = 128;
 
@@ -97,6 +94,9 @@ pub struct DirectRead<'c> {
 }
 
 impl<'c> DirectRead<'c> {
+    /// No row follows once the result or the sink has so many bytes.
+    pub const BYTES_MAX: u64 = 64 << 10;
+
     /// Begins a read, or returns `None` if the command needs the reconciler. `token` is that of the
     /// partition, if the caller has it.
     #[must_use]
@@ -132,7 +132,7 @@ impl<'c> DirectRead<'c> {
             rows_max: rows_max.min(rows_left_in_partition(command)),
             // Where these limits end a page depends on the rounds of the general read, so stay far
             // below them.
-            bytes_max: length_usize(BYTES_MAX.min(page.bytes / 2)),
+            bytes_max: length_usize(Self::BYTES_MAX.min(page.bytes / 2)),
             work_max: WORK_MAX.min(page.visits / 2),
             last: None,
             rest: Rest::Nothing,

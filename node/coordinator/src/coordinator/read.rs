@@ -16,7 +16,7 @@ use system_tables::system::batchlog_v2;
 
 use super::Coordinator;
 use crate::options::RequestOptions;
-use crate::plan::{ReadPath, Replicas, plan_read};
+use crate::plan::{InlineRows, ReadPath, Replicas, plan_read};
 use crate::read::{
     DirectOutcome, IndexLookup, PagedRead, PendingRead, ReadOutcome, RowSource, batchlog_v1,
     fragments,
@@ -256,8 +256,8 @@ impl Coordinator {
                     Err(error) => self.leave_inline(error, state, table, command, options)?,
                 }
             }
-            ReadPath::OtherShard { shard, token, .. } => {
-                return Ok(self.send_read(state, shard, token, table, command, context()));
+            ReadPath::OtherShard { rows, shard, token } => {
+                return Ok(self.send_read(state, rows, (shard, token), table, command, context()));
             }
             ReadPath::RowAndDigest(token) | ReadPath::OtherRowAndDigest(token) => {
                 return Ok(direct(token, Replicas::Several));
@@ -318,31 +318,44 @@ impl Coordinator {
     fn send_read(
         &self,
         state: &ShardView,
-        shard: ShardId,
-        token: Token,
+        rows: InlineRows,
+        (shard, token): (ShardId, Token),
         table: &Arc<Table>,
         command: &ReadCommand,
         context: RequestContext,
     ) -> ReadOutcome {
+        let fall_back = |why| {
+            let (table, command) = (Arc::clone(table), command.clone());
+            ReadOutcome::Pending(self.reader.fall_back(table, command, context, why))
+        };
+        // A connection counts only a few KiB for each request, and may be slow to take the results.
+        let permit = match rows {
+            InlineRows::Single => None,
+            InlineRows::Slice => {
+                match self.reader.slice_memory.try_acquire(DirectRead::BYTES_MAX) {
+                    Some(permit) => Some(permit),
+                    None => return fall_back(Fallback::TooManySlices),
+                }
+            }
+        };
         let read = Read {
             table: Arc::clone(table),
             command: command.clone(),
             moves: state.tablets.moves(),
         };
-        let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
+        let request = ReplicaRequest::ReadNow(Box::new(PointRead {
+            read,
+            shard,
+            token,
+            permit,
+        }));
         match self
             .local
             .shard_client()
             .send(shard, request, context.deadline)
         {
             Ok(request_id) => ReadOutcome::OtherShard(request_id),
-            Err(_) => {
-                let (table, command) = (Arc::clone(table), command.clone());
-                let page = self
-                    .reader
-                    .fall_back(table, command, context, Fallback::QueueFull);
-                ReadOutcome::Pending(page)
-            }
+            Err(_) => fall_back(Fallback::QueueFull),
         }
     }
 

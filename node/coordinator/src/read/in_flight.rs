@@ -258,7 +258,12 @@ impl InFlightReads {
             command,
             moves: state.tablets.moves(),
         };
-        let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
+        let request = ReplicaRequest::ReadNow(Box::new(PointRead {
+            read,
+            shard,
+            token,
+            permit: None,
+        }));
         let shards = self.reader.local.shard_client();
         let sent = shards.send(shard, request, context.deadline);
         let request_id = sent.map_err(|_| Fallback::QueueFull)?;

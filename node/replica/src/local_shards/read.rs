@@ -116,7 +116,12 @@ impl LocalShards {
                 command,
                 moves,
             };
-            let request = ReplicaRequest::ReadNow(Box::new(PointRead { read, shard, token }));
+            let request = ReplicaRequest::ReadNow(Box::new(PointRead {
+                read,
+                shard,
+                token,
+                permit: None,
+            }));
             let response = self.shard_client.call(shard, request, deadline).await?;
             let (point, found) = response.read_now();
             match found {
