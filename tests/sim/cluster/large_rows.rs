@@ -12,7 +12,7 @@ use node_storage::{LogOptions, PART_BYTES};
 use tokio::time::sleep;
 
 use super::hints::are_delivered;
-use super::{HEAL_TIMEOUT, Member, NODES, cluster_with};
+use super::{HEAL_TIMEOUT, Member, NODES, cluster, cluster_with};
 use crate::machine::{Machine, run};
 
 /// Runs a statement with a value of so many bytes.
@@ -216,5 +216,27 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
         assert_eq!(length(&late, One, select).await.unwrap(), VALUE_BYTES);
         let refused = length(&small, One, select).await.unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::Invalid), "{refused}");
+    });
+}
+
+#[test]
+fn a_paxos_commit_is_applied_when_its_view_updates_nearly_fill_the_frame() {
+    run(1, async {
+        let schema = [
+            "CREATE TABLE k.t (p text PRIMARY KEY, a int, v blob)",
+            "CREATE MATERIALIZED VIEW k.v AS SELECT * FROM k.t \
+             WHERE p IS NOT NULL AND a IS NOT NULL PRIMARY KEY (p, a)",
+        ];
+        let (_network, members) = cluster(1, &schema).await;
+        sleep(HEAL_TIMEOUT).await;
+        // A frame holds 32 KiB. It has the key three times, and the value twice.
+        for bytes in (9_000..14_000).step_by(500) {
+            let key = format!("{bytes:0>4000}");
+            let insert = format!("INSERT INTO k.t (p, a, v) VALUES ('{key}', 1, ?) IF NOT EXISTS");
+            write(&members[0], All, &insert, bytes).await.unwrap();
+            let select = format!("SELECT v FROM k.t WHERE p = '{key}'");
+            assert_eq!(length(&members[0], All, &select).await.unwrap(), bytes);
+            sleep(Duration::from_secs(1)).await;
+        }
     });
 }

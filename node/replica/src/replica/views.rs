@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_mutation::{ClusteringKey, Mutation, PARTITION_END, PartitionUpdate, Slice};
 use node_cluster::ClusterState;
 use node_env::{Deadline, injected_bug};
-use node_storage::{LogPosition, StorageError, WriteBatch};
+use node_storage::{LogPosition, StorageError};
 
 use super::Replica;
 use crate::error::ApplyError;
@@ -19,6 +19,7 @@ use crate::view_updates::{
     AffectedPartition, Applied, BaseShard, BaseWrite, DeletionId, Derivation, Derived, Extent,
     LossCause, PendingUpdate, StoredReader, affected_partitions, deletes_ranges, deletions_within,
 };
+use crate::write_routing::logged_bytes;
 
 /// The rows in a piece of a large deletion, unless their keys are long.
 const PIECE_ROWS: u64 = 256;
@@ -154,7 +155,7 @@ impl<'r> ViewWriter<'r> {
             };
             drop(partitions);
             let fits = |derived: &Derived| {
-                let bytes = WriteBatch::bytes_of(&mutations) + derived.frame_bytes();
+                let bytes = logged_bytes(&mutations) + derived.frame_bytes();
                 !derived.has_pending() && replica.store.can_admit(bytes)
             };
             let Some(mut derived) = derived.filter(fits) else {
@@ -195,10 +196,7 @@ impl<'r> ViewWriter<'r> {
     }
 
     async fn admit(self, mutations: &[Mutation], extent: Extent) -> Result<Prepared, ApplyError> {
-        self.replica
-            .store
-            .admit(WriteBatch::bytes_of(mutations))
-            .await?;
+        self.replica.store.admit(logged_bytes(mutations)).await?;
         self.prepare_admitted(mutations, extent).await
     }
 
@@ -208,7 +206,7 @@ impl<'r> ViewWriter<'r> {
         mutations: &[Mutation],
         extent: Extent,
     ) -> Result<Prepared, ApplyError> {
-        let (store, base_bytes) = (&self.replica.store, WriteBatch::bytes_of(mutations));
+        let (store, base_bytes) = (&self.replica.store, logged_bytes(mutations));
         let mut admitted = base_bytes;
         loop {
             let mut prepared = self.prepare(mutations, extent).await?;
