@@ -540,7 +540,9 @@ pub(crate) fn write_result(
 
 fn write_call_error(host: HostId, error: CallError) -> WriteError {
     let kind = match &error {
-        CallError::NotSent(_) => WriteError::Unreachable,
+        CallError::NotSent(_) | CallError::Remote(RemoteError::Overloaded) => {
+            WriteError::Unreachable
+        }
         CallError::TooLarge(_) => WriteError::TooLarge,
         error if error.may_have_executed() => WriteError::Unknown,
         _ => WriteError::Failed,

@@ -13,6 +13,8 @@ node_env::counters! {
         one_way_dropped: node_env::Counter = "messina_rpc_notices_dropped_total",
         /// RPC requests and one-way messages received from other nodes.
         requests: node_env::Counter = "messina_rpc_requests_total",
+        /// RPC requests and one-way messages from other nodes that were rejected for lack of memory.
+        requests_rejected: node_env::Counter = "messina_rpc_requests_rejected_total",
         /// Outbound internode connections opened.
         connections_opened: node_env::Counter = "messina_rpc_connections_opened_total",
         /// Inbound connections to the internode port that were rejected.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use cql_types::HostId;
@@ -62,6 +63,8 @@ pub(crate) struct EndpointInner {
     pub(crate) counters: RpcCounters,
     /// How many connections other nodes have opened.
     pub(crate) accepted_count: node_env::Counter,
+    /// The bytes of inbound connections that count against the limit of the node.
+    pub(crate) inbound_bytes: Arc<AtomicUsize>,
     pub(crate) options: ConnectionOptions,
     pub(crate) handshakes: SerialOffload,
     /// Where each node was last heard, and when.
@@ -102,6 +105,7 @@ impl Endpoint {
             rng: env.rng("connections to other nodes"),
             counters: RpcCounters::default(),
             accepted_count: node_env::Counter::default(),
+            inbound_bytes: Arc::default(),
             options,
             handshakes: SerialOffload::new("internode TLS handshake", &env.spawn),
             last_seen: Mutex::default(),

@@ -45,7 +45,9 @@ impl CallError {
         match self {
             Self::NotSent(_)
             | Self::TooLarge(_)
-            | Self::Remote(RemoteError::UnknownVerb | RemoteError::Rejected(_)) => false,
+            | Self::Remote(
+                RemoteError::UnknownVerb | RemoteError::Rejected(_) | RemoteError::Overloaded,
+            ) => false,
             Self::Remote(RemoteError::Timeout | RemoteError::TooLarge(_))
             | Self::Timeout
             | Self::ConnectionLost(_)
@@ -148,6 +150,12 @@ pub enum RemoteError {
     /// The deadline passed before the handler finished.
     #[error("{TIMED_OUT}")]
     Timeout,
+    /// The peer has no memory for the request or its response. Nothing was changed, and a retry may
+    /// succeed. Older versions take it for a timeout.
+    #[error(
+        "the peer has no memory left for requests from other nodes; lower the load, or raise its option `memory`"
+    )]
+    Overloaded,
 }
 
 impl RemoteError {
@@ -168,6 +176,7 @@ impl RemoteError {
             }
             Self::TooLarge(sizes) => (2, sizes.to_wire().into_bytes().into()),
             Self::Timeout => (3, Cow::default()),
+            Self::Overloaded => (4, Cow::default()),
         }
     }
 
@@ -182,6 +191,7 @@ impl RemoteError {
                     None => Self::Rejected(reason.into_owned()),
                 }
             }
+            4 => Self::Overloaded,
             _ => Self::Timeout,
         }
     }

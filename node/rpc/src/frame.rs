@@ -193,10 +193,17 @@ pub(crate) fn room_for_rest(input: &[u8]) -> usize {
         .min(BYTES_MAX)
 }
 
-/// Takes the next frame from what has arrived; `None` until it is whole.
-///
-/// The length is looked at before anything is made for it, so a lie about it costs nothing.
-pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame>, BadFrame> {
+/// What a frame announces before its body.
+pub(crate) struct Front {
+    pub(crate) header: Header,
+    flags: u8,
+    /// The bytes of the body on the wire.
+    pub(crate) length: usize,
+}
+
+/// Reads the front of the next frame, if that has arrived.
+#[inline]
+pub(crate) fn read_front(input: &[u8]) -> Result<Option<Front>, BadFrame> {
     let Some(mut head) = input.get(..HEADER) else {
         return Ok(None);
     };
@@ -210,6 +217,30 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
     if flags & !LZ4 != 0 {
         return Err(BadFrame::Flags(flags));
     }
+    Ok(Some(Front {
+        header: Header {
+            kind,
+            detail,
+            call,
+            timeout,
+        },
+        flags,
+        length,
+    }))
+}
+
+/// Takes the next frame from what has arrived; `None` until it is whole.
+///
+/// The length is looked at before anything is made for it, so a lie about it costs nothing.
+pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame>, BadFrame> {
+    let Some(Front {
+        header,
+        flags,
+        length,
+    }) = read_front(input)?
+    else {
+        return Ok(None);
+    };
     if length > body_max {
         return Err(BadFrame::TooLong {
             bytes: length,
@@ -222,12 +253,7 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
     input.advance(HEADER);
     let body = input.split_to(length).freeze();
     Ok(Some(Frame {
-        header: Header {
-            kind,
-            detail,
-            call,
-            timeout,
-        },
+        header,
         body: if flags == LZ4 {
             unpack(&body, body_max).ok_or(BadFrame::Compression)?
         } else {

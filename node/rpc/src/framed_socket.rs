@@ -62,6 +62,12 @@ impl FramedSocket {
         })
     }
 
+    /// Leaves the buffer to the long frame that was just taken from it, so that both are freed together.
+    #[cold]
+    pub(crate) fn release_input(&mut self) {
+        self.input = BytesMut::from(&*self.input);
+    }
+
     /// Writes as much as the socket takes.
     pub(crate) fn write_some(
         &mut self,

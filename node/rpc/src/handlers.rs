@@ -1,5 +1,6 @@
 //! Handlers for requests from other nodes.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
@@ -52,6 +53,8 @@ type Handler = Box<dyn Fn(Request) -> Reply>;
 pub struct Handlers {
     by_number: BTreeMap<u16, Handler>,
     log: Option<Log>,
+    /// The bytes that the inbound connections of the thread hold.
+    pub(crate) held_bytes: Rc<Cell<usize>>,
 }
 
 impl Handlers {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -12,13 +13,15 @@ use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::{Deadline, Published};
 
+use crate::client::CALL_OVERHEAD;
 use crate::connection_error::ConnectionError;
 use crate::endpoint::Endpoint;
 use crate::error::{Rejection, RemoteError};
-use crate::frame::FrameKind;
+use crate::frame::{self, FrameKind};
 use crate::framed_socket::{FramedSocket, Timer};
 use crate::handlers::{HandlerResult, Handlers, Reply, Request};
 use crate::handshake::{HANDSHAKE_TIMEOUT, Hello};
+use crate::inbound_memory::{CONNECTION_BYTES, InboundMemory, Reservation};
 use crate::listener::IncomingConnection;
 use crate::server::{RequestId, ServerEvent, ServerState};
 use crate::verb::{Class, Verb};
@@ -62,18 +65,27 @@ impl Endpoint {
             Ok(Err(error)) => return self.report_rejected(from, &error),
             Err(_) => return self.report_rejected(from, &AcceptError::Timeout),
         };
-        let mut server = ServerState::new(
-            self.hello().max_in_flight_bytes,
-            peer.response_max(),
-            self.now(),
-        );
+        let window = self.hello().max_in_flight_bytes;
+        let mut server = ServerState::new(window, peer.response_max(), self.now());
         server.packer = self.packer(&peer);
+        let memory = Rc::new(match class {
+            Class::Control => InboundMemory::unlimited(),
+            // All of them together get as much as the window offers to each.
+            Class::Data | Class::Background => InboundMemory::new(
+                Rc::clone(&handlers.held_bytes),
+                Arc::clone(&self.inner.inbound_bytes),
+                window,
+            ),
+        });
         let mut connection = InboundConnection {
             endpoint: self,
             handlers,
             peer: Rc::new(peer),
             framed,
             server,
+            long_frame: None,
+            unsent: Reservation::new(&memory, 0),
+            memory,
             running: FuturesUnordered::new(),
             cancellable: BTreeMap::new(),
             awaiting_sync: VecDeque::new(),
@@ -165,6 +177,11 @@ struct InboundConnection<'e> {
     peer: Rc<Hello>,
     framed: FramedSocket,
     server: ServerState,
+    memory: Rc<InboundMemory>,
+    /// The memory of the long frame that is arriving.
+    long_frame: Option<Reservation>,
+    /// The memory of the output buffer.
+    unsent: Reservation,
     running: FuturesUnordered<PendingResponse>,
     /// Abort handles of the read-only requests.
     cancellable: BTreeMap<RequestId, AbortHandle>,
@@ -217,6 +234,7 @@ impl InboundConnection<'_> {
         self.server.close_responses();
         self.server.packer.report(self.endpoint.counters());
         self.framed.write_some(&mut self.server.out, context)?;
+        self.unsent.set_bytes(self.server.out.len());
         // With a full output buffer, the socket wakes the task when the peer has read.
         Ok(has_more || self.has_input && self.server.can_accept())
     }
@@ -234,11 +252,12 @@ impl InboundConnection<'_> {
             if is_late || !self.server.can_accept() {
                 break;
             }
-            if self.has_input
-                && let Some(event) = self.server.take_request(&mut self.framed.input, now)?
-            {
-                self.dispatch(event);
-                continue;
+            if self.has_input {
+                if let Some(event) = self.server.take_request(&mut self.framed.input, now)? {
+                    self.dispatch(event);
+                    continue;
+                }
+                self.admit_long_frame()?;
             }
             self.has_input = self.framed.poll_read(context)?.is_ready();
             if !self.has_input {
@@ -255,6 +274,28 @@ impl InboundConnection<'_> {
         Ok(())
     }
 
+    /// Reserves memory for the incomplete frame in the input if it is long, or rejects it.
+    fn admit_long_frame(&mut self) -> Result<(), ConnectionError> {
+        let front = frame::read_front(&self.framed.input)?;
+        let Some(front) = front.filter(|front| front.length > CONNECTION_BYTES) else {
+            self.long_frame = None;
+            return Ok(());
+        };
+        if self.long_frame.is_some() {
+            return Ok(());
+        }
+        if matches!(front.header.kind, FrameKind::Request | FrameKind::OneWay)
+            && !self.memory.has_room_for(front.length)
+        {
+            self.endpoint.counters().requests.add(1);
+            self.endpoint.counters().requests_rejected.add(1);
+            self.server.reject_frame(&front, &mut self.framed.input);
+        } else {
+            self.long_frame = Some(Reservation::new(&self.memory, front.length));
+        }
+        Ok(())
+    }
+
     fn dispatch(&mut self, event: ServerEvent) {
         match event {
             ServerEvent::Request {
@@ -267,6 +308,13 @@ impl InboundConnection<'_> {
                 if request_id.is_none_or(RequestId::is_first_of_message) {
                     self.deadline = Deadline::after(timeout);
                 }
+                let bytes = body.len() + CALL_OVERHEAD;
+                // Short one-way messages keep Raft groups alive, and their handlers do not wait.
+                if self.long_frame.take().is_some() {
+                    self.framed.release_input();
+                } else if request_id.is_some() && !self.memory.has_room_for(bytes) {
+                    return self.reject_overloaded(request_id);
+                }
                 let request = Request {
                     from: Rc::clone(&self.peer),
                     body,
@@ -277,7 +325,9 @@ impl InboundConnection<'_> {
                     Some(Reply::WhenDurable(position, response)) => self
                         .awaiting_sync
                         .extend(request_id.map(|request_id| (position, request_id, response))),
-                    Some(Reply::Later(response)) => self.start_handler(verb, request_id, response),
+                    Some(Reply::Later(response)) => {
+                        self.start_handler(verb, request_id, bytes, response)
+                    }
                     None => self.respond(request_id, Err(&RemoteError::UnknownVerb)),
                 }
             }
@@ -314,6 +364,7 @@ impl InboundConnection<'_> {
         &mut self,
         verb: &Verb,
         request_id: Option<RequestId>,
+        bytes: usize,
         response: LocalBoxFuture<'static, HandlerResult>,
     ) {
         let (abort, registration) = AbortHandle::new_pair();
@@ -323,19 +374,44 @@ impl InboundConnection<'_> {
             self.cancellable.insert(request_id, abort);
         }
         let response = Abortable::new(response, registration);
-        self.running
-            .push(Box::pin(async move { (request_id, response.await.ok()) }));
+        // A mutation may outlast its deadline and its connection, and so its share of the window.
+        let reservation = Reservation::new(&self.memory, bytes);
+        self.running.push(Box::pin(async move {
+            let response = response.await.ok();
+            drop(reservation);
+            (request_id, response)
+        }));
     }
 
     /// Takes the responses that are ready, some of them; gives whether there may be more.
     fn collect_responses(&mut self, context: &mut Context<'_>) -> bool {
         for _ in 0..REQUESTS_PER_POLL {
             match self.running.poll_next_unpin(context) {
-                Poll::Ready(Some((request_id, response))) => self.complete(request_id, response),
+                Poll::Ready(Some((request_id, response))) => {
+                    self.finish_handler(request_id, response)
+                }
                 Poll::Ready(None) | Poll::Pending => return false,
             }
         }
         true
+    }
+
+    /// A short read may have a long response, which is dropped if there is no memory for it.
+    fn finish_handler(&mut self, request_id: Option<RequestId>, response: Option<HandlerResult>) {
+        self.unsent.set_bytes(self.server.out.len());
+        if let Some(Ok(body)) = &response
+            && !self.memory.has_room_for(body.len())
+            && request_id.is_some_and(|request_id| self.cancellable.contains_key(&request_id))
+        {
+            return self.reject_overloaded(request_id);
+        }
+        self.complete(request_id, response);
+    }
+
+    #[cold]
+    fn reject_overloaded(&mut self, request_id: Option<RequestId>) {
+        self.endpoint.counters().requests_rejected.add(1);
+        self.respond(request_id, Err(&RemoteError::Overloaded));
     }
 
     fn complete(&mut self, request_id: Option<RequestId>, response: Option<HandlerResult>) {

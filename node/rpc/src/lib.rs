@@ -26,6 +26,8 @@
 //! * A dead, partitioned or stuck peer is detected within two seconds while a call to it is in flight.
 //! * A peer that violates the protocol is disconnected and logged. No memory is allocated for a length that it only announces,
 //!   nor beyond its flow control window; it is not read from while it does not read.
+//! * The inbound connections of all shards share a memory limit, beyond which requests are rejected
+//!   with [`RemoteError::Overloaded`]. Control connections are exempt.
 //! * A verb that only a newer version knows is rejected, and the connection stays open.
 //!
 //! Without TLS, anyone who can reach the port and knows the cluster name is trusted.
@@ -43,6 +45,7 @@ pub mod fuzz;
 mod handlers;
 mod handshake;
 mod inbound;
+mod inbound_memory;
 mod lineage;
 mod link_watch;
 mod listener;

@@ -7,14 +7,14 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use hashbrown::HashMap;
 use smallvec::{SmallVec, smallvec};
 
 use crate::client::{CALL_OVERHEAD, TIMEOUT_MAX};
 use crate::connection_error::ConnectionError;
 use crate::error::RemoteError;
-use crate::frame::{self, FrameKind, Header};
+use crate::frame::{self, FrameKind, Front, HEADER, Header};
 use crate::message::{self, RESPONSE_PREFIX};
 use crate::packer::Packer;
 use crate::timer_queue::{Tick, TimerQueue};
@@ -31,6 +31,8 @@ pub(crate) struct ServerState {
     calls: u64,
     /// The requests of the last message that have not been taken yet.
     waiting: Option<WaitingRequests>,
+    /// The rejected frame whose bytes are being dropped as they arrive.
+    skipped: Option<SkippedFrame>,
     /// Responses to requests of shared messages, which will share one in turn.
     responses: Vec<u8>,
     due: TimerQueue,
@@ -61,6 +63,11 @@ struct WaitingRequests {
     timeout: Duration,
     next: RequestId,
     message: Bytes,
+}
+
+struct SkippedFrame {
+    header: Header,
+    bytes_left: usize,
 }
 
 /// A request that wants a response.
@@ -103,6 +110,7 @@ impl ServerState {
             in_flight: HashMap::new(),
             calls: 0,
             waiting: None,
+            skipped: None,
             responses: Vec::new(),
             due: TimerQueue::default(),
             in_flight_bytes: 0,
@@ -124,6 +132,9 @@ impl ServerState {
         now: Duration,
     ) -> Result<Option<ServerEvent>, ConnectionError> {
         self.last_received = now;
+        if self.skipped.is_some() {
+            self.skip_input(input);
+        }
         while self.waiting.is_none()
             && let Some(frame) = frame::take(input, self.window)?
         {
@@ -198,6 +209,38 @@ impl ServerState {
             }
         }
         self.take_waiting()
+    }
+
+    /// Rejects the incomplete request or one-way message at the start of `input` for lack of memory.
+    pub(crate) fn reject_frame(&mut self, front: &Front, input: &mut BytesMut) {
+        self.skipped = Some(SkippedFrame {
+            header: front.header,
+            bytes_left: HEADER + front.length,
+        });
+        self.skip_input(input);
+    }
+
+    /// Drops what has arrived of a rejected frame. The failure follows its last byte, because the
+    /// peer's window also bounds what it has yet to send.
+    #[cold]
+    fn skip_input(&mut self, input: &mut BytesMut) {
+        if let Some(skipped) = &mut self.skipped {
+            let bytes = skipped.bytes_left.min(input.len());
+            input.advance(bytes);
+            skipped.bytes_left -= bytes;
+        }
+        if let Some(skipped) = self.skipped.take_if(|skipped| skipped.bytes_left == 0)
+            && skipped.header.kind == FrameKind::Request
+        {
+            let error = RemoteError::Overloaded;
+            let (detail, reason) = error.to_parts();
+            let header = Header {
+                detail,
+                call: skipped.header.call,
+                ..Header::bare(FrameKind::Error)
+            };
+            self.packer.pack(&mut self.out, header, &reason);
+        }
     }
 
     /// Takes the next request of the last message, if it has one left.

@@ -631,7 +631,10 @@ impl Stream<'_> {
                         if retries > 0 || matches!(error, CallError::Timeout) {
                             receiver.report_source(source, Some(&error.to_string()));
                         }
-                        refusals += u32::from(matches!(error, CallError::Remote(_)));
+                        let is_overloaded =
+                            matches!(error, CallError::Remote(RemoteError::Overloaded));
+                        refusals +=
+                            u32::from(matches!(error, CallError::Remote(_)) && !is_overloaded);
                     }
                 }
             }

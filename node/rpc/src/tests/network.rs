@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use cql_types::ShardId;
+use futures_util::future::join_all;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
@@ -24,10 +25,13 @@ use crate::handshake::Hello;
 use crate::handshake::tests::hello;
 use crate::network::{Listener, Network};
 use crate::simulation::{SimLink, SimNetwork};
-use crate::verb::{DIGEST, ECHO, SHARD_ECHO, Verb};
+use crate::verb::{DIGEST, ECHO, READ, SHARD_ECHO, Verb};
 use crate::{
     ConnectionOptions, Endpoint, Peer, Peers, ResponseCallback, ServerThreads, TcpNetwork,
 };
+
+/// The length of a body that nearly fills a window. Six of them reach the memory limit of a node.
+const LONG: usize = 900_000;
 
 /// A node that answers echoes: immediately on its control thread, later on its only shard.
 struct Node {
@@ -54,6 +58,12 @@ impl Node {
         let tasks = TaskGroup::new("node");
         let handlers = Handlers::default()
             .with(&ECHO, echo)
+            .with(&READ, |_| {
+                Reply::later(async {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                    Ok(vec![0_u8; LONG].into())
+                })
+            })
             .with(&SHARD_ECHO, |request| {
                 Reply::later(async move {
                     let timeout = request.body.first().copied().unwrap_or(0);
@@ -267,6 +277,64 @@ fn an_injection_point_fails_one_request_of_a_message() {
         let (messages, responses) = send_together(&one, &other, &requests).await;
         let failed = responses.iter().filter(|(_, response)| response.is_err());
         assert_eq!((messages, failed.count()), (1, 1));
+    });
+}
+
+/// Returns how many of the calls a node has rejected for lack of memory. No other may have failed.
+fn count_overloaded(responses: &[CallResult]) -> usize {
+    let errors = responses.iter().filter_map(|one| one.as_ref().err());
+    for error in errors.clone() {
+        let is_overloaded = matches!(error, CallError::Remote(RemoteError::Overloaded));
+        assert!(is_overloaded && !error.may_have_executed(), "{error}");
+    }
+    errors.count()
+}
+
+async fn call(from: &Node, to: &Node, verb: &'static Verb, body: &[u8]) -> CallResult {
+    let deadline = Deadline::after(Duration::from_secs(5));
+    from.peers.call(to.peer(), verb, body, deadline).await
+}
+
+#[test]
+fn all_peers_share_a_memory_limit_that_spares_control_traffic_and_idle_connections() {
+    run(async {
+        let (network, server, late) = two();
+        let clients = Vec::from_iter((3..15).map(|one| Node::simulated(&network, hello(one))));
+        for client in &clients {
+            call(client, &server, &SHARD_ECHO, &[]).await.unwrap();
+        }
+        // The first byte makes the handler wait for 250 ms.
+        let long = vec![250; LONG];
+        let flood = clients
+            .iter()
+            .map(|client| call(client, &server, &SHARD_ECHO, &long));
+        let meanwhile = async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            call(&late, &server, &ECHO, &long).await.unwrap();
+            let short = vec![20; 40_000];
+            let calls = (0..2).map(|_| call(&late, &server, &SHARD_ECHO, &short));
+            assert_eq!(count_overloaded(&join_all(calls).await), 1);
+        };
+        let (responses, ()) = tokio::join!(join_all(flood), meanwhile);
+        assert_eq!(count_overloaded(&responses), 6);
+        assert_eq!(server.endpoint.counters().requests_rejected.get(), 7);
+
+        // The memory is free again, and the rejections have broken no connection.
+        for client in &clients {
+            let response = call(client, &server, &SHARD_ECHO, &long).await;
+            assert_eq!(response.unwrap(), long);
+            assert_eq!(client.endpoint.counters().connections_opened.get(), 1);
+        }
+    });
+}
+
+#[test]
+fn responses_that_wait_for_the_network_count_against_the_memory_limit() {
+    run(async {
+        let (_, one, other) = two();
+        let responses = join_all((0..20).map(|_| call(&one, &other, &READ, &[]))).await;
+        assert!((10..=14).contains(&count_overloaded(&responses)));
+        assert_eq!(call(&one, &other, &READ, &[]).await.unwrap().len(), LONG);
     });
 }
 
